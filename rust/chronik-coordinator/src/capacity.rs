@@ -7,17 +7,18 @@ use chronik_mutants::{Mutant, is_injected};
 
 use crate::limits;
 
-/// What a request adds to the state.
+/// The kind of growth that a request causes, which decides the limit that applies to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Growth {
     /// A new group, offset, transactional id or share-partition.
     New,
-    /// What running applications need in order to continue: rebalances, open transactions and acknowledgements.
+    /// State that running applications need in order to continue: rebalances, open transactions and
+    /// acknowledgements.
     Existing,
 }
 
 impl Growth {
-    /// The size up to which this kind of growth is accepted.
+    /// Returns the state size, in bytes, up to which this kind of growth is accepted.
     pub(crate) fn limit(self, state_bytes_max: usize) -> usize {
         match self {
             Growth::New => state_bytes_max,
@@ -25,7 +26,7 @@ impl Growth {
         }
     }
 
-    /// Checks that a state of `bytes` may grow by `added`.
+    /// Checks that a state of size `bytes` may grow by `added` bytes.
     pub(crate) fn check(self, bytes: usize, added: usize, state_bytes_max: usize) -> Result<(), StateFull> {
         let limit = self.limit(state_bytes_max);
         let fits = added == 0 || bytes + added <= limit || is_injected(Mutant::StateUnbounded);
@@ -36,10 +37,10 @@ impl Growth {
 /// A request was rejected because the state would have exceeded its limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateFull {
-    /// The size of the state.
+    /// The current size of the state, in bytes.
     pub bytes: usize,
-    /// What the request would have added.
+    /// The number of bytes that the request would have added.
     pub added: usize,
-    /// The limit for that request.
+    /// The limit that applied to the request, in bytes.
     pub limit: usize,
 }

@@ -1,4 +1,5 @@
-//! What a coordinator's record means to who watches a cluster: members come and go, transactions begin and end.
+//! Turns coordinator records into the changes that the cluster's timeline shows: members that join or leave,
+//! new group epochs, and transaction state changes.
 
 use std::sync::Arc;
 
@@ -7,23 +8,27 @@ use crate::groups::record::GroupRecord;
 use crate::groups::{ShareGroupRecord as Share, StreamsGroupRecord as Streams};
 use crate::transactions::{self, TransactionStatus};
 
-/// A change of a group or of a transaction.
+/// A change to a group or a transaction.
 #[derive(Debug, Clone)]
 pub enum CoordinatorChange {
-    /// A classic group has settled: its name, its generation, and the member id and client id of each member.
+    /// A classic group has completed a rebalance. Holds the group id, the generation, and each member's
+    /// member id and client id.
     Generation(Arc<str>, i32, Vec<(String, String)>),
-    /// A group of a newer protocol has a new epoch.
+    /// A consumer, share or streams group has a new group epoch. Holds the group id and the epoch.
     GroupEpoch(Arc<str>, i32),
-    /// A member of such a group: the group, the member id, and the client id unless the member is gone.
+    /// A member of a consumer, share or streams group has joined, changed or left. Holds the group id, the
+    /// member id and the client id, which is `None` if the member was removed.
     Member(Arc<str>, Arc<str>, Option<String>),
-    /// A transactional id, the status of its transaction, and the id and epoch of its producer.
+    /// A transaction has changed. Holds the transactional id, the status, the producer id and the producer
+    /// epoch.
     Transaction(Arc<str>, TransactionStatus, i64, i16),
 }
 
 impl CoordinatorChange {
-    /// What a record of `__consumer_offsets` changes; `None` for offsets and assignments.
+    /// Returns the change that a `__consumer_offsets` record describes; `None` for other records, such as
+    /// offsets and assignments.
     pub fn from_group_record(record: &CoordinatorRecord) -> Option<CoordinatorChange> {
-        // Most are, and they are not worth decoding.
+        // Most records are offset commits, so skip them without decoding.
         if GroupRecord::is_offset(record) {
             return None;
         }
@@ -53,7 +58,8 @@ impl CoordinatorChange {
         })
     }
 
-    /// What a record of `__transaction_state` changes; `None` where an id is forgotten.
+    /// Returns the change that a `__transaction_state` record describes; `None` for a tombstone or a record
+    /// that does not decode.
     pub fn from_transaction_record(record: &CoordinatorRecord) -> Option<CoordinatorChange> {
         let (id, transaction) = transactions::record::decode(record).ok()?;
         transaction.map(|transaction| {

@@ -1,17 +1,24 @@
-//! What the coordinators of groups and of transactions have in common.
+//! The model that the group, transaction and share coordinators have in common.
 //!
-//! A coordinator lives on one partition of an internal topic. Its *hard* state is what that partition's log says: every
-//! replica applies the records in log order to a [`CoordinatorState`]. The leader alone has a [`Coordinator`]: a copy
-//! of the hard state that runs ahead of the log by what it has appended and not yet seen committed, and the *soft*
-//! state that no log has (timers, requests that wait for others). It takes requests and time, and gives back records to
-//! append and replies to send.
+//! A coordinator is replicated through one partition of an internal topic. Its *hard state* is the result of
+//! that partition's log: every replica applies the records in log order to a [`CoordinatorState`]. Only the
+//! leader has a [`Coordinator`], the state machine that serves requests. It holds a copy of the hard state,
+//! which is ahead of the committed log by the records that the leader has appended but not yet seen
+//! committed. It also holds the *soft state*, which is not in the log: timers and parked requests. Its inputs
+//! are requests and the time; its outputs are records to append and replies to send.
 //!
-//! The request path: a handler gives a request and a [`RequestId`] to the leader's machine; the machine applies the
-//! records it makes to itself at once and returns them in an [`Output`]; the broker appends them and sends the replies
-//! once everything appended so far is committed. If an append fails or leadership is lost the machine is dropped with
-//! all its requests, and the next leader makes a new one from the hard state.
+//! A request takes this path:
 //!
-//! What must not happen here: reading a clock, drawing randomness, iterating an unordered map, knowing a socket.
+//! 1. A handler passes the request and a [`RequestId`] to the leader's state machine.
+//! 2. The state machine creates records, applies them to its own copy of the hard state immediately, and
+//!    returns them with the replies in an [`Output`].
+//! 3. The broker appends the records, and sends the replies once everything appended so far is committed.
+//!
+//! If an append fails or leadership is lost, the state machine is dropped together with its pending requests.
+//! The next leader builds a new one from the hard state.
+//!
+//! Coordinators must be deterministic and free of I/O: they never read a clock, draw random numbers, iterate
+//! over an unordered map or use a socket.
 
 use std::sync::Arc;
 
@@ -21,79 +28,85 @@ use chronik_wire::types::{Offset, PartitionIndex};
 
 use crate::capacity::StateFull;
 
-/// A request that waits for its reply. Never used twice in the life of a machine.
+/// Matches a reply to its request. An id is never reused during the lifetime of a state machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// What every call of a machine is given from outside, so that it needs no clock and no random source.
+/// The time and randomness passed to every call, so that a state machine needs no clock or random source of
+/// its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Inputs {
-    /// The broker clock, in milliseconds: never goes back, and a test may put it forward. Decides every time-out.
+    /// The broker clock, in milliseconds, on which session and other timeouts are measured. It never goes
+    /// back, and a test may advance it.
     pub now_ms: i64,
-    /// The wall clock in milliseconds since the Unix epoch. For time stamps that outlive a process; decides no time-out
-    /// of the living.
+    /// The wall clock, in milliseconds since the Unix epoch. It is used for timestamps that outlive the
+    /// process, not for in-memory timers.
     pub wall_ms: i64,
-    /// A random number of this call's own, for new identities.
+    /// A fresh random number for this call, used to generate ids.
     pub random: u128,
 }
 
-/// One record of a coordinator's log. Without a value it deletes what its key names.
+/// One record of a coordinator's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CoordinatorRecord {
-    /// What it is about, as Kafka lays out the keys of this topic.
+    /// The key, in Kafka's format for the internal topic.
     pub key: Bytes,
-    /// What is so from now on.
+    /// The new value for the key; `None` is a tombstone, which deletes the key.
     pub value: Option<Bytes>,
 }
 
 impl CoordinatorRecord {
-    /// The size of key and value, in bytes.
+    /// Returns the combined size of key and value, in bytes.
     pub fn bytes(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, |value| value.len())
     }
 }
 
-/// The transaction that records belong to: they count when its marker says so.
+/// Identifies the transaction that records belong to. The records take effect only when a commit marker is
+/// applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OpenTransaction {
     /// The producer id.
     pub producer: i64,
-    /// Its epoch.
+    /// The producer epoch.
     pub epoch: i16,
 }
 
-/// Records that are appended together or not at all.
+/// Records that are appended atomically.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CoordinatorBatch {
-    /// The records, in order; at least one.
+    /// The records, in order. Never empty.
     pub records: Vec<CoordinatorRecord>,
-    /// The transaction they are part of.
+    /// The transaction that the records belong to, if any.
     pub transaction: Option<OpenTransaction>,
 }
 
-/// A decided transaction: the broker is to write its marker into each of these partitions.
+/// Instructs the broker to write the commit or abort marker of a decided transaction to each of its
+/// partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MarkerRequest {
-    /// The transactional id, for the report.
+    /// Identifies the transaction when the broker reports that the markers are written.
     pub transactional_id: Arc<str>,
-    /// The producer id the marker ends.
+    /// The id of the producer whose transaction the marker ends.
     pub producer_id: i64,
-    /// The marker's epoch.
+    /// The producer epoch to write in the marker.
     pub producer_epoch: i16,
-    /// Whether the transaction is committed; else it is aborted.
+    /// True for a commit marker, false for an abort marker.
     pub commit: bool,
-    /// Kafka's transaction version: from 2 on the marker's epoch is higher than that of the records before it.
+    /// Kafka's transaction version. From version 2 (KIP-890), the marker has a higher epoch than the
+    /// transaction's records.
     pub transaction_version: i8,
-    /// Topics and partitions, in order; at least one.
+    /// The topics and partitions that need a marker, in order. Never empty.
     pub partitions: Vec<(Arc<str>, PartitionIndex)>,
 }
 
-/// What an input led to.
+/// The records and replies that result from one call to a state machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Output<R> {
-    /// To be appended in this order. The machine has applied them to itself already.
+    /// The batches to append, in order. The state machine has already applied them to its own state.
     pub batches: Vec<CoordinatorBatch>,
-    /// To be sent once everything this machine has appended so far, these batches included, is committed.
+    /// The replies to send once everything that the state machine has appended so far, including these
+    /// batches, is committed.
     pub replies: Vec<(RequestId, R)>,
 }
 
@@ -104,12 +117,12 @@ impl<R> Default for Output<R> {
 }
 
 impl<R> Output<R> {
-    /// Nothing but one reply.
+    /// Returns an output with a single reply and no records.
     pub fn reply(request_id: RequestId, reply: R) -> Output<R> {
         Output { batches: Vec::new(), replies: vec![(request_id, reply)] }
     }
 
-    /// What both outputs say, `later` after this one.
+    /// Appends the batches and replies of `later` to this output.
     pub fn merge(mut self, later: Output<R>) -> Output<R> {
         self.batches.extend(later.batches);
         self.replies.extend(later.replies);
@@ -117,13 +130,14 @@ impl<R> Output<R> {
     }
 }
 
-/// What the log of one coordinator partition says. Equal logs give equal states, byte for byte.
+/// The hard state of one coordinator partition, built by applying its log. Equal logs produce byte-identical
+/// snapshots.
 pub trait CoordinatorState: Clone + Default {
     /// Applies one committed record.
     ///
     /// # Errors
-    /// The record does not decode, in which case the replica stops, or it contradicts the state (`Inconsistent`).
-    /// Nothing has changed.
+    /// The record does not decode, in which case the replica stops, or it contradicts the state
+    /// (`Inconsistent`). The state is unchanged in both cases.
     fn apply(
         &mut self,
         record: &CoordinatorRecord,
@@ -132,35 +146,37 @@ pub trait CoordinatorState: Clone + Default {
         transaction: Option<OpenTransaction>,
     ) -> Result<(), DecodeError>;
 
-    /// Applies a transaction's end marker.
+    /// Applies a transaction's commit or abort marker.
     fn apply_marker(&mut self, transaction: OpenTransaction, committed: bool);
 
-    /// The whole state.
+    /// Serializes the entire state.
     fn snapshot(&self) -> Bytes;
 
-    /// The state behind a snapshot.
+    /// Rebuilds the state from a snapshot.
     ///
     /// # Errors
-    /// The bytes are not a snapshot of this state.
+    /// The bytes are not a valid snapshot of this type of state.
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError>;
 }
 
-/// The leader's machine.
+/// The state machine that serves requests at the leader of a coordinator partition.
 pub trait Coordinator {
-    /// Its hard state.
+    /// The hard state, which every replica keeps.
     type State: CoordinatorState;
-    /// What it is made with: bounds and defaults of the broker.
+    /// The broker's limits and defaults for this coordinator.
     type Config;
-    /// What it is asked.
+    /// The requests that the coordinator handles.
     type Request;
-    /// What it answers.
+    /// The replies to those requests.
     type Reply;
 
-    /// Begins with what the log says. Whoever was a member has a full session from now on.
+    /// Creates the state machine of a new leader from the hard state. Every existing group member starts with
+    /// a full session timeout.
     fn activate(state: Self::State, config: Self::Config, inputs: Inputs) -> Self;
 
-    /// Takes a request. Its reply is in this output or in that of a later input. The caller must first call
-    /// [`Coordinator::on_time`] until no deadline is due at `inputs.now_ms`.
+    /// Handles a request. The reply is in the returned output or, if the request is parked, in the output of
+    /// a later call. The caller must first call [`Coordinator::on_time`] until no deadline is due at
+    /// `inputs.now_ms`.
     fn handle(
         &mut self,
         request_id: RequestId,
@@ -168,13 +184,14 @@ pub trait Coordinator {
         inputs: Inputs,
     ) -> Output<Self::Reply>;
 
-    /// Time has passed: [`Coordinator::next_deadline_ms`] is reached, or a test has put the clock forward.
+    /// Handles the deadlines that are due. Called when [`Coordinator::next_deadline_ms`] is reached or a test
+    /// has advanced the clock.
     fn on_time(&mut self, inputs: Inputs) -> Output<Self::Reply>;
 
-    /// The broker clock at which [`Coordinator::on_time`] has something to do next.
+    /// Returns the time on the broker clock at which [`Coordinator::on_time`] must next be called.
     fn next_deadline_ms(&self) -> Option<i64>;
 
-    /// The marker of a transaction was committed in this partition's log.
+    /// Handles a transaction marker that has been committed in this partition's log.
     fn on_marker(
         &mut self,
         transaction: OpenTransaction,
@@ -182,27 +199,31 @@ pub trait Coordinator {
         inputs: Inputs,
     ) -> Output<Self::Reply>;
 
-    /// The markers that inputs so far have led to, each once. To be asked after every input and after
-    /// [`Coordinator::activate`]. An order counts like a reply: it is carried out once everything this machine has appended
-    /// so far is committed, again and again until every partition has its marker, and is reported back as a request.
-    /// Lost with the machine; the next one orders anew.
+    /// Takes the marker requests created since the last call. The caller must call this after every input and
+    /// after [`Coordinator::activate`].
+    ///
+    /// Like a reply, a marker request is carried out only once everything that the state machine has appended
+    /// so far is committed. The broker retries until every partition has its marker, and then reports
+    /// completion in a request to the coordinator. Pending marker requests are lost when the state machine is
+    /// dropped; the next leader issues them again.
     fn take_markers(&mut self) -> Vec<MarkerRequest> {
         Vec::new()
     }
 
-    /// Why the last request was rejected, if it was for the size of the state. For the broker's log and metrics.
+    /// Takes the details of the last request that was rejected because the state is full, for the broker's
+    /// log and metrics.
     fn take_rejection(&mut self) -> Option<StateFull>;
 
-    /// The broker's configuration has changed.
+    /// Applies a changed broker configuration.
     fn configure(&mut self, config: Self::Config);
 }
 
-/// The partition, out of `partitions`, whose coordinator looks after a group or a transactional id: Java's hash of the
-/// name, as Kafka and its tools have it. 0 if there are no partitions.
+/// Returns which of `partitions` coordinator partitions is responsible for a group id or transactional id, or
+/// 0 if there are no partitions. Uses Java's `String.hashCode`, as Kafka and its tools do.
 pub fn partition_for(name: &str, partitions: i32) -> i32 {
     let hash =
         name.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    // The absolute value, and 0 for the one number that has none.
+    // `i32::MIN` has no absolute value and maps to 0, as in Kafka.
     hash.checked_abs().unwrap_or(0).checked_rem(partitions).unwrap_or(0)
 }
 
@@ -219,7 +240,7 @@ mod tests {
         assert_eq!(partition_for("größe", 50), 7);
         assert_eq!(partition_for("", 50), 0);
         assert_eq!(partition_for("test", 0), 0);
-        // Its hash is the smallest integer.
+        // This string hashes to `i32::MIN`.
         assert_eq!(partition_for("polygenelubricants", 50), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! Records of the internal topics in words, for people who look into a log.
+//! Formats records of the internal topics as text, for `chronik-server dump`.
 
 use crate::coordinator::CoordinatorRecord;
 use crate::groups::record::GroupRecord;
@@ -7,7 +7,8 @@ use crate::transactions::record as transaction_record;
 use chronik_metadata::INTERNAL_TOPICS;
 use chronik_wire::codec::DecodeError;
 
-/// What a record of a coordinator says; `None` if the topic is no coordinator's, or the record says nothing to one.
+/// Returns a readable description of a coordinator record; `None` if the topic is not a coordinator's or the
+/// record type is unknown.
 ///
 /// # Errors
 /// The record does not decode.

@@ -1,22 +1,24 @@
-//! Regular expressions that clients send: bounded in length and in memory, matched in linear time.
+//! Regular expressions that clients send. They are limited in length and memory, and are matched in linear
+//! time.
 //!
-//! Kafka uses RE2/J, whose syntax this engine shares but for rarities.
+//! Kafka uses RE2/J, whose syntax differs from that of the `regex` crate only in rarely used features.
 
 use regex::{Regex, RegexBuilder};
 
 use crate::limits;
 
-/// A client's regular expression, which must match a name from end to end.
+/// A client's regular expression, anchored so that it must match an entire name.
 #[derive(Debug, Clone)]
 pub(crate) struct Pattern(Regex);
 
 impl Pattern {
-    /// Compiles it; `None` if it is longer or larger than the bounds allow, or no regular expression.
+    /// Compiles a pattern; returns `None` if it is invalid or exceeds the length or memory limit.
     pub(crate) fn new(text: &str) -> Option<Pattern> {
         if text.len() > limits::PATTERN_BYTES_MAX {
             return None;
         }
-        // Alone first: in its brackets `a)|(b` would be one.
+        // Compile the pattern on its own first, because an invalid one such as `a)|(b` becomes valid inside
+        // the parentheses.
         compile(text)?;
         compile(&format!(r"\A(?:{text})\z")).map(Pattern)
     }

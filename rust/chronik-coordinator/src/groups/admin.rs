@@ -1,8 +1,8 @@
-//! What administrators ask of groups: list, describe, delete.
+//! The administrative group requests: ListGroups, DescribeGroups and DeleteGroups.
 //!
-//! Behaviour: a group is listed once it has members or offsets. Describing a group that does not exist says that it is
-//! dead, from version 6 on with an error (GROUP_ID_NOT_FOUND); a group of another kind does not exist for any
-//! description.
+//! A group is listed once it has members or offsets. DescribeGroups reports an unknown group in state `Dead`,
+//! and from version 6 also returns GROUP_ID_NOT_FOUND. Each describe API treats groups of other types as not
+//! found.
 
 use std::sync::Arc;
 
@@ -22,14 +22,15 @@ use super::share;
 use super::state::{GroupsState, Membership};
 use super::streams;
 
-/// The first version of DescribeGroups that has an error for groups that do not exist.
+/// The first DescribeGroups version that returns an error for an unknown group.
 const DESCRIBE_NOT_FOUND_FROM: i16 = 6;
 const CLASSIC: &str = "classic";
 pub(crate) const CONSUMER: &str = "consumer";
 const SHARE: &str = "share";
 const STREAMS: &str = "streams";
 
-/// The groups of this partition in the given states and of the given types; no filter lets all pass.
+/// Lists the groups of this partition that are in one of `states` and of one of `types`. An empty filter
+/// matches every group.
 pub(crate) fn list_groups(
     state: &GroupsState,
     classics: &ClassicGroups,
@@ -39,7 +40,7 @@ pub(crate) fn list_groups(
     let matches_filter = |filter: &[String], value: &str| {
         filter.is_empty() || filter.iter().any(|entry| entry.eq_ignore_ascii_case(value))
     };
-    // A group in its first rebalance has nothing in the log yet.
+    // A classic group in its first rebalance has no record in the log yet.
     let unrecorded = classics.names().filter(|name| state.group(name).is_none());
     let names = state.groups().map(|(name, _)| name).chain(unrecorded);
     let mut listed: Vec<ListedGroup> = names
@@ -104,7 +105,7 @@ pub(crate) fn describe_group(
     }
 }
 
-/// Forgets a group without members, with its offsets and the ids it gave out.
+/// Deletes an empty group, including its offsets and pending member ids.
 pub(crate) fn delete_group(ctx: &mut Context<'_>, classics: &mut ClassicGroups, group_id: &str) -> ErrorCode {
     let name: Arc<str> = Arc::from(group_id);
     let records = match check_delete(ctx.state, classics, &name) {
@@ -128,7 +129,7 @@ fn check_delete(
         return Err(ErrorCode::NON_EMPTY_GROUP);
     }
     let Some(group) = state.group(name) else {
-        // Somebody may have been given an id for it, and nothing more.
+        // A group without records can still exist in memory if it has only pending member ids.
         return classic.map(|_| Vec::new()).ok_or(ErrorCode::GROUP_ID_NOT_FOUND);
     };
     let has_members = match &group.membership {

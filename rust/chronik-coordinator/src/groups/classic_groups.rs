@@ -1,4 +1,4 @@
-//! All classic groups of one partition that have members or may get some.
+//! The leader's in-memory state of all classic groups on one coordinator partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,14 +7,15 @@ use super::classic::ClassicGroup;
 use super::context::Context;
 use super::state::{GroupsState, Membership};
 
-/// Classic groups by name.
+/// Classic groups by group id.
 #[derive(Debug)]
 pub(crate) struct ClassicGroups {
     groups: BTreeMap<Arc<str>, ClassicGroup>,
 }
 
 impl ClassicGroups {
-    /// The classic groups of a new leader. Their members have not been heard of yet: see [`ClassicGroups::restart_timers`].
+    /// Restores the classic groups from the hard state. The caller must then call
+    /// [`ClassicGroups::restart_timers`].
     pub(crate) fn from_state(state: &GroupsState) -> ClassicGroups {
         let mut groups = BTreeMap::new();
         for (name, group) in state.groups() {
@@ -25,7 +26,8 @@ impl ClassicGroups {
         ClassicGroups { groups }
     }
 
-    /// Starts the deadlines of all members, when a coordinator becomes active.
+    /// Starts the session timers of all members when the coordinator becomes active, and a rebalance in each
+    /// group that has members but no leader.
     pub(crate) fn restart_timers(&mut self, ctx: &mut Context<'_>) {
         for group in self.groups.values_mut() {
             group.restart_sessions(ctx);
@@ -35,32 +37,30 @@ impl ClassicGroups {
         }
     }
 
-    /// A classic group.
     pub(crate) fn get(&self, name: &str) -> Option<&ClassicGroup> {
         self.groups.get(name)
     }
 
-    /// The names of all, in order.
+    /// Returns all group ids, in sorted order.
     pub(crate) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
         self.groups.keys()
     }
 
-    /// How many there are.
     pub(crate) fn count(&self) -> usize {
         self.groups.len()
     }
 
-    /// Adds a group that was of another kind.
+    /// Adds a group that was converted from another type.
     pub(crate) fn insert(&mut self, name: Arc<str>, group: ClassicGroup) {
         self.groups.insert(name, group);
     }
 
-    /// Takes a group out.
     pub(crate) fn remove(&mut self, name: &str) -> Option<ClassicGroup> {
         self.groups.remove(name)
     }
 
-    /// Does one step of a group, which is made if it is not there and dropped if nothing holds it.
+    /// Runs `action` on a group, creating the group if necessary. Afterwards the group is dropped if it is
+    /// idle and has no record in the log.
     pub(crate) fn update(
         &mut self,
         ctx: &mut Context<'_>,
@@ -75,7 +75,7 @@ impl ClassicGroups {
         }
     }
 
-    /// Drops groups that were deleted.
+    /// Drops the idle groups that no longer have a record in the log.
     pub(crate) fn remove_deleted(&mut self, state: &GroupsState) {
         self.groups.retain(|name, group| !group.is_idle() || is_recorded(state, name));
     }
@@ -85,7 +85,8 @@ fn is_recorded(state: &GroupsState, name: &str) -> bool {
     state.group(name).is_some_and(|group| matches!(group.membership, Membership::Classic(_)))
 }
 
-/// Whether there is a group of that name, of whatever kind. One in its first rebalance has nothing in the log yet.
+/// Whether a group of any type exists with this id. This includes a classic group in its first rebalance,
+/// which has no record in the log yet.
 pub(crate) fn group_exists(state: &GroupsState, classics: &ClassicGroups, name: &str) -> bool {
     state.group(name).is_some() || classics.get(name).is_some()
 }

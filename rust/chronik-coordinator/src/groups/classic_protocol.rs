@@ -1,8 +1,8 @@
-//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup: the requests of the classic protocol, whatever kind of group they
-//! name.
+//! Entry points for the requests of the classic protocol (JoinGroup, SyncGroup, Heartbeat and LeaveGroup),
+//! which are routed by the type of the group.
 //!
-//! Behaviour: a classic group answers them itself, a group of the newer protocol as far as it takes classic members in.
-//! A streams group without members makes room for a classic one; a share group never does.
+//! A classic group handles them itself. A consumer group (KIP-848) handles them for its classic members. A
+//! JoinGroup replaces an empty streams group with a classic group, but never a share group.
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ use super::limits;
 use super::request::{Caller, GroupReply};
 use crate::coordinator::RequestId;
 
-/// The first version that names several leaving members at once.
+/// The first LeaveGroup version that carries a list of members.
 const LEAVE_IN_BATCHES_FROM: i16 = 3;
 
-/// Somebody joins a group. The answer may have to wait for others.
+/// Handles a JoinGroup request. The response may be delayed until the other members have joined.
 pub(crate) fn join(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -42,7 +42,7 @@ pub(crate) fn join(
         classic_member::join(ctx, classics, &name, request);
         return;
     }
-    // A streams group without members makes room.
+    // An empty streams group with this id is deleted and replaced by the classic group.
     let tombstones = ctx.state.streams(&name).map(|streams| streams.tombstones(&name)).unwrap_or_default();
     tombstones.into_iter().for_each(|record| ctx.write(record.into()));
     classics.update(ctx, &name, |group, ctx| group.join(ctx, request));
@@ -71,7 +71,7 @@ fn check_join(
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
     if let Some(streams) = ctx.state.streams(name) {
-        // It makes room if it has no members, and not for somebody who is refused.
+        // A streams group is replaced only if it is empty and the join will be accepted.
         if !streams.members.is_empty() || request.protocol_type.is_empty() || request.protocols.is_empty() {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
@@ -91,7 +91,7 @@ fn check_join(
 
 fn to_join_request(request_id: RequestId, request: JoinGroupRequest, caller: Caller) -> JoinRequest {
     let rebalance_timeout_ms = match request.rebalance_timeout_ms {
-        // Version 0 knows one time-out only.
+        // Version 0 has no rebalance timeout, so the session timeout is used for both.
         ..0 => request.session_timeout_ms,
         timeout_ms => timeout_ms,
     };
@@ -109,7 +109,7 @@ fn to_join_request(request_id: RequestId, request: JoinGroupRequest, caller: Cal
     }
 }
 
-/// A member hands in the assignments, or asks for its own. The answer may have to wait for the leading member.
+/// Handles a SyncGroup request. The response may be delayed until the group leader has sent the assignments.
 pub(crate) fn sync(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -127,7 +127,7 @@ pub(crate) fn sync(
     }
 }
 
-/// A member says that it lives, and learns whether it has to join again.
+/// Handles a Heartbeat request. The error code tells the member whether it must rejoin.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
     classics: &ClassicGroups,
@@ -144,7 +144,7 @@ pub(crate) fn heartbeat(
     HeartbeatResponse { error_code: result.err().unwrap_or(ErrorCode::NONE), ..Default::default() }
 }
 
-/// Members leave, or are put out by an administrator.
+/// Handles a LeaveGroup request from a member or an administrator.
 pub(crate) fn leave(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,

@@ -1,4 +1,4 @@
-//! What goes by itself: expired offsets, and what groups have of deleted topics.
+//! Automatic cleanup of expired offsets, empty groups, and the group state that refers to deleted topics.
 
 use std::sync::Arc;
 
@@ -11,39 +11,40 @@ use super::limits;
 use super::offsets;
 use super::share;
 
-/// When to look for what goes by itself.
+/// The deadlines of the next cleanup checks, on the broker clock.
 #[derive(Debug)]
 pub(crate) struct CleanupSchedule {
-    /// When to look for expired offsets next.
+    /// When to check for expired offsets next.
     expiry_due_ms: i64,
-    /// The topics as they were when we last looked for deleted ones, and when to look again.
+    /// While a check for deleted topics is pending, the image from before the topics changed and the time at
+    /// which the check is due.
     topics_before: Option<(Arc<MetaImage>, i64)>,
 }
 
 impl CleanupSchedule {
-    /// Begins at a time of the broker clock.
     pub(crate) fn new(config: &GroupsConfig, now_ms: i64) -> CleanupSchedule {
         CleanupSchedule { expiry_due_ms: next_expiry_ms(config, now_ms), topics_before: None }
     }
 
-    /// When there is something to look for next.
+    /// Returns the time at which the next check is due.
     pub(crate) fn next_deadline_ms(&self) -> i64 {
         self.topics_before.as_ref().map_or(self.expiry_due_ms, |(_, due_ms)| self.expiry_due_ms.min(*due_ms))
     }
 
-    /// The cluster's metadata have changed.
+    /// Schedules a check for deleted topics if the topics differ between the two images and no check is
+    /// pending.
     pub(crate) fn on_metadata(&mut self, before: Arc<MetaImage>, current: &MetaImage, now_ms: i64) {
         if self.topics_before.is_none() && !before.shares_topics_with(current) {
             self.topics_before = Some((before, now_ms.saturating_add(limits::DELETED_TOPICS_DELAY_MS)));
         }
     }
 
-    /// The topics as they were, if it is time to look for deleted ones.
+    /// Takes the earlier image if the check for deleted topics is due.
     pub(crate) fn take_topics_due(&mut self, now_ms: i64) -> Option<Arc<MetaImage>> {
         self.topics_before.take_if(|(_, due_ms)| *due_ms <= now_ms).map(|(before, _)| before)
     }
 
-    /// Whether it is time to look for expired offsets; if so, the next time is a while away.
+    /// Returns whether the check for expired offsets is due and, if so, schedules the next one.
     pub(crate) fn take_expiry_due(&mut self, config: &GroupsConfig, now_ms: i64) -> bool {
         let is_due = self.expiry_due_ms <= now_ms;
         if is_due {
@@ -57,7 +58,7 @@ fn next_expiry_ms(config: &GroupsConfig, now_ms: i64) -> i64 {
     now_ms.saturating_add(config.offsets_retention_check_interval_ms)
 }
 
-/// Forgets what groups have of topics that `before` had and that are no more.
+/// Deletes the offsets and share group state of topics that are in `before` but not in the current image.
 pub(crate) fn purge_deleted_topics(ctx: &mut Context<'_>, before: &MetaImage) {
     let current = &ctx.config.topics;
     let mut records = offsets::deleted_topic_tombstones(ctx.state, before, current);
@@ -97,7 +98,7 @@ pub(crate) fn expire_offsets(ctx: &mut Context<'_>, classics: &mut ClassicGroups
     purge_deleted_groups(ctx, classics);
 }
 
-/// Drops what is left in memory of groups that were deleted.
+/// Drops the soft state of groups that have been deleted.
 pub(crate) fn purge_deleted_groups(ctx: &mut Context<'_>, classics: &mut ClassicGroups) {
     let state = &*ctx.state;
     classics.remove_deleted(state);

@@ -1,4 +1,4 @@
-//! What the broker's configuration says about groups, in types.
+//! The group coordinator's settings, parsed from the broker configuration.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,32 +7,33 @@ use chronik_metadata::MetaImage;
 use chronik_metadata::group_settings::{BoundedGroupSetting, BrokerValues};
 use chronik_wire::types::NodeId;
 
-/// Bounds and defaults of groups, with the topics they may be about.
+/// The limits and defaults for groups, together with the current metadata image.
 #[derive(Debug, Clone)]
 pub struct GroupsConfig {
-    /// The cluster's topics: names, ids and partition counts.
+    /// The metadata image, which provides topic names, ids and partition counts, and group configurations.
     pub topics: Arc<MetaImage>,
-    /// `offset.metadata.max.bytes`: longest metadata of a committed offset.
+    /// `offset.metadata.max.bytes`: the maximum length of a committed offset's metadata.
     pub offset_metadata_bytes_max: usize,
     /// `offsets.retention.minutes`, in milliseconds.
     pub offsets_retention_ms: i64,
     /// `offsets.retention.check.interval.ms`.
     pub offsets_retention_check_interval_ms: i64,
-    /// Size of the state above which nothing new is accepted, in bytes.
+    /// The state size, in bytes, above which new groups and offsets are rejected.
     pub state_bytes_max: usize,
-    /// Nothing counts as older than this wall-clock time. Set for a cluster that was opened from a snapshot file.
+    /// For a cluster opened from a snapshot file, the wall-clock time at which it was opened. The age of an
+    /// offset is measured from this time at the earliest.
     pub ages_from_ms: Option<i64>,
-    /// What holds for members of the classic protocol.
+    /// Settings for classic groups.
     pub classic: ClassicConfig,
-    /// What holds for members of the newer protocol (KIP-848).
+    /// Settings for consumer groups (KIP-848).
     pub consumer: ConsumerConfig,
-    /// What holds for members of share groups.
+    /// Settings for share groups (KIP-932).
     pub share: ShareConfig,
-    /// What holds for members of streams groups.
+    /// Settings for streams groups (KIP-1071).
     pub streams: StreamsConfig,
 }
 
-/// Bounds and defaults of the classic protocol.
+/// Limits and defaults for classic groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClassicConfig {
     /// `group.min.session.timeout.ms`.
@@ -45,40 +46,42 @@ pub struct ClassicConfig {
     pub members_max: usize,
 }
 
-/// Bounds and defaults of the newer protocol.
+/// Limits and defaults for consumer groups (KIP-848).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsumerConfig {
-    /// Whether `group.coordinator.rebalance.protocols` names it.
+    /// Whether `group.coordinator.rebalance.protocols` includes `consumer`.
     pub enabled: bool,
-    /// `group.consumer.session.timeout.ms`, or a group's own.
+    /// `group.consumer.session.timeout.ms`, which a group can override.
     pub session_timeout_ms: BoundedGroupSetting,
-    /// `group.consumer.heartbeat.interval.ms`, or a group's own.
+    /// `group.consumer.heartbeat.interval.ms`, which a group can override.
     pub heartbeat_interval_ms: BoundedGroupSetting,
     /// `group.consumer.max.size`.
     pub members_max: usize,
-    /// `group.consumer.assignors`: those we have, the default first.
+    /// The entries of `group.consumer.assignors` that are implemented. The first one is the default.
     pub assignors: Vec<String>,
     /// `group.consumer.migration.policy`.
     pub migration: MigrationPolicy,
 }
 
-/// Bounds and defaults of share groups.
+/// Limits and defaults for share groups.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareConfig {
-    /// `group.share.session.timeout.ms`, or a group's own.
+    /// `group.share.session.timeout.ms`, which a group can override.
     pub session_timeout_ms: BoundedGroupSetting,
-    /// `group.share.heartbeat.interval.ms`, or a group's own.
+    /// `group.share.heartbeat.interval.ms`, which a group can override.
     pub heartbeat_interval_ms: BoundedGroupSetting,
     /// `group.share.max.size`.
     pub members_max: usize,
-    /// `group.share.initialize.retry.interval.ms`: when a state that was ordered is ordered again.
+    /// `group.share.initialize.retry.interval.ms`: how long to wait before an unconfirmed initialization of
+    /// share-partition state is requested again.
     pub initialize_retry_ms: i64,
 }
 
-/// Bounds and defaults of streams groups, which a group may have its own of.
+/// Limits and defaults for streams groups. A group can override the timeout, the intervals, the delay and the
+/// number of standby replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamsConfig {
-    /// Whether `group.coordinator.rebalance.protocols` names them.
+    /// Whether `group.coordinator.rebalance.protocols` includes `streams`.
     pub enabled: bool,
     /// `group.streams.session.timeout.ms`.
     pub session_timeout_ms: BoundedGroupSetting,
@@ -86,7 +89,8 @@ pub struct StreamsConfig {
     pub heartbeat_interval_ms: BoundedGroupSetting,
     /// `group.streams.initial.rebalance.delay.ms`: how long an empty group waits for more members.
     pub initial_rebalance_delay_ms: BoundedGroupSetting,
-    /// `group.streams.assignment.interval.ms`: how much time there is between two assignments.
+    /// `group.streams.assignment.interval.ms`: the minimum time between two computations of the target
+    /// assignment.
     pub assignment_interval_ms: BoundedGroupSetting,
     /// `group.streams.num.standby.replicas`.
     pub standby_replicas: BoundedGroupSetting,
@@ -94,26 +98,27 @@ pub struct StreamsConfig {
     pub members_max: usize,
 }
 
-/// Between which protocols a group with members may move.
+/// Which conversions between a classic group and a consumer group (KIP-848) are allowed while the group has
+/// members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigrationPolicy {
-    /// It stays with its own.
+    /// No conversion is allowed.
     Disabled,
-    /// Only from classic to the newer one.
+    /// Only from classic group to consumer group.
     Upgrade,
-    /// Only back to classic.
+    /// Only from consumer group to classic group.
     Downgrade,
-    /// Both ways.
+    /// Both directions.
     Bidirectional,
 }
 
 impl MigrationPolicy {
-    /// Whether a classic group becomes one of the newer protocol when a member of that protocol joins.
+    /// Whether a classic group is converted to a consumer group when a KIP-848 member joins.
     pub fn allows_upgrade(self) -> bool {
         matches!(self, MigrationPolicy::Upgrade | MigrationPolicy::Bidirectional)
     }
 
-    /// Whether a group becomes classic when only classic members are left.
+    /// Whether a consumer group is converted to a classic group when only classic members are left.
     pub fn allows_downgrade(self) -> bool {
         matches!(self, MigrationPolicy::Downgrade | MigrationPolicy::Bidirectional)
     }
@@ -123,14 +128,14 @@ impl MigrationPolicy {
             "disabled" => MigrationPolicy::Disabled,
             "upgrade" => MigrationPolicy::Upgrade,
             "downgrade" => MigrationPolicy::Downgrade,
-            // The catalogue lets nothing else pass.
+            // The configuration catalogue accepts only one other value, `bidirectional`.
             _ => MigrationPolicy::Bidirectional,
         }
     }
 }
 
 impl GroupsConfig {
-    /// What is in force at `node`, which was started with `statics`.
+    /// Returns the effective configuration of `node`, whose static configuration is `statics`.
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
@@ -163,33 +168,33 @@ impl GroupsConfig {
         }
     }
 
-    /// What a group has set for itself.
+    /// Returns a group's configuration overrides.
     pub(super) fn overrides(&self, group: &str) -> &BTreeMap<String, String> {
         self.topics.group_overrides(group)
     }
 
-    /// What holds for a group.
+    /// Returns the effective value of `setting` for a group.
     pub(super) fn for_group(&self, setting: BoundedGroupSetting, group: &str) -> i64 {
         setting.for_group(self.overrides(group))
     }
 
-    /// How long a member of a group of the newer protocol may be silent, in milliseconds.
+    /// Returns the effective session timeout of a consumer group (KIP-848).
     pub fn consumer_session_timeout_ms(&self, group: &str) -> i64 {
         self.consumer.session_timeout_ms.for_group(self.overrides(group))
     }
 
-    /// How often members of a group of the newer protocol should speak, in milliseconds.
+    /// Returns the effective heartbeat interval of a consumer group (KIP-848).
     pub fn consumer_heartbeat_interval_ms(&self, group: &str) -> i32 {
         let interval_ms = self.consumer.heartbeat_interval_ms.for_group(self.overrides(group));
         i32::try_from(interval_ms).unwrap_or(i32::MAX)
     }
 
-    /// How long a member of a share group may be silent, in milliseconds.
+    /// Returns the effective session timeout of a share group.
     pub fn share_session_timeout_ms(&self, group: &str) -> i64 {
         self.share.session_timeout_ms.for_group(self.overrides(group))
     }
 
-    /// How often members of a share group should speak, in milliseconds.
+    /// Returns the effective heartbeat interval of a share group.
     pub fn share_heartbeat_interval_ms(&self, group: &str) -> i32 {
         let interval_ms = self.share.heartbeat_interval_ms.for_group(self.overrides(group));
         i32::try_from(interval_ms).unwrap_or(i32::MAX)
@@ -205,7 +210,7 @@ fn read_members_max(source: &BrokerValues<'_>, name: &str) -> usize {
     usize::try_from(source.number(name)).unwrap_or(0)
 }
 
-/// Whether groups of a protocol are served.
+/// Whether `group.coordinator.rebalance.protocols` includes `protocol`.
 fn is_protocol_enabled(source: &BrokerValues<'_>, protocol: &str) -> bool {
     let protocols = source.text("group.coordinator.rebalance.protocols");
     protocols.split(',').any(|name| name.trim().eq_ignore_ascii_case(protocol))
@@ -244,7 +249,8 @@ fn consumer_config(source: &BrokerValues<'_>) -> ConsumerConfig {
     }
 }
 
-/// Kafka takes class names of its own assignors as well as their short names.
+/// Returns the short name of a built-in assignor. Like Kafka, accepts either the short name or the Java class
+/// name.
 fn assignor_name(name: &str) -> Option<&'static str> {
     match name {
         "uniform" | "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => Some("uniform"),

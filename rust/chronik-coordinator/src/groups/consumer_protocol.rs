@@ -1,4 +1,5 @@
-//! Reading and writing what consumers tell each other through a classic group.
+//! Encodes and decodes the embedded consumer protocol: the subscriptions and assignments that consumers
+//! exchange as opaque bytes in JoinGroup and SyncGroup.
 
 use bytes::Bytes;
 use chronik_wire::messages::consumer_protocol::{
@@ -7,21 +8,21 @@ use chronik_wire::messages::consumer_protocol::{
 
 /// The protocol type of consumers.
 pub(crate) const PROTOCOL_TYPE: &str = "consumer";
-/// The latest version both have.
+/// The latest supported version of both the subscription and the assignment.
 const LATEST_VERSION: i16 = 3;
 
-/// A subscription; `None` if the bytes are something else.
+/// Decodes a subscription; `None` if the bytes are invalid.
 pub(crate) fn decode_subscription(bytes: &Bytes) -> Option<ConsumerProtocolSubscription> {
     read_versioned(bytes.clone()).ok()
 }
 
-/// The version that the writer of a subscription speaks.
+/// Returns the version of an encoded subscription, clamped to the supported range.
 pub(crate) fn subscription_version(bytes: &Bytes) -> i16 {
     let head = bytes.first_chunk().map_or(0, |head| i16::from_be_bytes(*head));
     head.clamp(0, LATEST_VERSION)
 }
 
-/// An assignment; `None` if the bytes are something else. No bytes are no partitions.
+/// Decodes an assignment; `None` if the bytes are invalid. Empty bytes are an empty assignment.
 pub(crate) fn decode_assignment(bytes: &Bytes) -> Option<ConsumerProtocolAssignment> {
     if bytes.is_empty() {
         return Some(ConsumerProtocolAssignment::default());
@@ -29,7 +30,7 @@ pub(crate) fn decode_assignment(bytes: &Bytes) -> Option<ConsumerProtocolAssignm
     read_versioned(bytes.clone()).ok()
 }
 
-/// The bytes of an assignment for a consumer that speaks `version`.
+/// Encodes an assignment for a consumer that uses `version`.
 pub(crate) fn encode_assignment(assignment: &ConsumerProtocolAssignment, version: i16) -> Bytes {
     write_versioned(assignment, version).expect("topic names are short and partitions are bounded")
 }

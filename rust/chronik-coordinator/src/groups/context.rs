@@ -1,4 +1,5 @@
-//! What every step of a group may use: the configuration, the hard state, the timers, and where records and replies go.
+//! The context in which the group coordinator handles one request or timer: the configuration, the hard
+//! state, the timers, and the output that collects records and replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,19 +18,20 @@ use super::timers::{Timer, Timers};
 use super::topic_filter::PatternFilters;
 use crate::coordinator::{CoordinatorBatch, CoordinatorRecord, Inputs, OpenTransaction, Output, RequestId};
 
-/// The things a step may use, for as long as it lasts.
+/// The parts of the coordinator that are borrowed while one request or timer is handled.
 pub(crate) struct Context<'a> {
     pub(crate) config: &'a GroupsConfig,
     pub(crate) state: &'a mut GroupsState,
     pub(crate) size: &'a mut StateSize,
     pub(crate) timers: &'a mut Timers,
-    /// The version of the cluster's metadata at which each group of the newer protocol last looked at its topics.
+    /// For each consumer or share group, the offset of the metadata image against which its subscribed topics
+    /// were last checked.
     pub(crate) checked_image_offsets: &'a mut BTreeMap<Arc<str>, Offset>,
     pub(crate) pattern_filters: &'a mut PatternFilters,
-    /// When states of share-partitions were last ordered for each share group, on the broker clock, while they have not
-    /// all been reported.
+    /// For each share group with an unconfirmed initialization of share-partition state, when it was last
+    /// requested, on the broker clock.
     pub(crate) initializing_since_ms: &'a mut BTreeMap<Arc<str>, i64>,
-    /// What no record says of streams groups with members.
+    /// The soft state of streams groups that have members.
     pub(crate) streams: &'a mut BTreeMap<Arc<str>, StreamsSoftState>,
     /// The KIP-848 members, as group and member id, that must revoke all partitions at their next heartbeat.
     pub(crate) forced_revocations: &'a mut BTreeSet<(Arc<str>, Arc<str>)>,
@@ -39,13 +41,14 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Appends a record, and applies it to our own copy of the hard state.
+    /// Appends a record to the output and applies it to the leader's copy of the hard state.
     pub(crate) fn write(&mut self, record: GroupRecord) {
         self.append(&record, None);
         self.state.apply_record(record, None).expect("a record outside of transactions always applies");
     }
 
-    /// Appends an offset as part of a transaction, and applies it to our own copy of the hard state.
+    /// Appends an offset record as part of a transaction and applies it to the leader's copy of the hard
+    /// state.
     pub(crate) fn write_in_transaction(&mut self, transaction: OpenTransaction, record: GroupRecord) {
         self.append(&record, Some(transaction));
         self.state
@@ -59,18 +62,18 @@ impl Context<'_> {
         self.output.append(encoded, transaction);
     }
 
-    /// Answers a request.
+    /// Adds the reply to a request to the output.
     pub(crate) fn reply(&mut self, request_id: RequestId, reply: GroupReply) {
         self.output.replies.push((request_id, reply));
     }
 
-    /// Sets a deadline so many milliseconds from now, at least one: a deadline that has come already would be due again
-    /// and again within one input.
+    /// Sets a timer to expire in `after_ms` milliseconds. The minimum is 1 ms, because a timer that is
+    /// already due could fire endlessly within one call.
     pub(crate) fn set_timer(&mut self, group: &Arc<str>, timer: Timer, after_ms: i64) {
         self.timers.set(group, timer, self.inputs.now_ms.saturating_add(after_ms.max(1)));
     }
 
-    /// A new identity: this input's own random number as a UUID.
+    /// Formats this call's random number as a version 4 UUID.
     pub(crate) fn new_uuid(&self) -> String {
         let bits = self.inputs.random;
         let versioned = (bits & !(0xf << 76) & !(0x3 << 62)) | (0x4 << 76) | (0x2 << 62);
@@ -80,7 +83,7 @@ impl Context<'_> {
     }
 }
 
-/// What a step leads to, as it grows.
+/// Collects the records and replies that result from one request or timer.
 #[derive(Debug, Default)]
 pub(crate) struct OutputBuilder {
     batches: Vec<CoordinatorBatch>,
@@ -90,7 +93,8 @@ pub(crate) struct OutputBuilder {
 }
 
 impl OutputBuilder {
-    /// Appends to the batch at hand, or to a new one if that is full or belongs to another transaction.
+    /// Appends a record to the open batch, or starts a new batch if that one is full or belongs to a
+    /// different transaction.
     fn append(&mut self, record: CoordinatorRecord, transaction: Option<OpenTransaction>) {
         let bytes = record.bytes();
         if self.open_batch.transaction != transaction || self.open_batch_bytes + bytes > limits::BATCH_BYTES {
@@ -109,7 +113,6 @@ impl OutputBuilder {
         }
     }
 
-    /// All of it.
     pub(crate) fn into_output(mut self) -> Output<GroupReply> {
         self.close_batch();
         Output { batches: self.batches, replies: self.replies }

@@ -1,4 +1,4 @@
-//! Commands of tests that concern the members of a group: forced rebalances and evictions.
+//! Commands with which tests control the members of a group: forced rebalances and evictions.
 //!
 //! Tests: tests/api/test_group_control.py.
 
@@ -34,7 +34,8 @@ pub(super) fn rebalance(
     Ok(())
 }
 
-/// The ids of the members that have `client_id`, or of all members. Never empty.
+/// Returns the ids of the members that have `client_id`, or of all members if it is `None`. The list is never
+/// empty.
 pub(super) fn select_members(
     state: &GroupsState,
     classics: &ClassicGroups,
@@ -54,7 +55,7 @@ pub(super) fn select_members(
     Ok(selected)
 }
 
-/// The member id and client id of every member, in a group of any type.
+/// Returns the member id and client id of every member, in a group of any type.
 fn client_ids<'a>(
     state: &'a GroupsState,
     classics: &'a ClassicGroups,

@@ -1,37 +1,42 @@
-//! Every bound of the group coordinator, by name. What Kafka has as configuration is in [`super::GroupsConfig`].
+//! The fixed limits of the group coordinator. Limits that Kafka makes configurable are in
+//! [`super::GroupsConfig`].
 
-/// Groups on one partition, those that have offsets and no members included.
+/// Maximum number of groups on one coordinator partition, including groups that have only offsets.
 pub const GROUPS_MAX: usize = 100_000;
-/// Length of a group id, member id or protocol type, in bytes.
+/// Maximum length of a group id, member id or protocol type, in bytes.
 pub const NAME_BYTES_MAX: usize = chronik_metadata::limits::GROUP_ID_BYTES_MAX;
-/// Length of a client id, client host, instance id or rack, in bytes: a member id is made of one and a UUID.
+/// Maximum length of a client id, client host, instance id or rack, in bytes. It is below [`NAME_BYTES_MAX`]
+/// because a generated member id is a client id or instance id plus a UUID.
 pub const CLIENT_BYTES_MAX: usize = 2_048;
-/// Metadata of all members of a classic group over all their protocols, in bytes: its leader gets it in one answer.
+/// Maximum total size of the protocol metadata of a classic group's members, in bytes. The group leader
+/// receives the metadata in a single JoinGroup response.
 pub const GROUP_METADATA_BYTES_MAX: usize = 32 * 1024 * 1024;
-/// Metadata of one member over all its protocols, or all topics one member names, in bytes.
+/// Maximum total size of one member's protocol metadata or subscribed topic names, in bytes.
 pub const MEMBER_METADATA_BYTES_MAX: usize = 1024 * 1024;
-/// Protocols one classic member offers.
+/// Maximum number of protocols in a JoinGroup request.
 pub const PROTOCOLS_PER_MEMBER_MAX: usize = 100;
-/// Partitions a group has offsets of, those of open transactions included.
+/// Maximum number of offsets in one group, including those of open transactions.
 pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
-/// Open transactions with offsets of one group.
+/// Maximum number of open transactions with offsets in one group.
 pub const OPEN_TRANSACTIONS_PER_GROUP_MAX: usize = 10_000;
-/// Records of one batch that need not be appended together, in bytes of keys and values: well below the default
-/// `max.message.bytes`.
+/// The size at which records are split into a new batch, in bytes of keys and values. It is well below the
+/// default `max.message.bytes`.
 pub const BATCH_BYTES: usize = 512 * 1024;
-/// A record that is not appended because no batch could hold it, in bytes of key and value: Kafka's default
-/// `max.message.bytes` with room for the batch around it.
+/// Maximum size of a record's key and value, in bytes: Kafka's default `max.message.bytes`, less a margin for
+/// the batch overhead.
 pub const RECORD_BYTES_MAX: usize = 1_000_000;
-/// How long a new classic member may wait for its first rebalance, in milliseconds: its client does not heartbeat yet.
+/// How long a new classic member may wait for its first rebalance, in milliseconds. It replaces the session
+/// timeout, because the client sends no heartbeats yet.
 pub const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1000;
-/// Size of a snapshot that is read, in bytes.
+/// Maximum size of a snapshot that can be restored, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
-/// How long after a change of the cluster's topics the offsets of deleted ones go, in milliseconds: many changes make
-/// one look at the offsets.
+/// The delay between a topic change and the deletion of the offsets of deleted topics, in milliseconds. It
+/// lets one scan of the offsets cover many changes.
 pub const DELETED_TOPICS_DELAY_MS: i64 = 1_000;
-/// Expired groups whose former members are still told to rejoin; the oldest group is forgotten first.
+/// Maximum number of expired groups whose former members are still told to rejoin. The oldest group is
+/// dropped first.
 pub const EXPIRED_GROUPS_REMEMBERED_MAX: usize = 1_000;
-/// Parts of an application of Kafka Streams.
+/// Maximum number of subtopologies in a Kafka Streams topology.
 pub const SUBTOPOLOGIES_MAX: usize = 1_000;
-/// Tasks of a streams group: one record holds all that a member has.
+/// Maximum number of tasks in a streams group. All tasks of a member must fit in one record.
 pub const TASKS_PER_GROUP_MAX: i64 = 50_000;

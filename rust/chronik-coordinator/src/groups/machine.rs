@@ -1,7 +1,8 @@
-//! The leader's machine: hard state, members that wait, and deadlines, behind one interface.
+//! The group coordinator's state machine, which runs at the leader and combines the hard state, parked
+//! requests and timers.
 //!
-//! Owns who answers a call, and the order of a step: what it writes is applied to the hard state at once and leaves in
-//! the output together with the replies.
+//! It validates each request and dispatches it to the module that handles it. Records that the module writes
+//! are applied to the hard state immediately, and are returned in the output together with the replies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +25,7 @@ use super::{admin, classic_protocol, consumer, control, limits, offsets, share, 
 use crate::capacity::StateFull;
 use crate::coordinator::{Coordinator, CoordinatorState, Inputs, OpenTransaction, Output, RequestId};
 
-/// The machine of the leader of one partition of `__consumer_offsets`.
+/// The state machine at the leader of one `__consumer_offsets` partition.
 #[derive(Debug)]
 pub struct Groups {
     config: GroupsConfig,
@@ -41,17 +42,17 @@ pub struct Groups {
     forced_revocations: BTreeSet<(Arc<str>, Arc<str>)>,
     expired_groups: ExpiredGroups,
     cleanup: CleanupSchedule,
-    /// The broker clock at the last input.
+    /// The broker clock at the most recent call.
     now_ms: i64,
 }
 
 impl Groups {
-    /// The hard state, ahead of the log by what is not committed yet.
+    /// Returns the leader's copy of the hard state, which includes records that are not committed yet.
     pub fn state(&self) -> &GroupsState {
         &self.state
     }
 
-    /// Does one step, and says what it led to.
+    /// Runs `action` with a context, and returns the records and replies that it produced.
     fn with_context(
         &mut self,
         inputs: Inputs,
@@ -180,7 +181,7 @@ impl Coordinator for Groups {
     }
 }
 
-/// The error for a call that names what is too long, or no group where one is needed.
+/// Returns the error for a request in which an id or name is too long, or a required group id is empty.
 fn invalid_name_error(request: &GroupRequest) -> Option<ErrorCode> {
     let group_id = request.call.group_id().unwrap_or_default();
     if group_id.len() > limits::NAME_BYTES_MAX {
@@ -198,7 +199,7 @@ fn invalid_name_error(request: &GroupRequest) -> Option<ErrorCode> {
             | GroupCall::ShareDescribe { .. }
             | GroupCall::StreamsDescribe { .. }
     );
-    // Old clients commit to and fetch from the group without a name.
+    // Old clients use the empty group id to commit and fetch offsets, so only some APIs reject it here.
     if group_id.is_empty() && !allows_empty_group_id {
         return Some(ErrorCode::INVALID_GROUP_ID);
     }
@@ -214,7 +215,8 @@ fn invalid_name_error(request: &GroupRequest) -> Option<ErrorCode> {
     too_long.then_some(ErrorCode::INVALID_REQUEST)
 }
 
-/// Answers a call, or keeps it until others have joined or the leading member has assigned.
+/// Handles a request and adds its reply to the output. JoinGroup and SyncGroup requests may be parked
+/// instead.
 fn dispatch(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -315,7 +317,7 @@ fn on_control(
     Ok(())
 }
 
-/// A deadline of a group has come.
+/// Passes an expired timer to the module for the group's type.
 fn on_timer(ctx: &mut Context<'_>, classics: &mut ClassicGroups, name: &Arc<str>, timer: &Timer) {
     if ctx.state.consumer(name).is_some() {
         consumer::on_timer(ctx, classics, name, timer);

@@ -1,9 +1,10 @@
-//! The ways between the protocols: a classic group takes in a member of the newer protocol, and a group of the newer
-//! protocol is left to its classic members. Share groups have no way to or from another kind; a streams group takes the
-//! place of an empty classic one, and the other way round.
+//! Converts groups between types. A classic group is upgraded to a consumer group (KIP-848) when a KIP-848
+//! member joins, and a consumer group is downgraded when only classic members remain. A streams group can
+//! replace an empty classic group, and vice versa. Share groups are never converted.
 //!
-//! Behaviour: who was a member stays one, with what it had and its offsets; a classic member of a group of the newer
-//! protocol is told to join again by the errors it knows. A group without members changes over whatever the policy.
+//! A conversion keeps the members, their assignments and the committed offsets. Classic members of a consumer
+//! group are told to rejoin with the classic protocol's error codes. An empty group is converted regardless
+//! of the migration policy.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,11 +29,12 @@ use super::partitions::Partitions;
 use super::record::GroupRecord;
 use super::state::{Member, MemberState, Membership};
 
-/// Makes a group fit for a member of the newer protocol, which joins it if `is_joining`.
+/// Prepares a group for a heartbeat from a KIP-848 member, upgrading it if it is a classic group.
 ///
 /// # Errors
-/// [`ErrorCode::GROUP_ID_NOT_FOUND`]: there is no such group and the member does not join, or there is a classic one
-/// that must or can not change over. [`ErrorCode::GROUP_MAX_SIZE_REACHED`]: there is no room for another group.
+/// [`ErrorCode::GROUP_ID_NOT_FOUND`] if there is no consumer group and the member is not joining, or the id
+/// belongs to a group that cannot be upgraded. [`ErrorCode::GROUP_MAX_SIZE_REACHED`] if the limit on the
+/// number of groups is reached.
 pub(crate) fn ensure_consumer_group(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -77,7 +79,8 @@ pub(crate) fn ensure_consumer_group(
     Ok(())
 }
 
-/// Ends a classic group, if there is one, but for its offsets: whoever waits in it has to join again.
+/// Deletes the classic group with this id, if there is one, but keeps its offsets. Parked requests fail with
+/// REBALANCE_IN_PROGRESS, so that their members rejoin.
 pub(crate) fn delete_classic_group(ctx: &mut Context<'_>, classics: &mut ClassicGroups, group: &Arc<str>) {
     if let Some(mut classic) = classics.remove(group) {
         classic.reject_parked_requests(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
@@ -88,10 +91,10 @@ pub(crate) fn delete_classic_group(ctx: &mut Context<'_>, classics: &mut Classic
     }
 }
 
-/// Whether there is room for another group.
+/// Checks that another group may be created on this partition.
 ///
 /// # Errors
-/// [`ErrorCode::GROUP_MAX_SIZE_REACHED`].
+/// [`ErrorCode::GROUP_MAX_SIZE_REACHED`] if the limit on the number of groups is reached.
 pub(crate) fn check_group_limit(
     ctx: &Context<'_>,
     classics: &ClassicGroups,
@@ -104,8 +107,8 @@ pub(crate) fn check_group_limit(
     Err((ErrorCode::GROUP_MAX_SIZE_REACHED, message))
 }
 
-/// The members of a classic group as those of the other protocol; `None` if some are no consumers, or have from an
-/// assignor of their own what would be lost.
+/// Converts the members of a classic group to consumer group members. Returns `None` if they are not
+/// consumers, or if an assignment has user data from a custom assignor, which the conversion would lose.
 fn convert_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc<str>, Member)>> {
     if !classic.uses_consumer_protocol() {
         return None;
@@ -139,7 +142,7 @@ fn convert_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc
     Some(members)
 }
 
-/// What is recorded of a member that speaks the classic protocol.
+/// Returns the metadata that is stored for a classic member of a consumer group.
 pub(crate) fn classic_metadata(
     session_timeout_ms: i32,
     protocols: &[(String, Bytes)],
@@ -154,14 +157,14 @@ pub(crate) fn classic_metadata(
     }
 }
 
-/// Topic names as they are recorded: in order, each once.
+/// Sorts topic names and removes duplicates, which is the form in which they are stored.
 pub(crate) fn sort_and_dedup(mut names: Vec<String>) -> Vec<String> {
     names.sort();
     names.dedup();
     names
 }
 
-/// Partitions that consumers know by their topics' names, as far as the topics exist.
+/// Converts partitions from topic names to topic ids, omitting topics that do not exist.
 pub(crate) fn resolve_topic_ids(image: &MetaImage, partitions: &[TopicPartition]) -> Partitions {
     let lists = partitions
         .iter()
@@ -169,7 +172,7 @@ pub(crate) fn resolve_topic_ids(image: &MetaImage, partitions: &[TopicPartition]
     Partitions::from_lists(lists)
 }
 
-/// The bytes that tell a classic member what it has, in the version it speaks.
+/// Encodes a classic member's assignment in the consumer protocol version that the member uses.
 pub(crate) fn assignment_bytes(image: &MetaImage, member: &Member) -> Bytes {
     let list = |(topic, partitions): (_, &std::collections::BTreeSet<i32>)| {
         image.topic_by_id(topic).map(|topic| TopicPartition {
@@ -197,8 +200,8 @@ fn write_members(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, members: V
         ctx.write(GroupRecord::Target { group: group(), member: id.clone(), value: Some(target) });
         ctx.write(GroupRecord::Current { group: group(), member: id, value: Some(current) });
     }
-    // Without the hash of its topics the group's epoch rises at the first look at them: a leading member may have left
-    // partitions to nobody, the coordinator does not.
+    // Leave the metadata hash at 0, so that the first check of the topics bumps the group epoch. The classic
+    // group's leader may have left partitions unassigned, and a new target assignment covers them.
     let value = Some(ConsumerGroupMetadataValue { epoch, metadata_hash: 0 });
     ctx.write(GroupRecord::Epoch { group: group.clone(), value });
     let value = Some(ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch: epoch });
@@ -208,7 +211,7 @@ fn write_members(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, members: V
     }
 }
 
-/// Whether a group becomes classic when these members are gone.
+/// Whether the consumer group should be downgraded to a classic group once the `leaving` members are removed.
 pub(crate) fn should_downgrade_without(ctx: &Context<'_>, group: &Arc<str>, leaving: &[Arc<str>]) -> bool {
     let Some(consumer) = ctx.state.consumer(group) else { return false };
     let mut remaining = consumer.members.iter().filter(|(id, _)| !leaving.contains(id)).peekable();
@@ -219,7 +222,8 @@ pub(crate) fn should_downgrade_without(ctx: &Context<'_>, group: &Arc<str>, leav
         && count <= ctx.config.classic.members_max
 }
 
-/// Makes a group of the newer protocol a classic one of its members but for `leaving`, who are all classic.
+/// Converts a consumer group to a classic group without the `leaving` members, and starts a rebalance. All
+/// other members must be classic members.
 pub(crate) fn downgrade_to_classic(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -264,7 +268,7 @@ fn to_classic_member(image: &MetaImage, member: &Member) -> ClassicMember {
     }
 }
 
-/// Makes room for a classic group where one of the newer protocol has no members left. Its offsets stay.
+/// Deletes an empty consumer group so that a classic group can use its id. The offsets are kept.
 pub(crate) fn delete_empty_consumer_group(ctx: &mut Context<'_>, group: &Arc<str>) {
     let Some(existing) = ctx.state.group(group) else { return };
     let records = offsets::group_tombstones(group, existing);

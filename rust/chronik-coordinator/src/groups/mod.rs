@@ -1,18 +1,25 @@
-//! The group coordinator: consumer groups of both protocols, share groups, streams groups, and committed offsets.
+//! The group coordinator: classic groups, consumer groups, share groups, streams groups and committed
+//! offsets.
 //!
-//! The hard state, [`GroupsState`], is what a partition of `__consumer_offsets` says: offsets, classic groups at their
-//! last settled generation, and groups of the newer protocols (KIP-848, KIP-932 and KIP-1071) whole. The leader's
-//! machine, [`Groups`], adds what no log has: sessions, members that wait for each other, a classic rebalance under
-//! way.
+//! The hard state, [`GroupsState`], is built from one partition of `__consumer_offsets`. It holds the
+//! offsets, each classic group as of its last completed rebalance, and the full state of consumer groups
+//! (KIP-848), share groups (KIP-932) and streams groups (KIP-1071). The leader's state machine, [`Groups`],
+//! adds the soft state: session timers, parked requests and classic rebalances in progress.
 //!
-//! The modules: [`request`] and [`config`] are the interface; `machine` gives each call to whom it concerns, with a
-//! `context` in which it writes and answers; `record` knows Kafka's record layouts; `state` is the hard state;
-//! `classic` and `consumer` are the groups of the two protocols, `classic_groups` all of the classic ones, `classic_protocol`
-//! the requests that both kinds answer, `migrate` the ways between them; `share` are the groups that share partitions,
-//! `streams` the applications of Kafka Streams; `offsets` commits, reads, deletes and expires; `admin` lists, describes
-//! and deletes; `cleanup` sees to what goes by itself; `timers` serves them all; `control` holds the commands of tests.
+//! - [`request`] and [`config`] are the public interface.
+//! - `machine` dispatches each request, with a `context` that collects records and replies, and runs the
+//!   `timers`.
+//! - `record` implements Kafka's record formats, and `state` is the hard state.
+//! - `classic`, `consumer`, `share` and `streams` implement the four group types, and `migrate` converts
+//!   between them.
+//! - `classic_groups` holds all classic groups, and `classic_protocol` routes requests of the classic
+//!   protocol.
+//! - `offsets` commits, fetches, deletes and expires offsets.
+//! - `admin` lists, describes and deletes groups.
+//! - `cleanup` schedules offset expiry and the cleanup after topic deletions.
+//! - `control` implements the commands that tests use.
 //!
-//! What must not happen here: asking a clock, drawing randomness, or knowing that there are other partitions.
+//! This code never reads a clock, draws random numbers or accesses other coordinator partitions.
 
 mod admin;
 mod classic;

@@ -1,14 +1,15 @@
-//! Sets of partitions, as assignments need them: of topics, and of subtopologies, whose partitions are tasks.
+//! Sets of partitions for assignments. They are keyed by topic or, for the tasks of a streams group, by
+//! subtopology.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_wire::messages::group_records::AssignedTopicPartitions;
 use chronik_wire::types::TopicId;
 
-/// Partitions by topic.
+/// A set of partitions, keyed by topic id.
 pub(crate) type Partitions = PartitionSet<TopicId>;
 
-/// Partitions by what they are partitions of. Nothing has an empty set.
+/// A set of partition numbers, grouped by a key such as a topic id. No key maps to an empty set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PartitionSet<K>(BTreeMap<K, BTreeSet<i32>>);
 
@@ -19,12 +20,12 @@ impl<K> Default for PartitionSet<K> {
 }
 
 impl Partitions {
-    /// The set that a record lists.
+    /// Builds the set from the lists in a record.
     pub(crate) fn from_record(lists: &[AssignedTopicPartitions]) -> Partitions {
         Partitions::from_lists(lists.iter().map(|list| (list.topic_id, list.partitions.as_slice())))
     }
 
-    /// The set as a record lists it: in order, so that equal sets have equal bytes.
+    /// Converts the set to the lists of a record. The lists are sorted, so equal sets encode to equal bytes.
     pub(crate) fn to_record(&self) -> Vec<AssignedTopicPartitions> {
         let list = |(topic_id, partitions): (&TopicId, &BTreeSet<i32>)| AssignedTopicPartitions {
             topic_id: *topic_id,
@@ -33,63 +34,59 @@ impl Partitions {
         self.0.iter().map(list).collect()
     }
 
-    /// By topic.
+    /// Iterates over the topics, each with its partitions.
     pub(crate) fn topics(&self) -> impl Iterator<Item = (TopicId, &BTreeSet<i32>)> + '_ {
         self.0.iter().map(|(topic, partitions)| (*topic, partitions))
     }
 }
 
 impl<K: Ord + Clone> PartitionSet<K> {
-    /// The set that a record or a request lists.
+    /// Builds the set from the lists in a record or request.
     pub(crate) fn from_lists<'a>(lists: impl IntoIterator<Item = (K, &'a [i32])>) -> Self {
         let flatten =
             |(key, list): (K, &'a [i32])| list.iter().map(move |partition| (key.clone(), *partition));
         lists.into_iter().flat_map(flatten).collect()
     }
 
-    /// Whether there are none.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// How many there are.
+    /// Returns the number of partitions across all keys.
     pub(crate) fn len(&self) -> usize {
         self.0.values().map(BTreeSet::len).sum()
     }
 
-    /// Whether this one is among them.
     pub(crate) fn contains(&self, key: &K, partition: i32) -> bool {
         self.0.get(key).is_some_and(|partitions| partitions.contains(&partition))
     }
 
-    /// Adds one.
     pub(crate) fn insert(&mut self, key: K, partition: i32) {
         self.0.entry(key).or_default().insert(partition);
     }
 
-    /// All of them, in order.
+    /// Iterates over all partitions, sorted by key and partition number.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (K, i32)> + '_ {
         self.0
             .iter()
             .flat_map(|(key, partitions)| partitions.iter().map(|partition| (key.clone(), *partition)))
     }
 
-    /// By what they are partitions of.
+    /// Iterates over the keys, each with its partitions.
     pub(crate) fn lists(&self) -> impl Iterator<Item = (&K, &BTreeSet<i32>)> + '_ {
         self.0.iter()
     }
 
-    /// Those that satisfy a condition.
+    /// Returns the partitions for which `keep` is true.
     pub(crate) fn filtered(&self, mut keep: impl FnMut(&K, i32) -> bool) -> Self {
         self.iter().filter(|(key, partition)| keep(key, *partition)).collect()
     }
 
-    /// Those of both sets.
     pub(crate) fn union(&self, other: &Self) -> Self {
         self.iter().chain(other.iter()).collect()
     }
 
-    /// Whether some partition is in both sets.
+    /// Whether at least one partition is in both sets.
     pub(crate) fn intersects(&self, other: &Self) -> bool {
         self.iter().any(|(key, partition)| other.contains(&key, partition))
     }

@@ -1,8 +1,9 @@
-//! Groups as records of `__consumer_offsets`, in Kafka's layout.
+//! Encodes and decodes the records of `__consumer_offsets`, in Kafka's format.
 //!
-//! A key begins with a 16-bit record type, a value with its 16-bit version. Owns which versions are written, and that
-//! what Kafka may write there besides (partition metadata of early consumer and streams groups) is passed over.
-//! Records of share groups and of streams groups are declared with them.
+//! A key starts with a 16-bit record type, and a value with a 16-bit version. This module chooses the
+//! versions to write. Other record types that Kafka may write to this topic, such as the partition metadata
+//! of early consumer and streams groups, decode to `None`. The records of share groups and streams groups are
+//! declared in those modules.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -33,37 +34,37 @@ const TARGET_MEMBER: i16 = 7;
 const CURRENT_MEMBER: i16 = 8;
 const PATTERN: i16 = 16;
 
-/// The last versions that are not flexible: what Kafka writes.
+/// The last non-flexible versions, which Kafka writes.
 const CLASSIC_GROUP_VERSION: i16 = 3;
 const OFFSET_VERSION: i16 = 3;
-/// The versions that are flexible. Another writer may have used their room for longer strings.
+/// The flexible versions. They allow longer strings, which a record from another writer may contain.
 const CLASSIC_GROUP_FLEXIBLE: i16 = 4;
 const OFFSET_FLEXIBLE: i16 = 4;
-/// The one version of an offset with an expiry of its own.
+/// The only version of the offset value that has an expiry time.
 const OFFSET_WITH_EXPIRY: i16 = 1;
 
-/// One record: what it is about, and what is so of it from now on. `None` deletes it.
+/// A decoded record. A `value` of `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum GroupRecord {
     /// A committed offset.
     Offset { group: Arc<str>, topic: Arc<str>, partition: i32, value: Option<OffsetCommitValue> },
     /// A classic group.
     Classic { group: Arc<str>, value: Option<GroupMetadataValue> },
-    /// The epoch of a consumer group; without it the group is gone.
+    /// The epoch of a consumer group. Its tombstone deletes the group.
     Epoch { group: Arc<str>, value: Option<ConsumerGroupMetadataValue> },
-    /// What a member says of itself.
+    /// A consumer group member's metadata, such as its client id and subscription.
     Member { group: Arc<str>, member: Arc<str>, value: Option<ConsumerGroupMemberMetadataValue> },
     /// The epoch of the target assignment.
     TargetEpoch { group: Arc<str>, value: Option<ConsumerGroupTargetAssignmentMetadataValue> },
-    /// A member's target.
+    /// A member's target assignment.
     Target { group: Arc<str>, member: Arc<str>, value: Option<ConsumerGroupTargetAssignmentMemberValue> },
-    /// A member's present assignment.
+    /// A member's current assignment.
     Current { group: Arc<str>, member: Arc<str>, value: Option<ConsumerGroupCurrentMemberAssignmentValue> },
-    /// The topics a pattern matches.
+    /// The topics that a subscription pattern matches.
     Pattern { group: Arc<str>, pattern: Arc<str>, value: Option<ConsumerGroupRegularExpressionValue> },
-    /// Anything about a share group.
+    /// A record of a share group.
     Share(ShareGroupRecord),
-    /// Anything about a streams group.
+    /// A record of a streams group.
     Streams(StreamsGroupRecord),
 }
 
@@ -80,7 +81,7 @@ impl From<StreamsGroupRecord> for GroupRecord {
 }
 
 impl GroupRecord {
-    /// The group it is about.
+    /// Returns the id of the group that the record belongs to.
     pub(crate) fn group(&self) -> &Arc<str> {
         match self {
             GroupRecord::Offset { group, .. }
@@ -96,12 +97,11 @@ impl GroupRecord {
         }
     }
 
-    /// Whether a record that was encoded here is a committed offset.
+    /// Whether a record written by [`GroupRecord::encode`] is an offset record. Checks only the record type.
     pub(crate) fn is_offset(record: &CoordinatorRecord) -> bool {
         record.key.starts_with(&OFFSET.to_be_bytes())
     }
 
-    /// The record as it is appended.
     pub(crate) fn encode(&self) -> CoordinatorRecord {
         let text = |part: &Arc<str>| part.to_string();
         match self {
@@ -142,17 +142,17 @@ impl GroupRecord {
         }
     }
 
-    /// Whether a batch can hold the record, and every replica read it: decoding bounds the memory that small parts
-    /// take.
+    /// Whether the record fits in a batch and every replica can decode it. The decoder limits the memory that
+    /// it allocates, so a record with very many small elements can fail to decode.
     pub(crate) fn can_be_stored(&self) -> bool {
         let record = self.encode();
         record.bytes() <= limits::RECORD_BYTES_MAX && GroupRecord::decode(&record).is_ok()
     }
 
-    /// Reads a record; `None` for a type that says nothing about our groups.
+    /// Decodes a record; returns `None` if its type is unknown.
     ///
     /// # Errors
-    /// Key or value do not decode.
+    /// The key or the value does not decode.
     pub(crate) fn decode(record: &CoordinatorRecord) -> Result<Option<GroupRecord>, DecodeError> {
         let mut key = Reader::new(record.key.clone());
         let kind = key.read_i16()?;
@@ -220,7 +220,8 @@ impl GroupRecord {
     }
 }
 
-/// The oldest version that has room for everything the value says.
+/// Chooses the version for an offset value: 1 if it has an expiry time, 4 if it has a topic id or very long
+/// metadata, and otherwise 3.
 fn offset_version(value: &OffsetCommitValue) -> i16 {
     if value.expire_timestamp != -1 {
         OFFSET_WITH_EXPIRY
@@ -231,7 +232,7 @@ fn offset_version(value: &OffsetCommitValue) -> i16 {
     }
 }
 
-/// The oldest version that has room for everything the value says.
+/// Chooses the version for a classic group's value: the flexible one only if a string requires it.
 fn classic_version(value: &GroupMetadataValue) -> i16 {
     let group_strings = [Some(&value.protocol_type), value.protocol.as_ref(), value.leader.as_ref()];
     let member_strings = value.members.iter().flat_map(|member| {
@@ -244,7 +245,7 @@ fn classic_version(value: &GroupMetadataValue) -> i16 {
     }
 }
 
-/// Whether a string fits a version that is not flexible.
+/// Whether a string fits the 16-bit length prefix of non-flexible versions.
 fn fits_non_flexible(text: &str) -> bool {
     i16::try_from(text.len()).is_ok()
 }
@@ -257,7 +258,7 @@ fn split_member_key(key: ConsumerGroupMemberKey) -> (Arc<str>, Arc<str>) {
     (key.group_id.into(), key.member_id.into())
 }
 
-/// A record with its type before the key and its version before the value.
+/// Encodes a record, prefixing the key with the record type and the value with its version.
 pub(super) fn encode_record<K: Message, V: Message>(
     kind: i16,
     key: &K,
@@ -277,20 +278,20 @@ fn encode_with_prefix<M: Message>(prefix: i16, message: &M, version: i16) -> Byt
     writer.finish().concat().into()
 }
 
-/// A key behind its type, to its end.
+/// Decodes a message from the rest of a key or value, after the type or version prefix.
 ///
 /// # Errors
-/// It does not decode.
+/// The message does not decode, or bytes are left over.
 pub(super) fn decode_remaining<M: Message>(mut reader: Reader, version: i16) -> Result<M, DecodeError> {
     let message = M::decode(&mut reader, version)?;
     reader.finish()?;
     Ok(message)
 }
 
-/// A value in one of some versions, if there is one.
+/// Decodes a version-prefixed value; returns `None` for a tombstone. `what` names the value in errors.
 ///
 /// # Errors
-/// It does not decode.
+/// The version is not in `versions`, or the value does not decode.
 pub(super) fn decode_value<M: Message>(
     value: Option<&Bytes>,
     what: &'static str,

@@ -1,7 +1,8 @@
-//! What the group coordinator is asked, and what it answers: Kafka's messages, one group at a time.
+//! The requests and replies of the group coordinator. Most are Kafka's messages, restricted to one group.
 //!
-//! Where a Kafka request names several groups (OffsetFetch, DescribeGroups, DeleteGroups, ...) its handler splits it
-//! and joins the answers, since the groups may live on several partitions.
+//! If a Kafka request covers several groups (such as OffsetFetch, DescribeGroups or DeleteGroups), its
+//! handler splits it and merges the replies, because the groups may belong to different coordinator
+//! partitions.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::consumer_group_describe::DescribedGroup as DescribedConsumerGroup;
@@ -27,123 +28,127 @@ use chronik_wire::types::TopicId;
 
 use super::topic_filter::TopicFilter;
 
-/// A call, and who makes it.
+/// A call to the group coordinator, together with the client that makes it.
 #[derive(Debug, Clone)]
 pub struct GroupRequest {
-    /// What is asked.
+    /// The operation to perform.
     pub call: GroupCall,
-    /// Who asks.
+    /// The client that sent the request.
     pub caller: Caller,
 }
 
-/// Who makes a call.
+/// The client that sent a request.
 #[derive(Debug, Clone, Default)]
 pub struct Caller {
-    /// The version of the Kafka request: some answers depend on it.
+    /// The API version of the Kafka request, on which some responses depend.
     pub version: i16,
-    /// The client's name for itself, empty if it has none.
+    /// The client id from the request header; empty if there is none.
     pub client_id: String,
-    /// Where it calls from, as Kafka shows it: `/127.0.0.1`.
+    /// The client's address in Kafka's format, such as `/127.0.0.1`.
     pub client_host: String,
-    /// The topics that it may know of.
+    /// The topics that the client is authorized to describe.
     pub topics: TopicFilter,
 }
 
-/// What the coordinator of a group can be asked.
+/// The operations of the group coordinator.
 #[derive(Debug, Clone, PartialEq)]
 pub enum GroupCall {
-    /// Become a member, or join the next generation.
+    /// Join a group or its next generation (classic protocol).
     Join(JoinGroupRequest),
-    /// Hand in or fetch the assignment of a generation.
+    /// Send or fetch the assignments of a generation (classic protocol).
     Sync(SyncGroupRequest),
-    /// Stay a member.
+    /// Keep a member's session alive (classic protocol).
     Heartbeat(HeartbeatRequest),
-    /// Stop being a member.
+    /// Leave a group (classic protocol).
     Leave(LeaveGroupRequest),
-    /// Commit offsets. Topics have names, whatever the version.
+    /// Commit offsets. The handler fills in topic names for versions that use topic ids.
     OffsetCommit(OffsetCommitRequest),
     /// Commit offsets as part of a transaction.
     TxnOffsetCommit(TxnOffsetCommitRequest),
-    /// Read committed offsets of one group. Topics have names, whatever the version.
+    /// Fetch the committed offsets of one group. The handler fills in topic names for versions that use topic
+    /// ids.
     OffsetFetch {
-        /// The group and the partitions; no list of topics means all of them.
+        /// The group and the partitions. A topic list of `None` selects all topics.
         group: OffsetFetchRequestGroup,
-        /// Whether offsets of open transactions are an error.
+        /// Whether to return UNSTABLE_OFFSET_COMMIT for partitions with an offset in an open transaction.
         require_stable: bool,
-        /// The metadata that the coordinator has is current: a topic that is not in it does not exist.
+        /// Whether the coordinator's metadata image is known to be up to date, so that a topic missing from
+        /// it does not exist.
         metadata_is_current: bool,
     },
-    /// Forget offsets.
+    /// Delete offsets.
     OffsetDelete(OffsetDeleteRequest),
-    /// Forget a group.
+    /// Delete an empty group.
     DeleteGroup {
-        /// The group.
+        /// The group to delete.
         group_id: String,
     },
     /// Describe a classic group.
     Describe {
-        /// The group.
+        /// The group to describe.
         group_id: String,
     },
     /// List the groups of this partition.
     List {
-        /// States to list, without regard to case; empty for all.
+        /// The states to list, compared case-insensitively; empty for all.
         states_filter: Vec<String>,
-        /// Types to list, without regard to case; empty for all.
+        /// The group types to list, compared case-insensitively; empty for all.
         types_filter: Vec<String>,
     },
-    /// Everything a member of the newer protocol (KIP-848) has to say.
+    /// Join, stay in or leave a consumer group (KIP-848).
     ConsumerHeartbeat(ConsumerGroupHeartbeatRequest),
-    /// Describe a group of the newer protocol.
+    /// Describe a consumer group (KIP-848).
     ConsumerDescribe {
-        /// The group.
+        /// The group to describe.
         group_id: String,
     },
-    /// Everything a member of a share group (KIP-932) has to say.
+    /// Join, stay in or leave a share group (KIP-932).
     ShareHeartbeat(ShareGroupHeartbeatRequest),
     /// Describe a share group.
     ShareDescribe {
-        /// The group.
+        /// The group to describe.
         group_id: String,
     },
-    /// Everything a member of a streams group (KIP-1071) has to say.
+    /// Join, stay in or leave a streams group (KIP-1071).
     StreamsHeartbeat {
-        /// What it says.
+        /// The member's heartbeat.
         request: StreamsGroupHeartbeatRequest,
-        /// What came of what the answer to the same heartbeat asked for: empty if all went well.
+        /// `None` on the first call. When the handler repeats the heartbeat after creating the requested
+        /// internal topics, the errors from creating them; empty on success.
         creation_errors: Option<String>,
     },
     /// Describe a streams group.
     StreamsDescribe {
-        /// The group.
+        /// The group to describe.
         group_id: String,
     },
-    /// What became of states that were ordered by a [`ShareInitRequest`] or a [`GroupCall::ShareResetStates`].
+    /// Report the result of the initialization that a [`ShareInitRequest`] or a
+    /// [`GroupCall::ShareResetStates`] started.
     ShareInitDone(ShareInitReport),
-    /// Say which share-partitions of a group have states.
+    /// List the share-partitions of a group whose state is initialized.
     ShareListInitialized {
-        /// The group.
+        /// The share group's id.
         group_id: String,
     },
-    /// Begin states of an empty share group somewhere else.
+    /// Start to reinitialize share-partitions of an empty share group, for AlterShareGroupOffsets.
     ShareResetStates {
-        /// The group; it need not exist.
+        /// The share group's id. The group is created if it does not exist.
         group_id: String,
-        /// The partitions.
+        /// The partitions to reinitialize.
         topics: Vec<ShareTopicPartitions>,
     },
-    /// Order that states of an empty share group be forgotten.
+    /// Start to delete the share-partition state of an empty share group.
     ShareDeleteStates {
-        /// The group.
+        /// The share group's id.
         group_id: String,
-        /// The topics; none for all.
+        /// The topics whose state to delete; `None` for all.
         topics: Option<Vec<TopicId>>,
     },
-    /// States are forgotten.
+    /// Report that the share coordinators have deleted the state.
     ShareStatesDeleted {
-        /// The group.
+        /// The share group's id.
         group_id: String,
-        /// The topics of which no state is left.
+        /// The topics whose state has been deleted completely.
         topics: Vec<TopicId>,
     },
     /// A command from the process that embeds the broker. No Kafka request maps to it.
@@ -155,12 +160,12 @@ pub enum GroupCall {
 pub enum GroupControl {
     /// Make the members of a consumer group give up their partitions and receive them again.
     Rebalance {
-        /// The group.
+        /// The group to rebalance.
         group_id: String,
     },
     /// Remove members as if their sessions had expired.
     Evict {
-        /// The group.
+        /// The group to remove the members from.
         group_id: String,
         /// The client id of the members; `None` for all members.
         client_id: Option<String>,
@@ -185,94 +190,98 @@ pub enum GroupControlError {
     NotAConsumerGroup,
 }
 
-/// States that share coordinators are to begin before members can read.
+/// Share-partition state that the share coordinators must initialize before members can fetch.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShareInitRequest {
-    /// The epoch of the states.
+    /// The state epoch to initialize the partitions with.
     pub state_epoch: i32,
-    /// The partitions.
+    /// The partitions to initialize.
     pub topics: Vec<ShareTopicPartitions>,
 }
 
-/// What became of states that were to begin.
+/// The result of initializing share-partition state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ShareInitReport {
-    /// The group.
+    /// The share group's id.
     pub group_id: String,
-    /// The member whose heartbeat ordered them, if one did: it is answered with what it then has.
+    /// The member whose heartbeat triggered the initialization, if any. The reply is that member's updated
+    /// heartbeat response.
     pub member_id: Option<String>,
-    /// Those that have begun.
+    /// The partitions that were initialized.
     pub initialized: Vec<ShareTopicPartitions>,
-    /// Those that could not begin.
+    /// The partitions that could not be initialized.
     pub failed: Vec<ShareTopicPartitions>,
 }
 
-/// What the coordinator answers, in the shape of the call.
+/// The coordinator's reply to a [`GroupCall`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum GroupReply {
-    /// Answer to [`GroupCall::Join`].
+    /// Reply to [`GroupCall::Join`].
     Join(JoinGroupResponse),
-    /// Answer to [`GroupCall::Sync`].
+    /// Reply to [`GroupCall::Sync`].
     Sync(SyncGroupResponse),
-    /// Answer to [`GroupCall::Heartbeat`].
+    /// Reply to [`GroupCall::Heartbeat`].
     Heartbeat(HeartbeatResponse),
-    /// Answer to [`GroupCall::Leave`].
+    /// Reply to [`GroupCall::Leave`].
     Leave(LeaveGroupResponse),
-    /// Answer to [`GroupCall::OffsetCommit`].
+    /// Reply to [`GroupCall::OffsetCommit`].
     OffsetCommit(OffsetCommitResponse),
-    /// Answer to [`GroupCall::TxnOffsetCommit`].
+    /// Reply to [`GroupCall::TxnOffsetCommit`].
     TxnOffsetCommit(TxnOffsetCommitResponse),
-    /// Answer to [`GroupCall::OffsetFetch`].
+    /// Reply to [`GroupCall::OffsetFetch`].
     OffsetFetch {
-        /// The answer.
+        /// The group's part of the OffsetFetch response.
         response: OffsetFetchResponseGroup,
-        /// Some offsets are of topics that this coordinator does not know under their names: ask again with current
-        /// metadata.
+        /// Whether some offsets have a topic id that does not match the coordinator's metadata image. If so,
+        /// the handler must bring the image up to date and repeat the call.
         needs_current_metadata: bool,
     },
-    /// Answer to [`GroupCall::OffsetDelete`].
+    /// Reply to [`GroupCall::OffsetDelete`].
     OffsetDelete(OffsetDeleteResponse),
-    /// Answer to [`GroupCall::DeleteGroup`].
+    /// Reply to [`GroupCall::DeleteGroup`].
     DeleteGroup(ErrorCode),
-    /// Answer to [`GroupCall::Describe`].
+    /// Reply to [`GroupCall::Describe`].
     Describe(DescribedGroup),
-    /// Answer to [`GroupCall::List`].
+    /// Reply to [`GroupCall::List`].
     List(Vec<ListedGroup>),
-    /// Answer to [`GroupCall::ConsumerHeartbeat`].
+    /// Reply to [`GroupCall::ConsumerHeartbeat`].
     ConsumerHeartbeat(ConsumerGroupHeartbeatResponse),
-    /// Answer to [`GroupCall::ConsumerDescribe`].
+    /// Reply to [`GroupCall::ConsumerDescribe`].
     ConsumerDescribe(DescribedConsumerGroup),
-    /// Answer to [`GroupCall::ShareHeartbeat`] and [`GroupCall::ShareInitDone`].
+    /// Reply to [`GroupCall::ShareHeartbeat`] and [`GroupCall::ShareInitDone`].
     ShareHeartbeat {
-        /// The answer.
+        /// The response for the member.
         response: ShareGroupHeartbeatResponse,
-        /// What the share coordinators are to do first; [`GroupCall::ShareInitDone`] tells of it and has the newer answer.
+        /// State that must be initialized first. The handler reports the result with
+        /// [`GroupCall::ShareInitDone`], whose reply replaces this response.
         initialize: Option<ShareInitRequest>,
     },
-    /// Answer to [`GroupCall::ShareDescribe`].
+    /// Reply to [`GroupCall::ShareDescribe`].
     ShareDescribe(DescribedShareGroup),
-    /// Answer to [`GroupCall::StreamsHeartbeat`].
+    /// Reply to [`GroupCall::StreamsHeartbeat`].
     StreamsHeartbeat {
-        /// The answer.
+        /// The response for the member.
         response: StreamsGroupHeartbeatResponse,
-        /// The topics are not as the application needs them: whoever called makes sure that this node knows the
-        /// cluster's topics of now, creates these internal ones, and calls again. Nothing has happened before.
+        /// Set if the topics do not match the application's topology, in which case the heartbeat has had no
+        /// effect. The handler must bring this node's metadata up to date, create these internal topics, and
+        /// repeat the call.
         topics_to_create: Option<Vec<TopicInfo>>,
     },
-    /// Answer to [`GroupCall::StreamsDescribe`].
+    /// Reply to [`GroupCall::StreamsDescribe`].
     StreamsDescribe(DescribedStreamsGroup),
-    /// Answer to [`GroupCall::ShareListInitialized`]: nothing for a group that does not exist.
+    /// Reply to [`GroupCall::ShareListInitialized`]. The list is empty if the group does not exist.
     ShareListInitialized(Result<Vec<ShareTopicPartitions>, ErrorCode>),
-    /// Answer to [`GroupCall::ShareResetStates`]: the epoch that the states are to begin with.
+    /// Reply to [`GroupCall::ShareResetStates`]: the state epoch to initialize the partitions with.
     ShareResetStates(Result<i32, ErrorCode>),
-    /// Answer to [`GroupCall::ShareDeleteStates`], with the partitions, and to [`GroupCall::ShareStatesDeleted`].
+    /// Reply to [`GroupCall::ShareDeleteStates`], with the partitions to delete, and to
+    /// [`GroupCall::ShareStatesDeleted`].
     ShareDeleteStates(Result<Vec<ShareTopicPartitions>, ErrorCode>),
-    /// Answer to [`GroupCall::Control`].
+    /// Reply to [`GroupCall::Control`].
     Control(Result<(), GroupControlError>),
 }
 
 impl GroupCall {
-    /// The group the call is about; none for a list of groups.
+    /// Returns the id of the group that the call addresses; `None` for calls that cover all groups.
     pub fn group_id(&self) -> Option<&str> {
         match self {
             GroupCall::Join(request) => Some(&request.group_id),
@@ -303,8 +312,8 @@ impl GroupCall {
         }
     }
 
-    /// The answer in this call's shape that says nothing but `error`. A list of groups has no room for an error and is
-    /// empty: its handler says what went wrong.
+    /// Builds the reply that fails this call with `error`. The reply to `List` has no error field and is
+    /// empty, so its handler must report the error itself.
     pub fn error_reply(&self, error: ErrorCode) -> GroupReply {
         match self {
             GroupCall::Join(request) => GroupReply::Join(JoinGroupResponse {
@@ -387,7 +396,7 @@ impl GroupCall {
     }
 }
 
-/// Every partition of a commit with the same error.
+/// Builds an OffsetCommit response with the same error for every partition.
 pub(crate) fn commit_error_response(request: &OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| OffsetCommitResponseTopic {
         name: topic.name.clone(),
@@ -404,7 +413,7 @@ pub(crate) fn commit_error_response(request: &OffsetCommitRequest, error: ErrorC
     OffsetCommitResponse { topics: topics.collect(), ..Default::default() }
 }
 
-/// Every partition of a transaction's commit with the same error.
+/// Builds a TxnOffsetCommit response with the same error for every partition.
 pub fn txn_commit_error_response(
     request: &TxnOffsetCommitRequest,
     error: ErrorCode,

@@ -1,7 +1,7 @@
-//! The size of the groups' state, and which calls still fit. See [`crate::capacity`].
+//! Tracks the size of the groups' state and decides whether a call still fits. See [`crate::capacity`].
 //!
-//! Measuring a group costs time in proportion to its size, so a write only raises an upper bound and marks its group.
-//! The marked groups are measured when that bound reaches the limit.
+//! Measuring a group takes time proportional to its size, so a write only raises an upper bound and marks its
+//! group as changed. The changed groups are measured when that bound reaches the limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use super::request::GroupCall;
 use super::state::{GroupsState, RECORD_OVERHEAD_BYTES, offset_bytes};
 use crate::capacity::{Growth, StateFull};
 
-/// What the leader knows of the size of its state.
+/// The leader's estimate of the size of its state.
 #[derive(Debug, Default)]
 pub(crate) struct StateSize {
     /// The size of each group when it was last measured.
     measured: BTreeMap<Arc<str>, usize>,
     measured_bytes: usize,
-    /// The groups that have changed since.
+    /// The groups that have changed since they were last measured.
     changed: BTreeSet<Arc<str>>,
-    /// The most that they can have grown.
+    /// An upper bound on how much those groups have grown, in bytes.
     written_bytes: usize,
 }
 
@@ -31,20 +31,20 @@ impl StateSize {
         size
     }
 
-    /// A record of `bytes` was written for a group.
+    /// Accounts for a record of size `bytes` that was written for `group`.
     pub(crate) fn on_write(&mut self, group: &Arc<str>, bytes: usize) {
         self.on_change(group);
         self.written_bytes += bytes + RECORD_OVERHEAD_BYTES;
     }
 
-    /// A group has changed without growing.
+    /// Marks a group as changed without raising the upper bound.
     pub(crate) fn on_change(&mut self, group: &Arc<str>) {
         if !self.changed.contains(group) {
             self.changed.insert(group.clone());
         }
     }
 
-    /// Checks that the state has room for what a call may write.
+    /// Checks that the state stays within its limit if the call writes everything that it requests.
     pub(crate) fn check_capacity(
         &mut self,
         call: &GroupCall,
@@ -84,7 +84,8 @@ impl StateSize {
     }
 }
 
-/// About how many bytes a call asks to store; 0 for reads, deletions and heartbeats that report no change.
+/// Estimates how many bytes a call requests to store; 0 for reads, deletions and heartbeats that report no
+/// change.
 fn bytes_written(call: &GroupCall) -> usize {
     let group = call.group_id().unwrap_or_default();
     let record = |payload: usize| group.len() + payload + RECORD_OVERHEAD_BYTES;
@@ -117,7 +118,7 @@ fn bytes_written(call: &GroupCall) -> usize {
     }
 }
 
-/// By how much the offsets of a commit are larger than those that they replace.
+/// Returns by how many bytes the offsets of a commit are larger than those that they replace.
 fn bytes_added_by_commit(call: &GroupCall, state: &GroupsState) -> usize {
     let name = call.group_id().unwrap_or_default();
     let group = state.group(name);

@@ -1,28 +1,29 @@
-//! What happens when nothing happens: deadlines on the broker clock, in an order that does not depend on who set them.
+//! The timers of all groups, on the broker clock. Timers with the same deadline fire in an order that does
+//! not depend on when they were set.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// What is due for a group.
+/// The kind of a timer. Per-member timers hold the member id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Timer {
-    /// The join phase of a classic rebalance ends, or a streams group's wait for more members.
+    /// Ends the join phase of a classic rebalance, or the initial rebalance delay of a streams group.
     Rebalance,
-    /// Members of a classic generation must have fetched their assignment.
+    /// The deadline for the members of a classic group to send SyncGroup.
     Sync,
-    /// A member was silent for too long.
+    /// A member's session timeout.
     Session(Arc<str>),
-    /// A member id was given out and nobody joined with it.
+    /// The deadline for a client to join with the member id that it was assigned.
     PendingMember(Arc<str>),
-    /// A member of a consumer or streams group must have given up what it shall not keep.
+    /// The deadline for a member of a consumer or streams group to revoke partitions or tasks.
     Revocation(Arc<str>),
-    /// A classic member of a consumer group must have joined again.
+    /// The deadline for a classic member of a consumer group to rejoin.
     ClassicJoin(Arc<str>),
-    /// A classic member of a consumer group must have fetched its assignment.
+    /// The deadline for a classic member of a consumer group to send SyncGroup.
     ClassicSync(Arc<str>),
 }
 
-/// The deadlines of all groups: at most one of each kind per group or member.
+/// The timers of all groups, with at most one of each kind per group or member.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     by_time: BTreeSet<(i64, Arc<str>, Timer)>,
@@ -30,19 +31,17 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Sets a deadline, in place of the same group's earlier one of this kind.
+    /// Sets a timer, replacing its previous deadline if it is already set.
     pub(crate) fn set(&mut self, group: &Arc<str>, timer: Timer, at_ms: i64) {
         self.cancel(group, timer.clone());
         self.by_time.insert((at_ms, group.clone(), timer.clone()));
         self.by_group.insert((group.clone(), timer), at_ms);
     }
 
-    /// Whether the deadline is set.
     pub(crate) fn is_set(&self, group: &Arc<str>, timer: Timer) -> bool {
         self.by_group.contains_key(&(group.clone(), timer))
     }
 
-    /// Takes a deadline away.
     pub(crate) fn cancel(&mut self, group: &Arc<str>, timer: Timer) {
         if let Some((key, at_ms)) = self.by_group.remove_entry(&(group.clone(), timer)) {
             let (group, timer) = key;
@@ -50,9 +49,9 @@ impl Timers {
         }
     }
 
-    /// Takes all deadlines of a group away.
+    /// Cancels all timers of a group.
     pub(crate) fn cancel_group(&mut self, group: &Arc<str>) {
-        // `Rebalance` is the least of all timers.
+        // `Rebalance` sorts before all other timers, so the range starts at the group's first timer.
         let entries = self.by_group.range((group.clone(), Timer::Rebalance)..);
         let timers: Vec<Timer> =
             entries.take_while(|((name, _), _)| name == group).map(|((_, timer), _)| timer.clone()).collect();
@@ -61,12 +60,12 @@ impl Timers {
         }
     }
 
-    /// The earliest deadline.
+    /// Returns the earliest deadline.
     pub(crate) fn next_deadline_ms(&self) -> Option<i64> {
         self.by_time.first().map(|(at_ms, _, _)| *at_ms)
     }
 
-    /// Takes out a deadline that has come.
+    /// Removes and returns the earliest timer if it is due at `now_ms`.
     pub(crate) fn take_due(&mut self, now_ms: i64) -> Option<(Arc<str>, Timer)> {
         let (at_ms, group, timer) = self.by_time.first()?.clone();
         if at_ms > now_ms {

@@ -1,20 +1,20 @@
-//! Which topics a caller may know of, so that its patterns match no others.
+//! Restricts regex subscriptions to the topics that a client is authorized to describe.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// The filter of the member that has used a pattern last, by group and pattern.
+/// For each group and pattern, the filter of the member that used the pattern most recently.
 pub(crate) type PatternFilters = BTreeMap<Arc<str>, BTreeMap<String, TopicFilter>>;
 
 type TopicPredicate = dyn Fn(&str) -> bool + Send + Sync;
 
-/// Says of a topic's name whether a caller may describe it now. By default all.
+/// Decides whether a client is currently authorized to describe a topic. The default allows all topics.
 #[derive(Clone, Default)]
 pub struct TopicFilter(Option<Arc<TopicPredicate>>);
 
 impl TopicFilter {
-    /// Only the topics that `admits` says yes to.
+    /// Creates a filter that allows the topic names for which `predicate` returns true.
     pub fn new(predicate: impl Fn(&str) -> bool + Send + Sync + 'static) -> TopicFilter {
         TopicFilter(Some(Arc::new(predicate)))
     }

@@ -1,27 +1,29 @@
-//! The delivery state of records, as it is written down: batches of neighbours in the same state.
+//! The persisted delivery state of records, stored as batches of consecutive offsets with the same state.
 //!
-//! Owns how two states of the same records become one. Joining never takes anything back: a record that is done stays
-//! done and its delivery count never falls. So a state that is told twice, or late, does no harm.
+//! This module defines how two states of the same records are merged. A final state (acknowledged or
+//! archived) never changes, and the delivery count of an available record never decreases. A duplicate or
+//! delayed write therefore cannot undo progress.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use chronik_wire::types::Offset;
 
-/// What has become of a record, as far as anybody writes it down. That somebody is busy with it is known to the leader
-/// of its partition alone.
+/// The persisted state of a record. Kafka's Acquired state is not persisted; only the partition leader knows
+/// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DeliveryState {
-    /// To be delivered, for the first time or again.
+    /// Available for its first delivery or for redelivery.
     Available,
-    /// A consumer is done with it.
+    /// A consumer has processed the record successfully.
     Acknowledged,
-    /// Given up: rejected, delivered too often, or no record at all.
+    /// Never delivered again: the record was rejected or reached the delivery limit, or the offset has no
+    /// deliverable record.
     Archived,
 }
 
 impl DeliveryState {
-    /// Kafka's number.
+    /// Returns Kafka's numeric code for the state.
     pub fn number(self) -> i8 {
         match self {
             DeliveryState::Available => 0,
@@ -30,7 +32,7 @@ impl DeliveryState {
         }
     }
 
-    /// The state of a number; `None` for one that is not written down.
+    /// Parses Kafka's numeric code. Returns `None` for a code that is unknown or never persisted.
     pub fn from_number(number: i8) -> Option<DeliveryState> {
         match number {
             0 => Some(DeliveryState::Available),
@@ -46,31 +48,31 @@ impl DeliveryState {
     }
 }
 
-/// Records whose delivery has the same state, side by side.
+/// A range of consecutive offsets with the same delivery state and delivery count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StateBatch {
-    /// The first of them.
+    /// The first offset.
     pub first: Offset,
-    /// The last of them.
+    /// The last offset, inclusive.
     pub last: Offset,
-    /// What has become of them.
     pub state: DeliveryState,
-    /// How often each was delivered.
+    /// The number of times that each record has been delivered.
     pub delivery_count: i16,
 }
 
 impl StateBatch {
-    /// Whether it is about records that a log can have, each delivered so often.
+    /// Whether the offsets form a valid, non-empty range and the delivery count is not negative.
     pub fn is_valid(&self) -> bool {
         0 <= self.first.0 && self.first <= self.last && self.last.0 < i64::MAX && self.delivery_count >= 0
     }
 }
 
-/// The state of one record's delivery, and how often it was delivered.
+/// The delivery state and delivery count of one record.
 type Delivery = (DeliveryState, i16);
 
-/// Joins `news` to what was known of the records from `start` on. Both are sound and may say anything about any record.
-/// The result is in order, no record is in it twice, and neighbours in the same state are one batch.
+/// Merges `updates` into `existing` and drops the offsets below `start`. The input batches must be valid, but
+/// may overlap and be in any order. The result is sorted and disjoint, and adjacent batches with the same
+/// state and count are combined.
 pub fn merge_batches(existing: &[StateBatch], updates: &[StateBatch], start: Offset) -> Vec<StateBatch> {
     let mut states = DeliveryStates::default();
     for batch in existing.iter().chain(updates) {
@@ -82,13 +84,13 @@ pub fn merge_batches(existing: &[StateBatch], updates: &[StateBatch], start: Off
     states.into_batches()
 }
 
-/// How many records of `batches` from `start` on are done.
+/// Counts the records at or after `start` that are acknowledged or archived.
 pub fn complete_count(batches: &[StateBatch], start: Offset) -> i64 {
     let done = batches.iter().filter(|batch| batch.state.is_final());
     done.map(|batch| (batch.last.0 - batch.first.0.max(start.0) + 1).max(0)).sum()
 }
 
-/// Disjoint ranges by their first offset, each with its end.
+/// Disjoint offset ranges, keyed by first offset. The value is the exclusive end and the delivery state.
 #[derive(Default)]
 struct DeliveryStates(BTreeMap<i64, (i64, Delivery)>);
 
@@ -134,7 +136,8 @@ impl DeliveryStates {
     }
 }
 
-/// The first thing that was final stays; until then the record counts as delivered as often as anybody knows.
+/// Merges two states of one record. The first final state wins; if neither is final, the higher delivery
+/// count does.
 fn merge_delivery(existing: Delivery, update: Delivery) -> Delivery {
     match (existing.0.is_final(), update.0.is_final()) {
         (true, _) => existing,
@@ -201,7 +204,7 @@ mod tests {
             prop_assert_eq!(&flat, &table);
             prop_assert_eq!(result.iter().map(|item| item.last.0 - item.first.0 + 1).sum::<i64>(), table.len() as i64);
             prop_assert!(result.windows(2).all(|pair| pair[0].last < pair[1].first));
-            // Told again, nothing changes.
+            // Merging the same updates again changes nothing.
             prop_assert_eq!(merge_batches(&result, &updates, Offset(start)), result);
         }
     }

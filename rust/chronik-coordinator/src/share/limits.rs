@@ -1,16 +1,19 @@
-//! Every bound of share groups' deliveries, by name. What Kafka has as configuration comes with the calls.
+//! Fixed limits of share-partitions and the share coordinator. Limits that are configurable in Kafka are
+//! passed in as arguments instead.
 
-/// Runs of records in different states that a leader keeps of one share-partition, and batches its coordinator keeps.
-/// All of them fit one record of the coordinator's log.
+/// The maximum number of runs (ranges of records in the same state) that a leader keeps for one
+/// share-partition, and of state batches that its coordinator keeps. That many fit in one record of the
+/// coordinator's log.
 pub const RUNS_MAX: usize = 30_000;
-/// Runs beyond which no further records are acquired: what is under way is to be brought to an end first.
+/// The number of runs at which a share-partition stops acquiring new records, until in-flight records are
+/// completed.
 pub const RUNS_BEFORE_NEW_RECORDS_MAX: usize = 10_000;
-/// Share-partitions on one partition of the coordinator's topic.
+/// The maximum number of share-partitions on one partition of `__share_group_state`.
 pub const SHARE_PARTITIONS_MAX: usize = 100_000;
-/// Length of a group id, in bytes.
+/// The maximum length of a group ID, in bytes.
 pub const GROUP_BYTES_MAX: usize = 4_096;
-/// Size of a snapshot that is read, in bytes.
+/// The maximum size of a snapshot that can be restored, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
-/// How long after a change of the cluster's topics the states of deleted ones go, in milliseconds: many changes make
-/// one look at the states.
+/// The delay between a change of the cluster's topics and the removal of the state of deleted topics, in
+/// milliseconds. It lets one scan of the states cover many changes.
 pub const DELETED_TOPICS_DELAY_MS: i64 = 1_000;

@@ -1,8 +1,9 @@
-//! The active share coordinator: who may write a state, and when one is written whole.
+//! The active share coordinator. It validates the epochs of requests and writes state changes as update or
+//! snapshot records.
 //!
-//! The request path: a leader of a partition reads the state, which raises its leader epoch and so fences whoever led
-//! before; it writes what is new under that epoch. Initializing a state anew raises the state epoch, which fences every
-//! leader that has not read since.
+//! A new partition leader first reads the share state. That raises the stored leader epoch and so fences
+//! earlier leaders. It then writes its changes under that epoch. Reinitializing the state with a higher state
+//! epoch fences every leader that has not read it since.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,22 +22,24 @@ use super::state::{ShareState, ShareStates, stored_bytes};
 use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
 
-/// "Not said" where an epoch or an offset might be.
+/// The sentinel for an epoch or count that is not given.
 const UNSPECIFIED: i32 = -1;
 
-/// What a share coordinator is told by the broker.
+/// The configuration of a share coordinator.
 #[derive(Debug, Clone)]
 pub struct ShareConfig {
-    /// The cluster's topics: states of deleted ones are deleted.
+    /// The cluster metadata, used to remove the state of deleted topics.
     pub topics: Arc<MetaImage>,
+    /// The number of update records between two snapshot records of a share-partition:
     /// `share.coordinator.snapshot.update.records.per.snapshot`.
     pub updates_per_snapshot: u32,
-    /// Size of the state above which nothing new is accepted, in bytes.
+    /// The state size above which new share-partitions are rejected, in bytes.
     pub state_bytes_max: usize,
 }
 
 impl ShareConfig {
-    /// What is in force at `node`, which was started with `statics`.
+    /// Resolves the configuration of `node` from the metadata image and the node's static configuration,
+    /// `statics`.
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
@@ -53,14 +56,15 @@ impl ShareConfig {
     }
 }
 
-/// The leader's machine for one partition of `__share_group_state`.
+/// The state machine on the leader of one partition of `__share_group_state`.
 #[derive(Debug)]
 pub struct ShareCoordinator {
     state: ShareStates,
     config: ShareConfig,
     /// The broker clock at the last input.
     now_ms: i64,
-    /// The topics as they were when we last looked for deleted ones, and when to look again.
+    /// Set after the topics have changed: the metadata from before the change, and the time at which to
+    /// compare it with the current metadata to find deleted topics.
     pending_topic_cleanup: Option<(Arc<MetaImage>, i64)>,
     /// See [`Coordinator::take_rejection`].
     rejection: Option<StateFull>,
@@ -69,12 +73,13 @@ pub struct ShareCoordinator {
 type ShareOutput = Output<ShareReply>;
 
 impl ShareCoordinator {
-    /// The hard state, ahead of the log by what is not committed yet.
+    /// Returns the hard state, including records that are appended but not yet committed.
     pub fn state(&self) -> &ShareStates {
         &self.state
     }
 
-    /// Applies records and gives them to be appended, each for itself: no two say anything that must not be parted.
+    /// Applies records to the state and returns them for appending. Each gets its own batch, because none of
+    /// them need to be committed atomically.
     fn write_records(&mut self, records: Vec<ShareRecord>) -> ShareOutput {
         let mut output = Output::default();
         for record in records {
@@ -85,7 +90,7 @@ impl ShareCoordinator {
         output
     }
 
-    /// Checks that there is room for a state with so many batches.
+    /// Checks that the size limit allows the state of `key` to have `batches` state batches.
     fn check_capacity(&mut self, key: &ShareKey, batches: usize) -> Result<(), ErrorCode> {
         let before = self.state.bytes_of(key);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
@@ -149,8 +154,9 @@ impl ShareCoordinator {
         }
     }
 
-    /// Initializes a state. One that exists stays as it is, unless it is to begin elsewhere: several may want it begun,
-    /// and the leader does as well.
+    /// Initializes the state of a share-partition. A start offset of -1 leaves an existing state unchanged,
+    /// because the group coordinator and the partition leader may both request the initialization, and more
+    /// than once.
     fn initialize(
         &mut self,
         key: ShareKey,
@@ -196,7 +202,7 @@ impl ShareCoordinator {
         Ok(self.write_records(vec![ShareRecord::Snapshot(key, Some(initial))]))
     }
 
-    /// The state, if a leader of that epoch may have it.
+    /// Returns the state of `key`. Fails if it is not initialized or if `leader_epoch` is fenced.
     fn state_for_leader(
         &self,
         key: &ShareKey,
@@ -209,7 +215,7 @@ impl ShareCoordinator {
         Ok(state.clone())
     }
 
-    /// Writes what is new, or the whole state if that was due.
+    /// Writes a change as an update record, or as a snapshot record after `updates_per_snapshot` updates.
     fn write_update(
         &mut self,
         key: ShareKey,
@@ -260,7 +266,7 @@ impl ShareCoordinator {
     }
 }
 
-/// The records that delete a state.
+/// Returns the tombstones that delete the state of a share-partition.
 fn tombstones(key: &ShareKey) -> Vec<ShareRecord> {
     vec![ShareRecord::Update(key.clone(), None), ShareRecord::Snapshot(key.clone(), None)]
 }

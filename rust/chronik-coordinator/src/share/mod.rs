@@ -1,19 +1,24 @@
-//! Share groups (KIP-932): who gets which record of a partition that several consumers share, and what became of it.
+//! Record delivery for share groups (KIP-932): which member holds which record of a shared partition, and
+//! which records are complete (acknowledged or archived). Membership and assignment are in `groups::share`.
 //!
-//! Two state machines. The leader of a partition has a [`SharePartition`] for every group that shares it: what is
-//! handed out to whom, until when, and what is done. It is lost with its leader. The share coordinator keeps what must
-//! not be lost, in the records of one partition of `__share_group_state`: hard state [`ShareStates`], the leader's
-//! machine [`ShareCoordinator`]. A leader takes over by reading there, which fences the leaders before it; nothing is
-//! said to a consumer to be acknowledged before it is written there.
+//! There are two state machines:
 //!
-//! | file | what it holds |
+//! - The leader of a partition keeps a [`SharePartition`] for each share group that consumes it. It tracks
+//!   acquisition locks and acknowledgements in memory, and is lost when leadership changes.
+//! - The share coordinator persists the delivery state in one partition of `__share_group_state`. Its hard
+//!   state is [`ShareStates`], and its leader runs [`ShareCoordinator`].
+//!
+//! A new partition leader starts by reading the persisted state, which fences earlier leaders. An
+//! acknowledgement is confirmed to the consumer only after the coordinator has persisted it.
+//!
+//! | module | contents |
 //! |---|---|
-//! | `delivery` | the delivery state of records as it is written down, and how two states become one |
-//! | `partition` | one share-partition at its leader |
-//! | `record`, `state` | its record; all of one coordinator's, as every replica has them |
-//! | `machine`, `request` | the active coordinator: epochs and what they fence |
+//! | `delivery` | the persisted delivery state of records, and how two states are merged |
+//! | `partition` | one share-partition on the partition leader |
+//! | `record`, `state` | the log records, and the hard state that every replica builds from them |
+//! | `machine`, `request` | the active coordinator, its requests and epoch fencing |
 //!
-//! What must not happen here: reading a clock, drawing randomness, knowing a log or a socket.
+//! This module must not read a clock, use randomness, or access a log or a socket.
 
 pub mod delivery;
 pub mod limits;

@@ -1,7 +1,8 @@
-//! The states as records of `__share_group_state`, in Kafka's layout.
+//! Encodes and decodes the records of `__share_group_state`, in Kafka's layout.
 //!
-//! A key begins with a 16-bit record type, a value with its 16-bit version. A snapshot is a whole state, an update what
-//! is new since. Deleting a state deletes both.
+//! A key begins with a 16-bit record type and a value with a 16-bit version. A snapshot record holds the full
+//! state of a share-partition, and an update record a change to it. Deleting a state writes a tombstone for
+//! both types.
 
 use std::sync::Arc;
 
@@ -20,21 +21,22 @@ const SNAPSHOT: i16 = 0;
 const UPDATE: i16 = 1;
 const VERSION: i16 = 0;
 
-/// What a record says.
+/// A decoded record of `__share_group_state`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ShareRecord {
-    /// The whole state; `None` deletes it.
+    /// The full state; `None` deletes it.
     Snapshot(ShareKey, Option<ShareState>),
-    /// What is new; `None` says nothing, and only lets the last update go.
+    /// An incremental change. `None` does not affect the state; it only lets compaction remove the last
+    /// update.
     Update(ShareKey, Option<ShareUpdate>),
 }
 
-/// What is new in a state.
+/// An incremental change to the state of a share-partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ShareUpdate {
     pub(crate) snapshot_epoch: i32,
     pub(crate) leader_epoch: LeaderEpoch,
-    /// -1 if it stays.
+    /// The new start offset, or -1 if it is unchanged.
     pub(crate) start: Offset,
     pub(crate) complete_count: i32,
     pub(crate) batches: Vec<StateBatch>,
@@ -54,10 +56,10 @@ impl ShareRecord {
         }
     }
 
-    /// Reads a record.
+    /// Decodes a record.
     ///
     /// # Errors
-    /// The record is of another type or version, or does not decode.
+    /// The record has an unknown type or version, or is malformed.
     pub(crate) fn decode(record: &CoordinatorRecord) -> Result<ShareRecord, DecodeError> {
         let mut reader = Reader::new(record.key.clone());
         let kind = reader.read_i16()?;
@@ -128,7 +130,7 @@ fn read_update(value: &Bytes) -> Result<ShareUpdate, DecodeError> {
     })
 }
 
-/// The batches as messages and records carry them.
+/// Converts state batches to the format of messages and records.
 pub fn to_wire_batches(batches: &[StateBatch]) -> Vec<WireBatch> {
     let batch = |batch: &StateBatch| WireBatch {
         first_offset: batch.first.0,
@@ -139,10 +141,11 @@ pub fn to_wire_batches(batches: &[StateBatch]) -> Vec<WireBatch> {
     batches.iter().map(batch).collect()
 }
 
-/// The batches of a message or a record.
+/// Converts and validates the state batches of a message or record.
 ///
 /// # Errors
-/// A state that is not written down, or records that no log has.
+/// A batch has a delivery state that is never persisted, an invalid offset range or a negative delivery
+/// count.
 pub fn from_wire_batches(batches: &[WireBatch]) -> Result<Vec<StateBatch>, DecodeError> {
     let batch = |batch: &WireBatch| {
         let state = DeliveryState::from_number(batch.delivery_state)
@@ -244,7 +247,7 @@ mod tests {
         expected.extend(12_i64.to_be_bytes());
         expected.extend(14_i64.to_be_bytes());
         expected.extend(*b"\x02\0\x02\0");
-        // The count of records that are done is tagged field 0, of four bytes.
+        // The delivery complete count is tagged field 0, with a length of four bytes.
         expected.extend(*b"\x01\0\x04\0\0\0\x03");
         assert_eq!(update.value.as_deref(), Some(&expected[..]));
     }

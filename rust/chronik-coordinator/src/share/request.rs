@@ -1,4 +1,4 @@
-//! What a share coordinator is asked and what it answers. Every question is about one share-partition.
+//! The requests and responses of the share coordinator. Each request concerns one share-partition.
 
 use std::sync::Arc;
 
@@ -7,24 +7,21 @@ use chronik_wire::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 use super::delivery::StateBatch;
 
-/// A group and a partition that it shares.
+/// Identifies a share-partition: a share group and a topic partition.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShareKey {
-    /// The group.
     pub group: Arc<str>,
-    /// The topic.
     pub topic: TopicId,
-    /// The partition's number within it.
     pub partition: PartitionIndex,
 }
 
 impl ShareKey {
-    /// The name under which its coordinator is found: the group, the topic's id as Kafka writes it and the partition.
+    /// Returns the coordinator key, `group:topic-id:partition`, with the topic ID in Kafka's Base64 form.
     pub fn name(&self) -> String {
         format!("{}:{}:{}", self.group, self.topic.to_base64(), self.partition)
     }
 
-    /// The share-partition of a name. A group id may have colons in it.
+    /// Parses a coordinator key. The group ID may contain colons.
     pub fn from_name(name: &str) -> Option<ShareKey> {
         let (rest, partition) = name.rsplit_once(':')?;
         let (group, topic) = rest.rsplit_once(':')?;
@@ -34,83 +31,82 @@ impl ShareKey {
     }
 }
 
-/// A question about one share-partition.
+/// A request to the share coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShareRequest {
-    /// Which.
     pub key: ShareKey,
-    /// What.
     pub call: ShareCall,
 }
 
-/// What is asked.
+/// An operation on the state of one share-partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShareCall {
-    /// Initialize a state, or initialize it anew: nothing of what came before counts in a new state epoch.
+    /// Initializes or resets the state. A reset discards all state batches.
     Initialize {
-        /// The epoch of the new state; -1 for whatever is in force.
+        /// The epoch of the new state, or -1 to keep the current one.
         state_epoch: i32,
-        /// Where to begin; -1 leaves that to the leader, and a state that exists as it is.
+        /// The start offset. -1 lets the partition leader choose it, and leaves an existing state unchanged.
         start: Offset,
     },
-    /// A leader takes over.
+    /// Reads the state for a new partition leader.
     Read {
-        /// Its epoch; leaders of lower ones are fenced from now on.
+        /// The reader's leader epoch. Leaders with a lower epoch are fenced from now on; -1 fences none.
         leader_epoch: LeaderEpoch,
     },
-    /// A leader tells what is new.
+    /// Persists a partition leader's changes.
     Write {
-        /// The epoch of the state it goes on with.
+        /// The state epoch that the leader read.
         state_epoch: i32,
-        /// Its own epoch.
+        /// The writer's leader epoch.
         leader_epoch: LeaderEpoch,
-        /// The first record that is not done; -1 if that is not told.
+        /// The new start offset, or -1 if it is unchanged.
         start: Offset,
-        /// What is new of records from there on.
+        /// The changed delivery states at or after `start`.
         batches: Vec<StateBatch>,
     },
-    /// How far the group is.
+    /// Reads a summary of the group's progress.
     Summarize,
-    /// Delete the state.
+    /// Deletes the state.
     Delete,
 }
 
-/// The state of one share-partition, as its next leader needs it.
+/// The persisted state from which a partition leader restores a share-partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SharePartitionState {
-    /// The epoch of the state.
+    /// The state epoch, which the leader must send with its writes.
     pub state_epoch: i32,
-    /// The first record that is not done; -1 if nobody has decided yet where to begin.
+    /// The first record that is not complete, or -1 if the start offset has not been chosen yet.
     pub start: Offset,
-    /// What has become of records from there on.
+    /// The delivery states at or after `start`.
     pub batches: Vec<StateBatch>,
 }
 
-/// How far a group is in a partition.
+/// A share group's progress in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShareSummary {
-    /// The epoch of the state; 0 if there is none.
+    /// The state epoch, or 0 if there is no state.
     pub state_epoch: i32,
-    /// The highest epoch of a leader that has read it.
+    /// The highest leader epoch that has read the state.
     pub leader_epoch: LeaderEpoch,
-    /// The first record that is not done; -1 if there is no state, or nobody has decided yet.
+    /// The first record that is not complete, or -1 if there is no state or the start offset has not been
+    /// chosen yet.
     pub start: Offset,
-    /// How many records from there on are done; -1 without a start.
+    /// The number of complete records at or after `start`, or -1 if there is no start offset.
     pub complete_count: i32,
 }
 
-/// An answer.
+/// The result of a successful [`ShareCall`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ShareResponse {
-    /// It is done.
+    /// The result of `Initialize`, `Write` and `Delete`.
     Done,
-    /// What a new leader goes on with.
+    /// The result of `Read`.
     State(SharePartitionState),
-    /// How far the group is.
+    /// The result of `Summarize`.
     Summary(ShareSummary),
 }
 
-/// An answer or the error that there is instead.
+/// The result of a [`ShareCall`], or a Kafka error code.
 pub type ShareReply = Result<ShareResponse, ErrorCode>;
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
-//! What the log of one partition of `__share_group_state` says: the states of share-partitions.
+//! The hard state of the share coordinator: the share-partition states in one partition of
+//! `__share_group_state`.
 //!
-//! Every replica has one. Owns the snapshot of it. Must not know a request or a clock.
+//! Every replica builds it from the log. This module also encodes its snapshot, and must not depend on
+//! requests or clocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,32 +18,32 @@ use super::record::{ShareRecord, ShareUpdate};
 use super::request::ShareKey;
 use crate::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 
-/// The version byte in front of every snapshot.
+/// The first byte of every snapshot.
 const SNAPSHOT_VERSION: u8 = 1;
 
-/// The state of one share-partition.
+/// The persisted state of one share-partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ShareState {
-    /// How many times it has been written whole.
+    /// Incremented with every snapshot record.
     pub(crate) snapshot_epoch: i32,
-    /// Grows when it is begun anew.
+    /// Set by initialization. Writes with a lower epoch are fenced.
     pub(crate) state_epoch: i32,
-    /// The highest epoch of a leader that has read it.
+    /// The highest leader epoch that has read the state.
     pub(crate) leader_epoch: LeaderEpoch,
-    /// The first record that is not done, or -1.
+    /// The first record that is not complete, or -1 if the start offset has not been chosen yet.
     pub(crate) start: Offset,
-    /// When it was begun, by the wall clock.
+    /// The wall-clock time of the last initialization.
     pub(crate) created_ms: i64,
-    /// When it was last written whole, by the wall clock.
+    /// The wall-clock time of the last snapshot record.
     pub(crate) written_ms: i64,
-    /// How many updates came since.
+    /// The number of update records since the last snapshot record.
     pub(crate) updates: u32,
-    /// What has become of records from the start on: in order, disjoint.
+    /// The delivery states at or after `start`, sorted and disjoint.
     pub(crate) batches: Vec<StateBatch>,
 }
 
 impl ShareState {
-    /// How many records from the start on are done; -1 without a start.
+    /// Returns the number of complete records at or after `start`, or -1 if there is no start offset.
     pub(crate) fn complete_count(&self) -> i32 {
         if self.start.0 < 0 {
             return -1;
@@ -50,13 +52,13 @@ impl ShareState {
         i32::try_from(done).unwrap_or(i32::MAX)
     }
 
-    /// Whether the batches are as joining leaves them.
+    /// Whether the batches are valid and in the form that `merge_batches` produces.
     fn has_normalized_batches(&self) -> bool {
         self.batches.iter().all(StateBatch::is_valid)
             && delivery::merge_batches(&[], &self.batches, self.start) == self.batches
     }
 
-    /// The state with what is new.
+    /// Returns the state with `update` applied. The start offset and the leader epoch never decrease.
     pub(crate) fn updated(&self, update: &ShareUpdate) -> ShareState {
         let start = self.start.max(update.start);
         ShareState {
@@ -69,26 +71,25 @@ impl ShareState {
     }
 }
 
-/// The states of one partition.
+/// The states of all share-partitions that one partition of `__share_group_state` stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareStates {
     states: BTreeMap<ShareKey, Arc<ShareState>>,
-    /// The sum of [`stored_bytes`] over them.
+    /// The sum of [`stored_bytes`] over all states.
     bytes: usize,
 }
 
-/// About how many bytes a state with so many batches takes in a snapshot.
+/// Estimates the size in a snapshot of a state with `batches` state batches.
 pub(crate) fn stored_bytes(key: &ShareKey, batches: usize) -> usize {
     ShareKey::BYTES_MIN + key.group.len() + ShareState::BYTES_MIN + batches * StateBatch::BYTES_MIN
 }
 
 impl ShareStates {
-    /// How many states there are.
+    /// Returns the number of share-partitions.
     pub fn len(&self) -> usize {
         self.states.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.states.is_empty()
     }
@@ -101,12 +102,12 @@ impl ShareStates {
         self.states.keys()
     }
 
-    /// About how many bytes a snapshot takes.
+    /// Returns the estimated size of a snapshot.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The share of one state in that.
+    /// Returns the estimated size of one state, or 0 if it does not exist.
     pub(crate) fn bytes_of(&self, key: &ShareKey) -> usize {
         self.get(key).map_or(0, |state| stored_bytes(key, state.batches.len()))
     }
@@ -117,10 +118,10 @@ impl ShareStates {
         self.states.insert(key, Arc::new(state));
     }
 
-    /// Applies what a record says.
+    /// Applies a decoded record.
     ///
     /// # Errors
-    /// An update of a state that there is not. Nothing has changed.
+    /// The record updates a state that does not exist. Nothing has changed.
     pub(crate) fn apply_record(&mut self, record: ShareRecord) -> Result<(), DecodeError> {
         match record {
             ShareRecord::Snapshot(key, Some(mut state)) => {
@@ -161,7 +162,7 @@ impl CoordinatorState for ShareStates {
         self.apply_record(ShareRecord::decode(record)?)
     }
 
-    /// Nothing: no record of this log waits for a marker.
+    /// Does nothing: this log contains no transactional records.
     fn apply_marker(&mut self, _transaction: OpenTransaction, _committed: bool) {}
 
     fn snapshot(&self) -> Bytes {

@@ -1,4 +1,5 @@
-//! The share coordinator: what fences whom, what is written, and what survives it.
+//! Tests of the share coordinator: epoch fencing, the records that it writes, and the state restored from
+//! them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use super::record::ShareRecord;
 use super::*;
 use crate::coordinator::{Coordinator, CoordinatorState, Inputs, RequestId};
 
-/// A coordinator with its log: what is applied from the log must be what the machine believes.
+/// A coordinator and the state built from its log. Every request checks that the two states are equal.
 struct TestCoordinator {
     machine: ShareCoordinator,
     log: ShareStates,
@@ -128,7 +129,7 @@ fn read_fences_earlier_leaders() {
     assert_eq!(coordinator.write(0, 3, 5, vec![]), Err(ErrorCode::FENCED_LEADER_EPOCH));
     assert_eq!(coordinator.summary().start, Offset(0));
     coordinator.write(0, 5, 5, vec![]).expect("the epochs are current");
-    // Whoever is no leader reads without fencing anybody.
+    // A read with leader epoch -1 fences no leader.
     coordinator.read(-1).expect("the state is initialized");
     coordinator.write(0, 5, 6, vec![]).expect("the epochs are current");
 }
@@ -140,7 +141,7 @@ fn reinitialization_fences_writes_with_the_old_state_epoch() {
     coordinator.read(3).expect("the state is initialized");
     coordinator.write(4, 3, 5, vec![acknowledged(7, 8)]).expect("the epochs are current");
     assert_eq!(coordinator.initialize(3, 0), Err(ErrorCode::FENCED_STATE_EPOCH));
-    // Begun by whoever came second: nothing is lost.
+    // Repeating the initialization leaves the existing state unchanged.
     let before = coordinator.records.len();
     for state_epoch in [4, -1, 5, 3] {
         coordinator.initialize(state_epoch, -1).expect("the state exists");

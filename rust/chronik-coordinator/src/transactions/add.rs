@@ -1,6 +1,7 @@
-//! AddPartitionsToTxn and AddOffsetsToTxn: where a transaction reaches. The first partition opens it.
+//! Handles AddPartitionsToTxn and AddOffsetsToTxn. Adding the first partition opens the transaction.
 //!
-//! Every partition is on record before the producer writes to it, so that none can be left without a marker.
+//! Every partition is recorded in the log before the producer writes to it, so that no partition can miss its
+//! marker.
 
 use std::sync::Arc;
 
@@ -16,11 +17,12 @@ use super::state::TransactionsState;
 use super::transaction::{Partitions, TRANSACTION_VERSION_2, Transaction, TransactionStatus};
 use crate::coordinator::{Inputs, Output, RequestId};
 
-/// The topic that keeps the offsets of groups.
+/// The topic that stores committed group offsets.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// The first version of either request that knows [`ErrorCode::PRODUCER_FENCED`].
+/// The first version of both requests that supports [`ErrorCode::PRODUCER_FENCED`].
 const PRODUCER_FENCED_SINCE: i16 = 2;
-/// The first version of AddPartitionsToTxn that leaders of partitions send, for producers of transaction version 2.
+/// The first version of AddPartitionsToTxn that is sent by partition leaders instead of producers. They add
+/// partitions on behalf of producers that use transaction version 2.
 const SENT_BY_BROKERS_SINCE: i16 = 4;
 
 impl TransactionCoordinator {
@@ -89,7 +91,7 @@ impl TransactionCoordinator {
 }
 
 impl TransactionsState {
-    /// Says of each partition whether the open transaction reaches it.
+    /// Handles a verify-only request: reports for each partition whether it is part of the open transaction.
     pub(super) fn verify_partitions(
         &self,
         request: &AddPartitionsToTxnTransaction,
@@ -107,7 +109,8 @@ impl TransactionsState {
     }
 }
 
-/// The transactional id, if this producer may write under it now.
+/// Looks up a transactional ID and checks that the producer ID and epoch are current and that no commit or
+/// abort is in progress.
 fn validate_producer<'a>(
     state: &'a TransactionsState,
     transactional_id: &str,
@@ -139,9 +142,10 @@ fn requested_partitions(request: &AddPartitionsToTxnTransaction) -> Partitions {
     partitions
 }
 
-/// Whether the partitions keep to the bounds of one record.
+/// Whether the partitions are within the limits on count and encoded size of one transaction.
 fn fits_in_one_record(partitions: &Partitions) -> bool {
-    // A partition takes four bytes, a topic its name and a few bytes of lengths; one topic each is the worst case.
+    // A partition takes four bytes, and a topic its name plus a few length bytes. Assume the worst case of
+    // one topic per partition.
     let bytes: usize = partitions.iter().map(|(topic, _)| topic.len() + 16).sum();
     partitions.len() <= limits::PARTITIONS_PER_TRANSACTION_MAX && bytes <= limits::PARTITIONS_BYTES_MAX
 }

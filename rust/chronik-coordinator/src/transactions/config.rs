@@ -1,4 +1,4 @@
-//! What a coordinator of transactions is told by the broker's configuration.
+//! The broker configuration that the transaction coordinator uses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,18 +8,21 @@ use chronik_wire::types::NodeId;
 
 use super::limits;
 
-/// The configuration of a coordinator of transactions.
+/// The configuration of a transaction coordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TransactionsConfig {
-    /// The longest time a producer may ask for its transactions, in milliseconds: `transaction.max.timeout.ms`.
+    /// The maximum transaction timeout that a producer may request, in milliseconds:
+    /// `transaction.max.timeout.ms`.
     pub timeout_ms_max: i32,
-    /// How long an idle transactional id is remembered, in milliseconds: `transactional.id.expiration.ms`.
+    /// How long an idle transactional ID is retained, in milliseconds: `transactional.id.expiration.ms`.
     pub id_expiration_ms: i64,
-    /// How long an EndTxn waits for its markers before it is told to come again, in milliseconds.
+    /// How long an EndTxn waits for its markers, in milliseconds. It then fails with the retriable
+    /// `CONCURRENT_TRANSACTIONS`.
     pub end_wait_ms_max: i64,
-    /// Size of the state above which nothing new is accepted, in bytes.
+    /// The state size above which new transactional IDs are rejected, in bytes.
     pub state_bytes_max: usize,
-    /// Nothing counts as older than this wall-clock time. Set for a cluster that was opened from a snapshot file.
+    /// The earliest wall-clock time from which idle time is measured. It is set for a cluster that was opened
+    /// from a snapshot file, so that the age of the file does not expire transactional IDs.
     pub ages_from_ms: Option<i64>,
 }
 
@@ -36,13 +39,15 @@ impl Default for TransactionsConfig {
 }
 
 impl TransactionsConfig {
-    /// What is in force at `node`, which was started with `statics`.
+    /// Resolves the configuration of `node` from the metadata image and the node's static configuration,
+    /// `statics`.
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
         statics: &BTreeMap<String, String>,
     ) -> TransactionsConfig {
-        // The catalogue has checked the values; what it cannot have let pass counts as the default.
+        // The configuration catalogue has validated the values. Fall back to the default if one still does
+        // not parse.
         let number = |name: &str| -> Option<i32> {
             image.broker_config(name, node, statics)?.value?.trim().parse().ok()
         };

@@ -1,17 +1,18 @@
-//! EndTxn: a producer commits or aborts.
+//! Handles EndTxn, with which a producer commits or aborts.
 //!
-//! Up to version 4 the producer keeps its epoch, and a repeated request is told from the status alone. From version 5
-//! on (KIP-890) every end raises the epoch: the present epoch means "end the transaction I have now", the one before
-//! means "I have not heard the answer to my last end". An abort is then accepted without an open transaction too,
-//! because the producer cannot know whether anything of it has arrived.
+//! Up to version 4 the producer keeps its epoch, and a retry is recognized by the transaction status alone.
+//! From version 5 on (KIP-890) every commit or abort bumps the epoch: a request with the current epoch ends
+//! the current transaction, and one with the previous epoch is a retry after a lost response. An abort is
+//! then also accepted without an open transaction, because the producer cannot know whether any of its writes
+//! arrived.
 //!
-//! From version 5 on, with the present epoch or, "again", with the one before:
+//! The results from version 5 on, when no transaction is open or prepared:
 //!
-//! | status | abort, again | abort | commit, again | commit |
+//! | status | abort, retry | abort | commit, retry | commit |
 //! |---|---|---|---|---|
-//! | Empty | fenced | epoch raised | fenced | INVALID_TXN_STATE |
-//! | CompleteAbort | answered again | epoch raised | INVALID_TXN_STATE | INVALID_TXN_STATE |
-//! | CompleteCommit | INVALID_TXN_STATE | epoch raised | answered again | INVALID_TXN_STATE |
+//! | Empty | fenced | epoch bumped | fenced | INVALID_TXN_STATE |
+//! | CompleteAbort | response repeated | epoch bumped | INVALID_TXN_STATE | INVALID_TXN_STATE |
+//! | CompleteCommit | INVALID_TXN_STATE | epoch bumped | response repeated | INVALID_TXN_STATE |
 
 use std::sync::Arc;
 
@@ -26,16 +27,16 @@ use super::transaction::{
 };
 use crate::coordinator::{Inputs, Output, RequestId};
 
-/// The first version that knows [`ErrorCode::PRODUCER_FENCED`].
+/// The first version that supports [`ErrorCode::PRODUCER_FENCED`].
 const PRODUCER_FENCED_SINCE: i16 = 2;
-/// The first version after which the epoch is raised.
+/// The first version in which ending a transaction bumps the epoch.
 const EPOCH_BUMP_SINCE: i16 = 5;
 
-/// What is to be done.
+/// How to proceed with a valid EndTxn request.
 enum EndTxnAction {
-    /// The producer decides its transaction.
+    /// Prepare the commit or abort.
     Prepare,
-    /// The transaction ended as asked before; nothing is to be done.
+    /// The transaction has already ended with the requested outcome; repeat the response.
     AlreadyComplete,
 }
 
@@ -84,7 +85,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// The coordinator itself has aborted, and has used the last epoch to do so. The producer goes on under a new id.
+    /// Completes an EndTxn under a new producer ID. This is needed when the coordinator itself aborted the
+    /// transaction and thereby reached the epoch that is reserved for fencing.
     fn reply_with_new_producer_id(
         &mut self,
         request_id: RequestId,
@@ -102,7 +104,7 @@ impl TransactionCoordinator {
     }
 }
 
-/// Up to version 4.
+/// Validates a request of version 4 or lower against the transaction's state.
 fn validate_without_epoch_bump(
     current: &Transaction,
     request: &EndTxnRequest,
@@ -126,7 +128,7 @@ fn validate_without_epoch_bump(
     }
 }
 
-/// From version 5 on.
+/// Validates a request of version 5 or higher against the transaction's state.
 fn validate_with_epoch_bump(
     current: &Transaction,
     request: &EndTxnRequest,
@@ -139,9 +141,9 @@ fn validate_with_epoch_bump(
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
     let is_current = requested_producer == current.producer();
-    // The present epoch counts as the answer to this producer only if it was raised by an end. It may as well be that
-    // of another producer, of the old kind, which has ended a transaction of its own: Kafka does not tell the two
-    // apart.
+    // The previous epoch marks a retry only if the current one came from ending a transaction. Otherwise the
+    // current epoch may belong to another producer, which uses the older protocol and has ended its own
+    // transaction. Kafka does not distinguish the two cases.
     let was_bumped = current.version >= TRANSACTION_VERSION_2;
     let next_epoch = request.producer_epoch.checked_add(1);
     let is_retry = is_retry_after_id_change || was_bumped && next_epoch == Some(current.producer_epoch);

@@ -1,8 +1,9 @@
-//! InitProducerId: a producer takes a transactional id over, or goes on after an error (KIP-360).
+//! Handles InitProducerId, with which a new producer takes over a transactional ID or an existing one
+//! recovers from an error (KIP-360).
 //!
-//! Whoever held the transactional id before is fenced by a higher epoch, or by a new producer id once the epochs are
-//! used up. An open transaction is aborted first; the client is told CONCURRENT_TRANSACTIONS and comes again until that
-//! is done.
+//! The previous holder of the transactional ID is fenced by a higher epoch, or by a new producer ID once the
+//! epochs are exhausted. An open transaction is aborted first; the client receives CONCURRENT_TRANSACTIONS
+//! and retries until the abort is complete.
 
 use std::sync::Arc;
 
@@ -18,13 +19,13 @@ use super::transaction::{
 };
 use crate::coordinator::{Inputs, Output, RequestId};
 
-/// The first version that knows [`ErrorCode::PRODUCER_FENCED`].
+/// The first version that supports [`ErrorCode::PRODUCER_FENCED`].
 const PRODUCER_FENCED_SINCE: i16 = 4;
 
-/// The producer id and epoch a producer says it has.
+/// The producer ID and epoch that a producer sends in its request.
 type ProducerIdAndEpoch = (i64, i16);
 
-/// Why no record follows.
+/// Why the request was not applied.
 enum InitProducerIdError {
     Code(ErrorCode),
     ProducerIdNeeded,
@@ -88,8 +89,8 @@ impl TransactionCoordinator {
         }
     }
 
-    /// A transactional id nobody knows, or one that has expired: whatever the producer claims, it gets a new producer
-    /// id.
+    /// Registers a transactional ID that is unknown or has expired. The producer gets a new producer ID,
+    /// whichever one it claims.
     fn create_transactional_id(
         &mut self,
         request_id: RequestId,
@@ -113,8 +114,9 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Aborts the open transaction. A producer that claims to be an older one than the present is fenced instead: Kafka
-    /// would let it abort the transaction of its successor before it told it so.
+    /// Aborts the open transaction and responds with the retriable `CONCURRENT_TRANSACTIONS`. A producer that
+    /// claims a stale ID or epoch is fenced without an abort. Kafka would let it abort its successor's
+    /// transaction before fencing it.
     fn abort_ongoing_transaction(
         &mut self,
         request_id: RequestId,
@@ -135,7 +137,7 @@ impl TransactionCoordinator {
     }
 }
 
-/// What can be wrong with the request itself. Gives the producer's claim, if it makes one.
+/// Validates the request on its own. Returns the producer ID and epoch that it claims, if any.
 fn validate_request(
     config: &TransactionsConfig,
     request: &InitProducerIdRequest,
@@ -155,7 +157,7 @@ fn validate_request(
     Ok(claimed)
 }
 
-/// Another producer begins.
+/// Returns the state for a new producer instance, which fences the previous one.
 fn init_new_producer(
     current: &Transaction,
     fresh_producer_id: Result<i64, InitProducerIdError>,
@@ -168,7 +170,8 @@ fn init_new_producer(
     Ok(current.with_bumped_epoch(timeout_ms, false, inputs.wall_ms))
 }
 
-/// The producer that makes this claim goes on, if it is the present one; or asks again for what it was given before.
+/// Returns the state for a producer that sent its ID and epoch. The current producer gets a new epoch, a
+/// retry gets the same result as before, and any other producer is fenced.
 fn reinit_existing_producer(
     current: &Transaction,
     (producer_id, epoch): ProducerIdAndEpoch,
@@ -188,7 +191,8 @@ fn reinit_existing_producer(
     }
     if (same_id || is_exhausted_previous_id) && epoch == current.last_producer_epoch {
         if current.producer_epoch > LAST_USABLE_EPOCH {
-            // Its time was up in its last epoch. The one behind that is nobody's: it fences.
+            // The transaction timed out in the last usable epoch. The current epoch is reserved for fencing,
+            // so the producer needs a new ID.
             return Ok(current.with_producer_id(fresh_producer_id?, timeout_ms, true, inputs.wall_ms));
         }
         return Ok(current.with_init_retried(timeout_ms, inputs.wall_ms));

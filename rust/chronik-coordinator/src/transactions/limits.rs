@@ -1,20 +1,20 @@
-//! Every bound of the transaction coordinator, by name; each holds for one partition of `__transaction_state`.
+//! The limits of the transaction coordinator. Each applies to one partition of `__transaction_state`.
 
-/// Transactional ids known at a time. The next one is refused until an idle one has expired.
+/// The maximum number of transactional IDs. New ones are rejected until an idle one expires.
 pub const TRANSACTIONAL_IDS_MAX: usize = 100_000;
-/// Length of a transactional id, in bytes.
+/// The maximum length of a transactional ID, in bytes.
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 4 * 1_024;
-/// Partitions of one transaction.
+/// The maximum number of partitions in one transaction.
 pub const PARTITIONS_PER_TRANSACTION_MAX: usize = 10_000;
-/// What the partitions of one transaction may take in its record, in bytes: leaves room in a batch of Kafka's default
-/// `max.message.bytes`.
+/// The maximum encoded size of a transaction's partitions, in bytes. It keeps the record below Kafka's
+/// default `max.message.bytes`.
 pub const PARTITIONS_BYTES_MAX: usize = 900_000;
-/// Records appended as one batch when transactional ids expire, in bytes of their keys.
+/// The maximum total key size of one batch of tombstones for expired transactional IDs, in bytes.
 pub const EXPIRY_BATCH_BYTES_MAX: usize = 512 * 1_024;
-/// Deadlines handled at one call of the clock; the rest follows at the next.
+/// The maximum number of deadlines that one call of `on_time` handles. The rest are left for the next call.
 pub const DEADLINES_PER_CALL_MAX: usize = 1_000;
-/// Size of a snapshot, in bytes.
+/// The maximum size of a snapshot that can be restored, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = chronik_wire::limits::MAX_STORED_STATE_BYTES;
-/// How long an EndTxn waits for its markers, in milliseconds: well below the request time-out of clients, which is 30
-/// s.
+/// How long an EndTxn waits for its markers, in milliseconds. It is well below the clients' default request
+/// timeout of 30 s.
 pub const END_WAIT_MS_MAX: i64 = 10_000;

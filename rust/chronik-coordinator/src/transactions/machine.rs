@@ -1,13 +1,18 @@
-//! The leader's machine: the hard state ahead of the log, and what no log has.
+//! The active transaction coordinator: the hard state including uncommitted records, plus timers and pending
+//! markers.
 //!
-//! The requests are in `init`, `add`, `end` and `query`, the markers that are still under way in `markers`; here are
-//! the deadlines, the clock and the one place where a step becomes a record.
+//! The request handlers are in `init`, `add`, `end` and `query`. This file dispatches requests, handles
+//! deadlines and turns state transitions into log records.
 //!
-//! The path of a commit: EndTxn decides (a `Prepare` record) and orders the markers; the broker writes one into every
-//! partition and reports; the last report completes (a `Complete` record) and answers the producer. The answer says
-//! that every marker is committed, so that a commit acknowledged is a commit visible at every replica. Kafka answers
-//! after the `Prepare` record. A new active coordinator orders the markers of every decided transaction again: a
-//! decision in the log is carried out whoever leads.
+//! A commit or abort works as follows:
+//!
+//! 1. EndTxn writes a `Prepare` record and requests the markers (`markers`).
+//! 2. The broker writes a marker to every partition of the transaction and reports back.
+//! 3. The last report writes a `Complete` record and releases the EndTxn response.
+//!
+//! Kafka responds after step 1. Responding after step 3 guarantees that an acknowledged commit is visible on
+//! every replica. A new coordinator requests the markers of every prepared transaction again, so a logged
+//! decision survives a change of leader.
 
 use std::mem;
 use std::sync::Arc;
@@ -28,7 +33,7 @@ use crate::coordinator::{
     RequestId,
 };
 
-/// The leader's machine for one partition of `__transaction_state`.
+/// The state machine on the leader of one partition of `__transaction_state`.
 #[derive(Debug)]
 pub struct TransactionCoordinator {
     state: TransactionsState,
@@ -42,7 +47,7 @@ pub struct TransactionCoordinator {
 pub(super) type TransactionOutput = Output<TransactionReply>;
 
 impl TransactionCoordinator {
-    /// The hard state, ahead of the log by what is not committed yet.
+    /// Returns the hard state, including records that are appended but not yet committed.
     pub fn state(&self) -> &TransactionsState {
         &self.state
     }
@@ -51,7 +56,8 @@ impl TransactionCoordinator {
         &self.config
     }
 
-    /// Whether the state has room for a transactional id with these partitions.
+    /// Whether the size limit allows a transactional ID with these partitions. A rejection is stored for
+    /// `take_rejection`.
     pub(super) fn has_capacity_for(&mut self, id: &str, partitions: &Partitions) -> bool {
         let before = self.state.bytes_of(id);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
@@ -60,7 +66,7 @@ impl TransactionCoordinator {
         self.rejection.is_none()
     }
 
-    /// Takes a step: applies it, and gives the record that makes it so.
+    /// Makes `next` the state of a transactional ID, updates its timer, and returns the record to append.
     pub(super) fn write_transition(
         &mut self,
         id: &Arc<str>,
@@ -81,7 +87,8 @@ impl TransactionCoordinator {
         batch_output(vec![record])
     }
 
-    /// Takes the step to a decided transaction and orders its markers; one without partitions is complete at once.
+    /// Writes a prepared transaction and requests its markers. A transaction without partitions is completed
+    /// immediately. `waiter` is the EndTxn request to respond to on completion.
     pub(super) fn prepare(
         &mut self,
         id: &Arc<str>,
@@ -101,7 +108,7 @@ impl TransactionCoordinator {
         output
     }
 
-    /// Completes a decided transaction, and answers who waits for that.
+    /// Completes a prepared transaction and responds to the waiting EndTxn, if there is one.
     fn complete(
         &mut self,
         id: &Arc<str>,
@@ -116,7 +123,7 @@ impl TransactionCoordinator {
         output
     }
 
-    /// The broker has written markers; the last one completes the transaction.
+    /// Handles the broker's report of written markers. The last marker completes the transaction.
     fn on_markers_written(
         &mut self,
         transactional_id: &str,
@@ -133,7 +140,8 @@ impl TransactionCoordinator {
         self.complete(&id, &transaction, waiter, inputs)
     }
 
-    /// The deadline of a transactional id is reached. Says whether the id has expired.
+    /// Handles the deadline of a transactional ID. Returns whether the ID has expired, in which case the
+    /// caller must write its tombstone.
     fn on_deadline(&mut self, id: &Arc<str>, inputs: Inputs, output: &mut TransactionOutput) -> bool {
         let Some(transaction) = self.state.get(id) else { return false };
         match transaction.status {
@@ -169,7 +177,8 @@ impl Coordinator for TransactionCoordinator {
     type Request = TransactionRequest;
     type Reply = TransactionReply;
 
-    /// Every open transaction has its whole time again: a wall clock decides about nobody who lives.
+    /// Restarts the full timeout of every open transaction, so that the wall clock never causes an abort.
+    /// Only the expiry of idle transactional IDs uses the wall clock.
     fn activate(
         state: TransactionsState,
         config: TransactionsConfig,
@@ -188,7 +197,8 @@ impl Coordinator for TransactionCoordinator {
                     let deadline_ms = inputs.now_ms.saturating_add(transaction.timeout_ms.into());
                     coordinator.timers.set(id, Some(deadline_ms));
                 }
-                // No coordinator writes such a decision; whose log has one gets it completed by the clock.
+                // The coordinator never writes a prepared transaction without partitions. If the log has one
+                // anyway, complete it at the next timer call.
                 _ if transaction.status.is_prepared() && transaction.partitions.is_empty() => {
                     coordinator.timers.set(id, Some(inputs.now_ms));
                 }
@@ -267,7 +277,7 @@ impl Coordinator for TransactionCoordinator {
         self.timers.next_deadline_ms()
     }
 
-    /// Nothing: no record of this log waits for a marker.
+    /// Does nothing: this log contains no transactional records.
     fn on_marker(
         &mut self,
         _transaction: OpenTransaction,
@@ -285,7 +295,8 @@ impl Coordinator for TransactionCoordinator {
         self.rejection.take()
     }
 
-    /// Time-outs already granted stand; the expiry of idle transactional ids moves with the new setting.
+    /// Shifts the expiry of idle transactional IDs to match the new configuration. Transaction timeouts that
+    /// were already granted do not change.
     fn configure(&mut self, config: TransactionsConfig) {
         let shift_ms = config.id_expiration_ms.saturating_sub(self.config.id_expiration_ms);
         self.config = config;
@@ -301,12 +312,12 @@ impl Coordinator for TransactionCoordinator {
     }
 }
 
-/// An output of one batch of these records.
+/// Returns an output that appends `records` as one batch.
 fn batch_output(records: Vec<CoordinatorRecord>) -> TransactionOutput {
     Output { batches: vec![CoordinatorBatch { records, transaction: None }], replies: Vec::new() }
 }
 
-/// The records that forget these transactional ids, in batches of bounded size.
+/// Returns the tombstones of the expired transactional IDs, in batches of bounded size.
 fn tombstones(expired: &[Arc<str>]) -> Vec<CoordinatorBatch> {
     let mut batches: Vec<CoordinatorBatch> = Vec::new();
     let mut bytes_left = 0;
@@ -326,7 +337,7 @@ fn tombstones(expired: &[Arc<str>]) -> Vec<CoordinatorBatch> {
     batches
 }
 
-/// Whether this is a producer id at all: the one that stands for "none" is never handed out.
+/// Whether `producer_id` may be given to a producer. The sentinel -1 and other negative values may not.
 pub(super) fn is_valid_producer_id(producer_id: i64) -> bool {
     producer_id > NO_PRODUCER_ID
 }

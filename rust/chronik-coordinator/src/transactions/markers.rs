@@ -1,5 +1,5 @@
-//! The markers of decided transactions: which the broker is to write, which it has not reported yet, and who waits for
-//! them.
+//! Tracks the markers of prepared transactions: those that the broker must write, those that it has not
+//! confirmed yet, and the EndTxn requests that wait for them.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -10,25 +10,26 @@ use chronik_wire::types::PartitionIndex;
 use super::transaction::{Partitions, Transaction, TransactionStatus};
 use crate::coordinator::{MarkerRequest, RequestId};
 
-/// The markers that are under way.
+/// The markers that have been requested and not yet confirmed.
 #[derive(Debug, Default)]
 pub(crate) struct PendingMarkers {
-    /// The decided transactions.
+    /// The prepared transactions, by transactional ID.
     transactions: BTreeMap<Arc<str>, PreparedTransaction>,
     orders: Vec<MarkerRequest>,
 }
 
-/// A decided transaction whose markers are under way.
+/// A prepared transaction whose markers are being written.
 #[derive(Debug)]
 struct PreparedTransaction {
-    /// Partitions whose marker was not reported yet.
+    /// The partitions whose marker has not been confirmed yet.
     unwritten: Partitions,
-    /// The EndTxn that decided, unless nobody waits.
+    /// The EndTxn request that waits for the markers, if any.
     waiter: Option<RequestId>,
 }
 
 impl PendingMarkers {
-    /// Orders the markers of a decided transaction. `waiter` is the EndTxn that decided, if it waits for them.
+    /// Requests the markers of a prepared transaction. `waiter` is the EndTxn request that waits for them, if
+    /// any.
     pub(crate) fn request_markers(
         &mut self,
         id: &Arc<str>,
@@ -47,12 +48,13 @@ impl PendingMarkers {
         self.transactions.insert(id.clone(), PreparedTransaction { unwritten, waiter });
     }
 
-    /// The orders since the last call.
+    /// Returns the marker orders created since the last call.
     pub(crate) fn take_orders(&mut self) -> Vec<MarkerRequest> {
         mem::take(&mut self.orders)
     }
 
-    /// The broker has written markers. Says whether those were the last of a transaction that is under way.
+    /// Records that the broker has written markers. Returns whether the transaction is tracked here and now
+    /// has all of its markers.
     pub(crate) fn on_written(&mut self, id: &str, partitions: Vec<(String, PartitionIndex)>) -> bool {
         let Some(transaction) = self.transactions.get_mut(id) else { return false };
         for (topic, partition) in partitions {
@@ -61,12 +63,13 @@ impl PendingMarkers {
         transaction.unwritten.is_empty()
     }
 
-    /// Takes out who waits for the markers of a transaction: it is answered before they are written.
+    /// Removes the waiting EndTxn request, so that the caller can respond to it before the markers are
+    /// written.
     pub(crate) fn take_waiter(&mut self, id: &str) -> Option<RequestId> {
         self.transactions.get_mut(id)?.waiter.take()
     }
 
-    /// Forgets a transaction that has all its markers. Gives who waits for them.
+    /// Stops tracking a transaction that has all of its markers. Returns the waiting EndTxn request, if any.
     pub(crate) fn finish(&mut self, id: &str) -> Option<RequestId> {
         self.transactions.remove(id)?.waiter
     }

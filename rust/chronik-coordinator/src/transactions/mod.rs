@@ -1,20 +1,21 @@
-//! The coordinator of transactions: which producer may write under a transactional id, and what becomes of what it
-//! wrote.
+//! The transaction coordinator. It decides which producer owns a transactional ID, and commits or aborts that
+//! producer's transactions.
 //!
-//! Hard state is [`TransactionsState`], from the records of one partition of `__transaction_state` in Kafka's layout;
-//! the leader's machine is [`TransactionCoordinator`]. The promise: a decision, once in the log, is carried out in every
-//! partition whoever leads; a producer is told only when it has been.
+//! The hard state is [`TransactionsState`], built from the records of one partition of `__transaction_state`
+//! in Kafka's layout. The leader runs [`TransactionCoordinator`]. Once a commit or abort is in the log, its
+//! markers are written to every partition, even across changes of leader. The producer receives a successful
+//! response only after that.
 //!
-//! | file | what it holds |
+//! | module | contents |
 //! |---|---|
-//! | `transaction` | one transactional id, and the steps it can take |
-//! | `record`, `state` | its record; all of them, as every replica has them |
-//! | `machine` | the leader: deadlines, and how a step becomes a record |
-//! | `markers` | the markers under way, and who waits for them |
-//! | `init`, `add`, `end`, `query` | the requests |
+//! | `transaction` | the state of one transactional ID and its transitions |
+//! | `record`, `state` | the log records, and the hard state that every replica builds from them |
+//! | `machine`, `timer_queue` | the active coordinator: request dispatch, deadlines and record writes |
+//! | `markers` | pending markers and the requests that wait for them |
+//! | `init`, `add`, `end`, `query` | the request handlers |
 //!
-//! What must not happen here: reading a clock, drawing randomness, making a producer id (a fresh one comes in with the
-//! request that needs it).
+//! This module must not read a clock, use randomness or allocate producer IDs. The broker passes in a fresh
+//! producer ID with the request that needs one.
 
 mod add;
 mod config;

@@ -1,4 +1,4 @@
-//! DescribeTransactions and ListTransactions: what is so of transactional ids.
+//! Handles DescribeTransactions and ListTransactions.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::describe_transactions::{TopicData, TransactionState as DescribedTransaction};
@@ -12,7 +12,7 @@ use super::transaction::{NO_TIMESTAMP, Partitions, Transaction, TransactionStatu
 use crate::coordinator::Inputs;
 use crate::pattern::Pattern;
 
-/// Kafka's states that no transaction of ours is ever in: a filter may name them, and finds nothing.
+/// Kafka transaction states that this coordinator never uses. They are valid in a filter but match nothing.
 const UNUSED_KAFKA_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
 pub(super) fn describe(state: &TransactionsState, transactional_id: String) -> TransactionReply {

@@ -1,7 +1,8 @@
-//! Transactions as records of `__transaction_state`, in Kafka's layout.
+//! Encodes and decodes the records of `__transaction_state`, in Kafka's layout.
 //!
-//! Key and value begin with a 16-bit version. Values are written in version 1 and read in 0 and 1. Owns the rule that a
-//! value says everything a [`Transaction`] holds, so that a state built from the log equals the one that wrote it.
+//! Key and value each begin with a 16-bit version. Values are written in version 1; versions 0 and 1 can be
+//! read. A value must contain every field of [`Transaction`], so that the state rebuilt from the log equals
+//! the state that wrote it.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ const KEY_VERSION: i16 = 0;
 const VALUE_VERSION: i16 = 1;
 const VALUE_VERSIONS_READ: std::ops::RangeInclusive<i16> = 0..=1;
 
-/// The record that says what is so of a transactional id.
+/// Encodes the state of a transactional ID.
 pub(crate) fn encode(transactional_id: &str, transaction: &Transaction) -> CoordinatorRecord {
     let value = TransactionLogValue {
         producer_id: transaction.producer_id,
@@ -26,7 +27,7 @@ pub(crate) fn encode(transactional_id: &str, transaction: &Transaction) -> Coord
         producer_epoch: transaction.producer_epoch,
         transaction_timeout_ms: transaction.timeout_ms,
         transaction_status: transaction.status.number(),
-        // Kafka's tools expect null here, and only here, while nothing was ever added.
+        // Kafka's tools expect null for the `Empty` status and only for that status.
         transaction_partitions: (transaction.status != TransactionStatus::Empty)
             .then(|| group_by_topic(&transaction.partitions)),
         transaction_last_update_timestamp_ms: transaction.updated_ms,
@@ -40,15 +41,15 @@ pub(crate) fn encode(transactional_id: &str, transaction: &Transaction) -> Coord
     }
 }
 
-/// The record that makes a transactional id forgotten.
+/// Encodes the tombstone that deletes a transactional ID.
 pub(crate) fn encode_tombstone(transactional_id: &str) -> CoordinatorRecord {
     CoordinatorRecord { key: encode_key(transactional_id), value: None }
 }
 
-/// Which transactional id a record is about, and what it says of it; `None` after a tombstone.
+/// Decodes a record into its transactional ID and state. The state is `None` for a tombstone.
 ///
 /// # Errors
-/// The key is of another kind, or the bytes do not decode.
+/// The record has an unknown version or status, or is malformed.
 pub(crate) fn decode(record: &CoordinatorRecord) -> Result<(Arc<str>, Option<Transaction>), DecodeError> {
     let key: TransactionLogKey =
         decode_versioned(&record.key, "transaction log key", KEY_VERSION..=KEY_VERSION)?;
@@ -154,7 +155,7 @@ mod tests {
         expected.extend(0_i16.to_be_bytes());
         expected.extend(60_000_i32.to_be_bytes());
         expected.push(1);
-        // Two topics of compact length, each with its compact list of partitions and no tagged fields.
+        // A compact array of two topics, each with a compact array of partitions and no tagged fields.
         expected.extend(*b"\x03\x02a\x03\0\0\0\0\0\0\0\x01\0\x02b\x02\0\0\0\x02\0");
         expected.extend(1_500_i64.to_be_bytes());
         expected.extend(1_500_i64.to_be_bytes());

@@ -1,7 +1,7 @@
-//! What the coordinator of transactions is asked and what it answers.
+//! The requests and replies of the transaction coordinator.
 //!
-//! Requests and replies are Kafka's messages as far as there are any; the broker splits those that concern several
-//! coordinators, and joins the replies.
+//! They are Kafka's messages where such messages exist. The broker splits a request that concerns several
+//! coordinators and merges the replies.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_offsets_to_txn::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
@@ -20,85 +20,80 @@ use super::transaction::{NO_EPOCH, NO_PRODUCER_ID, Transaction};
 /// A request to the coordinator of one partition of `__transaction_state`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum TransactionRequest {
-    /// A producer begins to work under a transactional id.
+    /// Initializes a producer for a transactional ID.
     InitProducerId {
-        /// The client's request; it names a transactional id.
+        /// The client's request, which must have a transactional ID.
         request: InitProducerIdRequest,
-        /// Its version.
+        /// The API version of the request.
         version: i16,
-        /// A producer id nobody has used. Asked for by [`TransactionReply::ProducerIdNeeded`].
+        /// An unused producer ID. The broker supplies one after [`TransactionReply::ProducerIdNeeded`].
         fresh_producer_id: Option<i64>,
     },
-    /// A transaction reaches more partitions, or someone asks whether it does.
+    /// Adds partitions to a transaction, or verifies that they are part of it.
     AddPartitions {
-        /// The transaction and the partitions, all of them existing ones.
+        /// The transaction and its partitions. The broker has checked that they exist.
         transaction: AddPartitionsToTxnTransaction,
-        /// The request's version: up to 3 it comes from the producer, from 4 on from the leader of a partition.
+        /// The API version of the request. Producers send versions up to 3, partition leaders version 4 and
+        /// higher.
         version: i16,
     },
-    /// A transaction is about to commit offsets of a group.
+    /// Adds a group's offsets partition to a transaction, before the producer commits offsets.
     AddOffsets {
-        /// The client's request.
         request: AddOffsetsToTxnRequest,
-        /// Its version.
+        /// The API version of the request.
         version: i16,
-        /// The partition of `__consumer_offsets` that keeps the group.
+        /// The partition of `__consumer_offsets` that stores the group.
         offsets_partition: PartitionIndex,
     },
-    /// A producer commits or aborts.
+    /// Commits or aborts a transaction.
     EndTxn {
-        /// The client's request.
         request: EndTxnRequest,
-        /// Its version.
+        /// The API version of the request.
         version: i16,
-        /// A producer id nobody has used. Asked for by [`TransactionReply::ProducerIdNeeded`].
+        /// An unused producer ID. The broker supplies one after [`TransactionReply::ProducerIdNeeded`].
         fresh_producer_id: Option<i64>,
     },
-    /// What is so of one transactional id.
-    Describe {
-        /// The transactional id.
-        transactional_id: String,
-    },
-    /// The transactional ids of this partition that pass the filters.
+    /// Describes one transactional ID.
+    Describe { transactional_id: String },
+    /// Lists the transactional IDs of this partition that match the filters.
     List(ListTransactionsRequest),
-    /// The broker's report about a [`MarkerRequest`](crate::coordinator::MarkerRequest): each of these partitions has the
-    /// marker committed, or does not exist any more. A report that does not fit the present transaction is ignored.
+    /// The broker's report on a [`MarkerRequest`](crate::coordinator::MarkerRequest): each of these
+    /// partitions has committed the marker or no longer exists. A report that does not match the current
+    /// transaction is ignored.
     MarkersWritten {
-        /// The order's transactional id.
         transactional_id: String,
-        /// The order's producer id.
+        /// The producer ID from the marker order.
         producer_id: i64,
-        /// The order's epoch.
+        /// The producer epoch from the marker order.
         producer_epoch: i16,
-        /// Topics and partitions.
+        /// Topic names and partition indexes.
         partitions: Vec<(String, PartitionIndex)>,
     },
 }
 
-/// The answer to a [`TransactionRequest`].
+/// The reply to a [`TransactionRequest`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum TransactionReply {
-    /// The request cannot be carried out without a fresh producer id. Nothing has changed: it is to be sent again with
-    /// one.
+    /// The request needs a fresh producer ID. Nothing has changed, and the broker must send the request again
+    /// with one.
     ProducerIdNeeded,
-    /// To InitProducerId.
     InitProducerId(InitProducerIdResponse),
-    /// To AddPartitionsToTxn, for one transaction.
+    /// The AddPartitionsToTxn result for one transaction.
     AddPartitions(AddPartitionsToTxnResult),
-    /// To AddOffsetsToTxn.
     AddOffsets(AddOffsetsToTxnResponse),
-    /// To EndTxn: every marker is committed.
+    /// The EndTxn response. Success means that every marker is committed.
     EndTxn(EndTxnResponse),
-    /// To DescribeTransactions, for one transactional id.
+    /// The DescribeTransactions result for one transactional ID.
     Describe(DescribedTransaction),
-    /// To ListTransactions, for one partition.
+    /// The ListTransactions result for one partition of `__transaction_state`.
     List(ListTransactionsResponse),
-    /// The report was taken.
+    /// The reply to [`TransactionRequest::MarkersWritten`].
     MarkersRecorded,
 }
 
 impl TransactionRequest {
-    /// The transactional id that decides which coordinator is asked; none if all of them are.
+    /// Returns the transactional ID that selects the coordinator, or `None` for a request that goes to all
+    /// coordinators.
     pub fn transactional_id(&self) -> Option<&str> {
         match self {
             TransactionRequest::InitProducerId { request, .. } => request.transactional_id.as_deref(),
@@ -111,7 +106,7 @@ impl TransactionRequest {
         }
     }
 
-    /// The reply that says nothing but this error.
+    /// Builds the reply that rejects this request with `error_code`.
     pub fn error_reply(&self, error_code: ErrorCode) -> TransactionReply {
         match self {
             TransactionRequest::InitProducerId { .. } => init_error_reply(error_code),
@@ -154,7 +149,7 @@ pub(crate) fn add_offsets_reply(error_code: ErrorCode) -> TransactionReply {
     TransactionReply::AddOffsets(AddOffsetsToTxnResponse { error_code, ..Default::default() })
 }
 
-/// A result for every partition of the request, in the request's order.
+/// Builds a result with the error code that `code` returns for each partition, in request order.
 pub(crate) fn add_partitions_result(
     transaction: &AddPartitionsToTxnTransaction,
     code: impl Fn(&str, PartitionIndex) -> ErrorCode,
@@ -177,13 +172,13 @@ pub(crate) fn add_partitions_result(
     AddPartitionsToTxnResult { transactional_id: transaction.transactional_id.clone(), topic_results }
 }
 
-/// The code for a producer whose epoch is not the present one. Requests older than `since` do not know
+/// Returns the error code for a producer with a stale epoch. Request versions below `since` do not support
 /// [`ErrorCode::PRODUCER_FENCED`].
 pub(crate) fn fencing_error(version: i16, since: i16) -> ErrorCode {
     if version < since { ErrorCode::INVALID_PRODUCER_EPOCH } else { ErrorCode::PRODUCER_FENCED }
 }
 
-/// The answer to an EndTxn that has been carried out.
+/// Builds a successful EndTxn response with the producer ID and epoch to use next.
 pub(super) fn end_success_reply(transaction: &Transaction) -> TransactionReply {
     let (producer_id, producer_epoch) = transaction.producer();
     TransactionReply::EndTxn(EndTxnResponse { producer_id, producer_epoch, ..Default::default() })

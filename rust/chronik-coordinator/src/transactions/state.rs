@@ -1,6 +1,8 @@
-//! What the log of one partition of `__transaction_state` says: the transactional ids and where each stands.
+//! The hard state of the transaction coordinator: the transactional IDs in one partition of
+//! `__transaction_state`.
 //!
-//! Every replica has one. Owns the snapshot of it. Must not know a request or a clock.
+//! Every replica builds it from the log. This module also encodes its snapshot, and must not depend on
+//! requests or clocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,39 +16,38 @@ use super::transaction::{Partitions, Transaction, TransactionStatus};
 use super::{limits, record};
 use crate::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 
-/// The version byte in front of every snapshot.
+/// The first byte of every snapshot.
 const SNAPSHOT_VERSION: u8 = 1;
 
-/// The transactional ids of one partition.
+/// The states of all transactional IDs that one partition of `__transaction_state` stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransactionsState {
     transactions: BTreeMap<Arc<str>, Arc<Transaction>>,
-    /// The sum of [`stored_bytes`] over them.
+    /// The sum of [`stored_bytes`] over all transactional IDs.
     bytes: usize,
 }
 
 impl TransactionsState {
-    /// What is so of a transactional id.
+    /// Returns the state of a transactional ID.
     pub fn get(&self, transactional_id: &str) -> Option<&Transaction> {
         self.transactions.get(transactional_id).map(|transaction| &**transaction)
     }
 
-    /// The transactional id as it is kept, and what is so of it.
+    /// Returns the stored key and the state of a transactional ID, both of which are cheap to clone.
     pub(crate) fn entry(&self, transactional_id: &str) -> Option<(&Arc<str>, &Arc<Transaction>)> {
         self.transactions.get_key_value(transactional_id)
     }
 
-    /// All transactional ids, in order.
+    /// Iterates over all transactional IDs in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &Transaction)> {
         self.transactions.iter().map(|(id, transaction)| (id, &**transaction))
     }
 
-    /// How many transactional ids there are.
+    /// Returns the number of transactional IDs.
     pub fn len(&self) -> usize {
         self.transactions.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.transactions.is_empty()
     }
@@ -62,19 +63,19 @@ impl TransactionsState {
         self.transactions.remove(transactional_id);
     }
 
-    /// About how many bytes a snapshot takes.
+    /// Returns the estimated size of a snapshot.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The share of one transactional id in that.
+    /// Returns the estimated size of one transactional ID, or 0 if it does not exist.
     pub(crate) fn bytes_of(&self, transactional_id: &str) -> usize {
         self.get(transactional_id)
             .map_or(0, |transaction| stored_bytes(transactional_id, &transaction.partitions))
     }
 }
 
-/// About how many bytes a transactional id with these partitions takes in a snapshot.
+/// Estimates the size in a snapshot of a transactional ID with these partitions.
 pub(crate) fn stored_bytes(transactional_id: &str, partitions: &Partitions) -> usize {
     const FIXED_BYTES: usize = 64;
     FIXED_BYTES + transactional_id.len() + partitions.iter().map(|(topic, _)| topic.len() + 8).sum::<usize>()
@@ -98,7 +99,7 @@ impl CoordinatorState for TransactionsState {
         Ok(())
     }
 
-    /// Nothing: no record of this log waits for a marker.
+    /// Does nothing: this log contains no transactional records.
     fn apply_marker(&mut self, _transaction: OpenTransaction, _committed: bool) {}
 
     fn snapshot(&self) -> Bytes {

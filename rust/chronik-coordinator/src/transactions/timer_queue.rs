@@ -1,7 +1,8 @@
-//! What is due when: at most one deadline for each transactional id.
+//! The timers of the transaction coordinator, with at most one deadline per transactional ID.
 //!
-//! An open transaction is due for its abort, an idle transactional id for its expiry, a producer that waits for its
-//! markers for an answer. Never two of them at a time, because each belongs to another status.
+//! The meaning of a deadline depends on the status: an open transaction times out, an EndTxn stops waiting
+//! for the markers of a prepared transaction, or an idle transactional ID expires. These statuses exclude
+//! each other, so one deadline is enough.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,17 +27,17 @@ impl TimerQueue {
         assert_eq!(self.by_id.len(), self.by_time.len(), "both indexes hold the same deadlines");
     }
 
-    /// The deadline of a transactional id.
+    /// Returns the deadline of a transactional ID.
     pub(crate) fn get(&self, id: &str) -> Option<i64> {
         self.by_id.get(id).copied()
     }
 
-    /// The earliest deadline.
+    /// Returns the earliest deadline.
     pub(crate) fn next_deadline_ms(&self) -> Option<i64> {
         self.by_time.first().map(|(deadline_ms, _)| *deadline_ms)
     }
 
-    /// Takes the earliest deadline off if it is reached.
+    /// Removes the earliest deadline if it has been reached, and returns its transactional ID.
     pub(crate) fn take_due(&mut self, now_ms: i64) -> Option<Arc<str>> {
         if self.next_deadline_ms()? > now_ms {
             return None;

@@ -1,51 +1,53 @@
-//! One transactional id: who may write under it, and where its transaction stands.
+//! The state of one transactional ID: its producer and the status of its transaction.
 //!
-//! Owns the facts that a record of `__transaction_state` holds, and the steps from one record to the next. A step is a
-//! pure function of the present facts; whether it may be taken is decided by the requests (`init`, `add`, `end`).
+//! [`Transaction`] holds the contents of one `__transaction_state` record and defines the transitions from
+//! one record to the next. Each transition is a pure function; the request handlers (`init`, `add`, `end`)
+//! decide whether it is allowed.
 //!
-//! The two ways of ending. Up to transaction version 1 a producer keeps its epoch from one transaction to the next.
-//! From version 2 on (KIP-890) every end raises the epoch, and the marker carries the raised one: whatever the producer
-//! sent before is fenced by the end itself, so that nothing late can slip into the next transaction.
+//! Up to transaction version 1, a producer keeps its epoch from one transaction to the next. From version 2
+//! on (KIP-890), every commit or abort bumps the epoch, and the markers carry the new one. That fences the
+//! producer's earlier requests, so a delayed write cannot become part of the next transaction.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_wire::types::PartitionIndex;
 
-/// In place of a producer id where there is none.
+/// The sentinel for an absent producer ID.
 pub(crate) const NO_PRODUCER_ID: i64 = -1;
-/// In place of an epoch where there is none.
+/// The sentinel for an absent epoch.
 pub(crate) const NO_EPOCH: i16 = -1;
-/// In place of a time where there is none.
+/// The sentinel for an absent timestamp.
 pub(crate) const NO_TIMESTAMP: i64 = -1;
-/// The highest epoch a producer is ever given. One is kept back, so that it can still be fenced.
+/// The highest epoch that a producer is given. `i16::MAX` is reserved so that the producer can still be
+/// fenced.
 pub(crate) const LAST_USABLE_EPOCH: i16 = i16::MAX - 1;
-/// The transaction version from which on every end raises the epoch.
+/// The first transaction version in which every commit or abort bumps the epoch (KIP-890).
 pub(crate) const TRANSACTION_VERSION_2: i16 = 2;
 
-/// Partitions by topic name, in order.
+/// A sorted set of topic names and partition indexes.
 pub(crate) type Partitions = BTreeSet<(Arc<str>, PartitionIndex)>;
 
-/// Where a transaction stands. A transactional id whose time has run out is gone at once, so that Kafka's `Dead` and
-/// `PrepareEpochFence`, which never reach its log either, do not occur.
+/// The status of a transaction. Kafka's `Dead` and `PrepareEpochFence` are transient states that it never
+/// writes to its log; this coordinator expires and fences in one step and does not need them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum TransactionStatus {
-    /// No transaction yet under this producer epoch.
+    /// The producer is initialized and has not started a transaction.
     Empty,
-    /// Open: partitions are being written.
+    /// The transaction is open.
     Ongoing,
-    /// To be committed; the markers are under way.
+    /// The commit is decided and its markers are being written.
     PrepareCommit,
-    /// To be aborted; the markers are under way.
+    /// The abort is decided and its markers are being written.
     PrepareAbort,
-    /// Committed everywhere.
+    /// Every partition has its commit marker.
     CompleteCommit,
-    /// Aborted everywhere.
+    /// Every partition has its abort marker.
     CompleteAbort,
 }
 
 impl TransactionStatus {
-    /// All of them, in the order of their numbers.
+    /// All statuses, in the order of their numeric codes.
     pub const ALL: [TransactionStatus; 6] = [
         TransactionStatus::Empty,
         TransactionStatus::Ongoing,
@@ -55,7 +57,7 @@ impl TransactionStatus {
         TransactionStatus::CompleteAbort,
     ];
 
-    /// Kafka's name of it.
+    /// Returns Kafka's name for the status.
     pub fn name(self) -> &'static str {
         match self {
             TransactionStatus::Empty => "Empty",
@@ -67,7 +69,7 @@ impl TransactionStatus {
         }
     }
 
-    /// Kafka's number of it.
+    /// Returns Kafka's numeric code for the status.
     pub fn number(self) -> i8 {
         match self {
             TransactionStatus::Empty => 0,
@@ -79,46 +81,47 @@ impl TransactionStatus {
         }
     }
 
-    /// The status of this number.
+    /// Parses Kafka's numeric code.
     pub fn from_number(number: i8) -> Option<TransactionStatus> {
         TransactionStatus::ALL.into_iter().find(|status| status.number() == number)
     }
 
-    /// Whether the outcome is decided and the markers are under way.
+    /// Whether the outcome is decided and the markers are being written.
     pub fn is_prepared(self) -> bool {
         matches!(self, TransactionStatus::PrepareCommit | TransactionStatus::PrepareAbort)
     }
 }
 
-/// What is so of one transactional id.
+/// The state of one transactional ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Transaction {
-    /// The producer id in use.
+    /// The current producer ID.
     pub(crate) producer_id: i64,
-    /// The producer id before the last step, or -1.
+    /// The producer ID before the last transition, or -1.
     pub(crate) previous_producer_id: i64,
-    /// The producer id that takes over when the transaction is complete, or -1.
+    /// The producer ID to switch to when the transaction completes, or -1.
     pub(crate) next_producer_id: i64,
-    /// The epoch of the producer id.
+    /// The current producer epoch.
     pub(crate) producer_epoch: i16,
-    /// The epoch before the last one that was given to the same producer, or -1 if another producer had it.
+    /// The same producer's previous epoch, used to recognize retries. It is -1 after another producer has
+    /// taken over.
     pub(crate) last_producer_epoch: i16,
     /// How long a transaction may stay open, in milliseconds.
     pub(crate) timeout_ms: i32,
-    /// Where it stands.
     pub(crate) status: TransactionStatus,
-    /// Where markers must go.
+    /// The partitions of the open or prepared transaction, each of which needs a marker.
     pub(crate) partitions: Partitions,
     /// When the transaction began, in milliseconds since the Unix epoch, or -1.
     pub(crate) started_ms: i64,
-    /// When the last step was taken, in milliseconds since the Unix epoch.
+    /// The time of the last transition, in milliseconds since the Unix epoch.
     pub(crate) updated_ms: i64,
-    /// The transaction version of the last step.
+    /// The transaction version (KIP-890) with which partitions were last added or a transaction was last
+    /// ended.
     pub(crate) version: i16,
 }
 
 impl Transaction {
-    /// A transactional id on its first day.
+    /// Creates the state of a new transactional ID, at epoch 0.
     pub(crate) fn new(producer_id: i64, timeout_ms: i32, wall_ms: i64) -> Transaction {
         Transaction {
             producer_id,
@@ -135,28 +138,27 @@ impl Transaction {
         }
     }
 
-    /// Where it stands.
     pub fn status(&self) -> TransactionStatus {
         self.status
     }
 
-    /// The producer id in use and its epoch.
+    /// Returns the current producer ID and epoch.
     pub fn producer(&self) -> (i64, i16) {
         (self.producer_id, self.producer_epoch)
     }
 
-    /// The partitions that get, or lack, a marker.
+    /// Iterates over the partitions of the open or prepared transaction.
     pub fn partitions(&self) -> impl Iterator<Item = &(Arc<str>, PartitionIndex)> {
         self.partitions.iter()
     }
 
-    /// Whether the next epoch could not be given to a producer any more.
+    /// Whether the producer ID has no usable epoch left.
     pub(crate) fn is_epoch_exhausted(&self) -> bool {
         self.producer_epoch >= LAST_USABLE_EPOCH
     }
 
-    /// A producer begins: the epoch rises, which fences the one before. `is_same_producer`: it is the same producer, which may
-    /// ask again if the answer is lost.
+    /// Returns the state after an InitProducerId that bumps the epoch, which fences the previous one. If
+    /// `is_same_producer`, the old epoch is remembered so that the producer can retry after a lost response.
     pub(crate) fn with_bumped_epoch(
         &self,
         timeout_ms: i32,
@@ -167,7 +169,8 @@ impl Transaction {
         self.with_init(self.producer_id, self.producer_epoch + 1, last, timeout_ms, wall_ms)
     }
 
-    /// A producer begins under another producer id, because the epochs of the old one are used up.
+    /// Returns the state after an InitProducerId that assigns a new producer ID because the epochs of the old
+    /// one are exhausted.
     pub(crate) fn with_producer_id(
         &self,
         producer_id: i64,
@@ -179,7 +182,7 @@ impl Transaction {
         self.with_init(producer_id, 0, last, timeout_ms, wall_ms)
     }
 
-    /// A producer repeats the request that gave it its epoch.
+    /// Returns the state after a retried InitProducerId. The producer ID and epoch do not change.
     pub(crate) fn with_init_retried(&self, timeout_ms: i32, wall_ms: i64) -> Transaction {
         let previous = self.previous_producer_id;
         let again = self.with_init(
@@ -189,7 +192,7 @@ impl Transaction {
             timeout_ms,
             wall_ms,
         );
-        // The third repetition must find what the second found.
+        // Keep the previous producer ID, so that further retries are recognized too.
         Transaction { previous_producer_id: previous, ..again }
     }
 
@@ -216,7 +219,7 @@ impl Transaction {
         }
     }
 
-    /// The transaction reaches these partitions too; the first ones open it.
+    /// Returns the state with `added` in the transaction. Opens a new transaction if none is ongoing.
     pub(crate) fn with_partitions(&self, added: Partitions, version: i16, wall_ms: i64) -> Transaction {
         let (mut partitions, started_ms) = match self.status {
             TransactionStatus::Ongoing => (self.partitions.clone(), self.started_ms),
@@ -234,8 +237,9 @@ impl Transaction {
         }
     }
 
-    /// The producer has decided. From transaction version 2 on the epoch rises, and `next_producer_id` takes over if it
-    /// was the last one.
+    /// Returns the `PrepareCommit` or `PrepareAbort` state. From transaction version 2 on, this bumps the
+    /// epoch. `next_producer_id` is the ID to switch to on completion if the epochs are exhausted, and -1
+    /// otherwise.
     pub(crate) fn prepared(
         &self,
         commit: bool,
@@ -263,18 +267,21 @@ impl Transaction {
         }
     }
 
-    /// The coordinator aborts because the time is up. The epoch rises once, whatever the producer's version, so that it
-    /// learns of it; it may go on after asking for its id again (KIP-588).
+    /// Returns the `PrepareAbort` state after a transaction timeout. The epoch is bumped for every
+    /// transaction version, so that the producer notices the abort. The producer can recover with
+    /// InitProducerId (KIP-588).
     pub(crate) fn aborted_by_timeout(&self, wall_ms: i64) -> Transaction {
         self.prepared(false, TRANSACTION_VERSION_2, NO_PRODUCER_ID, wall_ms)
     }
 
-    /// The coordinator aborts because another producer begins: this one is not to come back.
+    /// Returns the `PrepareAbort` state when InitProducerId finds an open transaction. Unlike after a
+    /// timeout, the old epoch cannot be used to recover.
     pub(crate) fn aborted_by_fencing(&self, wall_ms: i64) -> Transaction {
         Transaction { last_producer_epoch: NO_EPOCH, ..self.aborted_by_timeout(wall_ms) }
     }
 
-    /// Every marker is written.
+    /// Returns the `CompleteCommit` or `CompleteAbort` state, after all markers are written. Switches to
+    /// `next_producer_id` if it is set.
     pub(crate) fn completed(&self, wall_ms: i64) -> Transaction {
         let (producer_id, producer_epoch) = match self.next_producer_id {
             NO_PRODUCER_ID => (self.producer_id, self.producer_epoch),
@@ -295,8 +302,8 @@ impl Transaction {
         }
     }
 
-    /// The same outcome under another producer id, for a producer that would otherwise be given the epoch kept back for
-    /// fencing.
+    /// Returns the same completed transaction under a new producer ID, for a producer that would otherwise
+    /// receive the epoch that is reserved for fencing.
     pub(crate) fn with_rotated_producer_id(&self, producer_id: i64, wall_ms: i64) -> Transaction {
         Transaction {
             producer_id,
@@ -308,7 +315,7 @@ impl Transaction {
         }
     }
 
-    /// A wall clock that was set back must not make a record older than the one before.
+    /// Returns `wall_ms`, but no less than the last update time, in case the wall clock was set back.
     fn monotonic_timestamp(&self, wall_ms: i64) -> i64 {
         wall_ms.max(self.updated_ms)
     }

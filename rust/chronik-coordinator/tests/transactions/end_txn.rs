@@ -1,4 +1,5 @@
-//! The way from a decision to its end: markers, reports, and who waits for them.
+//! Tests for completing a prepared transaction: marker requests, the reports of written markers, and the
+//! EndTxn request that waits for them.
 
 use chronik_coordinator::coordinator::Coordinator;
 use chronik_coordinator::transactions::TransactionStatus;
@@ -6,7 +7,7 @@ use chronik_wire::error_code::ErrorCode;
 
 use super::harness::*;
 
-/// A transaction over three partitions.
+/// Initializes a producer and starts a transaction with three partitions.
 fn begin_transaction(broker: &mut TestBroker) -> Producer {
     let producer = broker.init();
     assert_eq!(

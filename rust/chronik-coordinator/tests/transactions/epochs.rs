@@ -1,14 +1,14 @@
-//! Epochs: how they rise, how a lost answer is repeated, and what happens when they are used up.
+//! Tests for producer epochs: epoch bumps, retries after a lost response, and epoch exhaustion.
 
 use chronik_coordinator::transactions::{TransactionReply, TransactionRequest, TransactionStatus};
 use chronik_wire::error_code::ErrorCode;
 
 use super::harness::*;
 
-/// The last epoch a producer is given.
+/// The highest epoch that a producer can get. `i16::MAX` is reserved for fencing it.
 const LAST_EPOCH: i16 = i16::MAX - 1;
 
-/// A producer at its last epoch.
+/// Initializes the producer repeatedly until it has `LAST_EPOCH`.
 fn init_until_last_epoch(broker: &mut TestBroker) -> Producer {
     let mut producer = broker.init();
     while producer.1 < LAST_EPOCH {
@@ -56,7 +56,7 @@ fn epoch_bump_can_be_retried_even_after_failover() {
         );
         broker.fail_over();
     }
-    // Once another producer has begun, the first is fenced.
+    // Once another producer has initialized, the first is fenced.
     broker.init();
     assert_eq!(producer_from(broker.call(init_request(ID, Some(first)))), Err(ErrorCode::PRODUCER_FENCED));
     assert_eq!(
@@ -73,7 +73,8 @@ fn fenced_producer_end_txn_is_not_mistaken_for_a_retry() {
         let second = broker.init();
         broker.add(second);
         assert_eq!(error_code(broker.end(second, commit, END_TXN_V4)), ErrorCode::NONE);
-        // Its epoch is one below that of the successor, as if its own end had raised it.
+        // The first producer's epoch is one below the current one, so its request looks like the retry of an
+        // EndTxn that bumped the epoch.
         assert_eq!(producer_from(broker.end(first, commit, END_TXN_V5)), Err(ErrorCode::PRODUCER_FENCED));
     }
 }
@@ -139,7 +140,7 @@ fn init_rotates_producer_id_when_epochs_are_exhausted() {
     let last = init_until_last_epoch(&mut broker);
     assert_eq!(last, (7_001, LAST_EPOCH));
     assert_eq!(broker.init(), (7_002, 0));
-    // The same for a producer that goes on, which may ask again.
+    // The same applies to a producer that bumps its own epoch (KIP-360), and it can retry the request.
     let last = init_until_last_epoch(&mut broker);
     let next = producer_from(broker.call(init_request(ID, Some(last))));
     assert_eq!(next, Ok((7_003, 0)));
@@ -191,14 +192,14 @@ fn producer_never_gets_epoch_reserved_for_fencing() {
     broker.advance(i64::from(TIMEOUT_MS));
     assert_eq!(broker.marker_requests[0].producer_epoch, i16::MAX, "the marker uses the reserved epoch");
     broker.write_markers();
-    // The producer learns of the abort by trying its own; it goes on under a new id, and may ask again.
+    // The producer's own abort succeeds and returns a new producer id. A retry returns the same id.
     let next = producer_from(broker.end(last, false, END_TXN_V5));
     assert_eq!(next, Ok((7_002, 0)));
     assert_eq!(producer_from(broker.end(last, false, END_TXN_V5)), next);
     assert_eq!(broker.add((7_002, 0)), ErrorCode::NONE);
 }
 
-/// With its bug planted the scenario fails.
+/// Checks that the scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,4 @@
-//! Every status against every request: the code that Kafka's coordinator answers.
+//! Checks every request in every transaction state against the error code that Kafka's coordinator returns.
 
 use chronik_coordinator::transactions::TransactionStatus;
 use chronik_wire::error_code::ErrorCode;
@@ -6,8 +6,9 @@ use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
 
 use super::harness::*;
 
-/// A test broker whose transactional id stands there, and the producer that brought it there by ends of this version.
-/// The epoch is 3, so that there are older ones.
+/// Returns a broker whose transactional id is in `status`, and the producer id and epoch from before any
+/// EndTxn. `version` is the EndTxn version used to reach the status. The epoch is 3, so that tests can use
+/// older ones.
 fn broker_in_status(status: TransactionStatus, version: i16) -> (TestBroker, Producer) {
     let mut broker = TestBroker::new();
     let mut producer = broker.init();
@@ -28,7 +29,11 @@ fn broker_in_status(status: TransactionStatus, version: i16) -> (TestBroker, Pro
     (broker, producer)
 }
 
-/// The answers of one status, by request.
+/// The expected error code of each request in one transaction state. The `_previous_epoch` fields are for an
+/// EndTxn version 5 with an epoch one below the current one.
+///
+/// The codes are INVALID_TXN_STATE (48), CONCURRENT_TRANSACTIONS (51), PRODUCER_FENCED (90) and
+/// TRANSACTION_ABORTABLE (120).
 struct ExpectedCodes {
     status: TransactionStatus,
     init: i16,
@@ -168,7 +173,7 @@ fn unknown_transactional_id_returns_invalid_producer_id_mapping() {
     ] {
         assert_eq!(error_code(broker.call(request)), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
-    // Kafka gives a new producer id to whoever comes back to an id that has expired.
+    // As in Kafka, a producer that reinitializes an expired transactional id gets a new producer id.
     assert_eq!(producer_from(broker.call(init_request(ID, Some((12, 5))))), Ok((7_001, 0)));
 }
 

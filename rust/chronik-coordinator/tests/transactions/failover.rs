@@ -1,4 +1,5 @@
-//! A failover after every step of a transaction's life: what is decided is carried out, what is not is left as it was.
+//! Tests for coordinator failover at each step of a transaction. The new coordinator completes a prepared
+//! transaction and leaves an ongoing one open.
 
 use chronik_coordinator::transactions::{TransactionRequest, TransactionStatus};
 use chronik_wire::error_code::ErrorCode;
@@ -7,7 +8,8 @@ use super::harness::*;
 
 const PARTITIONS: [(&str, i32); 3] = [("t", 0), ("t", 1), ("u", 0)];
 
-/// Asks until the answer is a definite one, as clients do.
+/// Retries a request on CONCURRENT_TRANSACTIONS, as clients do, and writes the pending markers between
+/// attempts.
 fn retry_until_success(broker: &mut TestBroker, request: &TransactionRequest) -> Producer {
     for _ in 0..4 {
         let reply = broker.call(request.clone());
@@ -22,7 +24,8 @@ fn retry_until_success(broker: &mut TestBroker, request: &TransactionRequest) ->
 
 #[test]
 fn transaction_completes_after_failover_at_any_step() {
-    // Before the failover: nothing, the partitions, the decision, one marker, two, all three.
+    // `steps` is the progress before the failover: nothing (0), partitions added (1), EndTxn sent (2), and
+    // one, two or all three markers written (3 to 5).
     for steps in 0..=5 {
         for (commit, version) in
             [(true, END_TXN_V4), (false, END_TXN_V4), (true, END_TXN_V5), (false, END_TXN_V5)]
@@ -100,7 +103,7 @@ fn uncommitted_prepare_record_has_no_effect_after_failover() {
     broker.add(first);
     let state = broker.follower.clone();
     broker.send(end_request(ID, first, true, END_TXN_V4));
-    // Its record was not committed: the next coordinator begins before it.
+    // The PrepareCommit record was never committed, so the next coordinator starts from the earlier state.
     let mut next = TestBroker::with(state, broker.config, broker.now_ms);
     assert!(next.marker_requests.is_empty());
     assert_eq!(next.status(), Some(TransactionStatus::Ongoing));

@@ -1,7 +1,7 @@
-//! A machine with its log and a follower, and short ways to ask.
+//! The test harness: a transaction coordinator with a follower, and builders for its requests.
 //!
-//! Everything appended is committed at once, and the follower that applies it must equal the machine byte for byte
-//! after every input: so every test is a test of the records too.
+//! Every appended record is committed immediately and applied to the follower. After every input, the
+//! follower's snapshot must equal the coordinator's byte for byte, so every test also checks the records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,13 +23,13 @@ use chronik_wire::types::{Offset, PartitionIndex};
 /// A producer id and its epoch.
 pub(crate) type Producer = (i64, i16);
 
-/// The transactional id of most tests.
+/// The transactional id that most tests use.
 pub(crate) const ID: &str = "pay";
-/// How long its transactions may stay open.
+/// The transaction timeout that test producers request.
 pub(crate) const TIMEOUT_MS: i32 = 60_000;
 /// The version of InitProducerId that most tests use.
 pub(crate) const INIT_VERSION: i16 = 4;
-/// The last version of EndTxn that keeps the epoch, and the first that raises it.
+/// The last EndTxn version that keeps the producer epoch. Version 5 bumps it (KIP-890).
 pub(crate) const END_TXN_V4: i16 = 4;
 pub(crate) const END_TXN_V5: i16 = 5;
 
@@ -66,7 +66,7 @@ impl TestBroker {
         }
     }
 
-    /// Another node takes over with what the log says.
+    /// Replaces the coordinator with a new one that starts from the follower's state.
     pub(crate) fn fail_over(&mut self) {
         let next = TestBroker::with(self.follower.clone(), self.config, self.now_ms);
         let (request_id, fresh) = (self.last_request_id, self.fresh_producer_id);
@@ -95,7 +95,7 @@ impl TestBroker {
         }
     }
 
-    /// Asks, and leaves the answer for later.
+    /// Sends a request. Its reply, when there is one, is stored in `replies`.
     pub(crate) fn send(&mut self, request: TransactionRequest) -> RequestId {
         self.send_with_inputs(request, inputs(self.now_ms))
     }
@@ -108,7 +108,8 @@ impl TestBroker {
         request_id
     }
 
-    /// Asks, writes the markers that the answer waits for, and gives a fresh producer id if one is needed.
+    /// Sends a request and returns its reply. Writes the markers that the reply waits for, and repeats the
+    /// request with a fresh producer id if the coordinator needs one.
     pub(crate) fn call(&mut self, request: TransactionRequest) -> TransactionReply {
         let mut request = request;
         loop {
@@ -137,14 +138,14 @@ impl TestBroker {
         }
     }
 
-    /// Carries out all orders.
+    /// Reports all requested markers as written.
     pub(crate) fn write_markers(&mut self) {
         for markers in std::mem::take(&mut self.marker_requests) {
             self.report_markers(&markers, &markers.partitions);
         }
     }
 
-    /// Reports some partitions of an order.
+    /// Reports the markers for `partitions` as written.
     pub(crate) fn report_markers(
         &mut self,
         markers: &MarkerRequest,
@@ -159,7 +160,7 @@ impl TestBroker {
         assert_eq!(self.replies.remove(&request_id), Some(TransactionReply::MarkersRecorded));
     }
 
-    /// Puts the clock forward and lets the machine see it.
+    /// Advances the clock and runs the timers that are due.
     pub(crate) fn advance(&mut self, ms: i64) {
         self.now_ms += ms;
         while self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= self.now_ms) {
@@ -172,23 +173,23 @@ impl TestBroker {
         self.follower.get(ID).map(|transaction| transaction.status())
     }
 
-    /// A producer begins and is told its id and epoch.
+    /// Initializes a new producer for `ID` and returns its producer id and epoch.
     pub(crate) fn init(&mut self) -> Producer {
         producer_from(self.call(init_request(ID, None))).expect("a producer id")
     }
 
-    /// Partition 0 of topic `t` joins the transaction.
+    /// Adds partition 0 of topic `t` to the transaction.
     pub(crate) fn add(&mut self, producer: Producer) -> ErrorCode {
         error_code(self.call(add_request(ID, producer, &[("t", 0)], 3)))
     }
 
-    /// Asks for the end; the answer comes when the markers are written.
+    /// Sends EndTxn, writes the markers that it waits for, and returns its reply.
     pub(crate) fn end(&mut self, producer: Producer, commit: bool, version: i16) -> TransactionReply {
         self.call(end_request(ID, producer, commit, version))
     }
 }
 
-/// The broker clock; the wall clock runs ten seconds ahead of it.
+/// Builds the coordinator's inputs for the broker time `now_ms`. The wall clock is ten seconds ahead.
 pub(crate) fn inputs(now_ms: i64) -> Inputs {
     Inputs { now_ms, wall_ms: now_ms + 10_000, random: 0 }
 }
@@ -276,7 +277,7 @@ pub(crate) fn end_request(id: &str, producer: Producer, commit: bool, version: i
     }
 }
 
-/// The producer that an InitProducerId or an EndTxn of version 5 answers, or its error.
+/// Returns the producer id and epoch from an InitProducerId or EndTxn (version 5) reply, or its error code.
 pub(crate) fn producer_from(reply: TransactionReply) -> Result<Producer, ErrorCode> {
     let (code, producer) = match reply {
         TransactionReply::InitProducerId(reply) => {
@@ -288,7 +289,7 @@ pub(crate) fn producer_from(reply: TransactionReply) -> Result<Producer, ErrorCo
     if code.is_error() { Err(code) } else { Ok(producer) }
 }
 
-/// The one error code of a reply.
+/// Returns the error code of a reply. All partitions of an AddPartitionsToTxn reply must have the same code.
 pub(crate) fn error_code(reply: TransactionReply) -> ErrorCode {
     match reply {
         TransactionReply::InitProducerId(reply) => reply.error_code,

@@ -1,4 +1,4 @@
-//! The bounds, at the limit and one past it.
+//! Tests for the coordinator's size and count limits, at each limit and just above it.
 
 use chronik_coordinator::coordinator::Coordinator;
 use chronik_coordinator::transactions::limits::{
@@ -51,7 +51,8 @@ fn the_partitions_of_a_transaction_fit_a_record() {
     assert_eq!(error_code(broker.call(add_request(ID, producer, &all[1..], 3))), ErrorCode::NONE);
 }
 
-/// A machine that knows this many transactional ids, without the cost of a follower.
+/// Returns a coordinator with `ids` transactional ids. It bypasses `TestBroker`, whose comparison with a
+/// follower after every request would be too slow.
 fn coordinator_with_ids(ids: usize) -> TransactionCoordinator {
     let mut machine =
         TransactionCoordinator::activate(TransactionsState::default(), Default::default(), inputs(1_000_000));

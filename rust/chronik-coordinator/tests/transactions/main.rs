@@ -1,4 +1,5 @@
-//! The coordinator of transactions from outside: codes, time, failovers, and a model with zombies.
+//! Tests of the transaction coordinator through its public API: error codes, epochs, timeouts, failover, and
+//! a randomized model with zombie producers.
 
 mod end_txn;
 mod epochs;

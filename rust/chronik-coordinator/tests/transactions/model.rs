@@ -1,10 +1,18 @@
-//! Producers, zombies and failovers at random, against partitions of ten lines.
+//! A randomized model test with producers, zombie producers and coordinator failovers.
 //!
-//! The world: one coordinator whose log is committed late, cut at failovers and carried on by another; the markers that
-//! it orders, carried out late and by deposed coordinators too; partitions that know epochs and nothing else; producers
-//! that repeat what was not answered. What must hold: what a producer wrote in one transaction is committed in every
-//! partition or aborted in every partition; an acknowledged end is seen everywhere; whoever was fenced never succeeds
-//! again; every request is answered once.
+//! The model has these parts:
+//!
+//! - One coordinator. Its log is committed with a delay, and a failover may drop uncommitted batches.
+//! - Marker writes, which are delayed and may come from a deposed coordinator.
+//! - Minimal partitions, which track only epochs and open transactions.
+//! - Producers, which retry requests that got no response.
+//!
+//! It checks these properties:
+//!
+//! - A transaction is committed in all of its partitions or aborted in all of them.
+//! - When EndTxn is acknowledged, the outcome is visible in every partition.
+//! - A fenced producer never succeeds again.
+//! - No request gets two replies, and no producer is left waiting at the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +34,7 @@ const IDS: [&str; 2] = ["pay", "ship"];
 const PARTITIONS: i32 = 3;
 const CLIENTS_MAX: usize = 6;
 
-/// How often the interesting things happened.
+/// Counts the events that the model is meant to exercise.
 #[derive(Debug, Default)]
 struct Coverage {
     commits: usize,
@@ -38,7 +46,7 @@ struct Coverage {
     new_ids: usize,
 }
 
-/// What one transaction of one producer wrote, under a number of its own.
+/// A unique number for one transaction of one producer, with which its data is tagged.
 type TransactionUid = usize;
 
 #[derive(Debug)]
@@ -47,7 +55,7 @@ enum Entry {
     Marker { producer: i64, commit: bool },
 }
 
-/// What a partition knows of one producer id.
+/// A partition's state for one producer id. `leader_epoch` is the coordinator epoch of the latest marker.
 #[derive(Debug, Default)]
 struct ProducerState {
     epoch: i16,
@@ -62,7 +70,8 @@ struct Partition {
 }
 
 impl Partition {
-    /// Ends the producer's transaction, unless someone newer has; says whether this counts as done.
+    /// Writes a marker, which ends the producer's open transaction, if any. Returns false if the marker is
+    /// fenced by a newer coordinator epoch or producer epoch.
     fn write_marker(&mut self, marker_request: &MarkerRequest, leader_epoch: u32) -> bool {
         let state = self.producers.entry(marker_request.producer_id).or_default();
         if leader_epoch < state.leader_epoch || marker_request.producer_epoch < state.epoch {
@@ -77,7 +86,8 @@ impl Partition {
         true
     }
 
-    /// How each transaction that wrote here ended, if it has.
+    /// Returns the outcome of the transaction of each data entry: `Some(true)` if committed, `Some(false)` if
+    /// aborted, `None` if still open.
     fn outcomes(&self) -> Vec<(TransactionUid, Option<bool>)> {
         let entries = self.log.iter().enumerate();
         let data = entries.filter_map(|(index, entry)| match entry {
@@ -111,11 +121,12 @@ struct Client {
     uses_epoch_bump: bool,
     stage: Stage,
     in_flight: Option<RequestId>,
-    /// Another client of this transactional id was given its epoch before the request left.
+    /// Whether another client had taken over the transactional id before this client's latest request was
+    /// sent.
     replaced: bool,
 }
 
-/// A marker to be written into one partition.
+/// A marker to be written to one partition.
 #[derive(Debug, Clone)]
 struct MarkerWrite {
     leader_epoch: u32,
@@ -128,7 +139,7 @@ struct Simulation {
     leader_epoch: u32,
     committed: TransactionsState,
     log: Vec<CoordinatorBatch>,
-    /// What is said once so many batches are committed in this leader epoch.
+    /// Replies that are withheld until `committed_batches` reaches the given count.
     pending_replies: Vec<(usize, RequestId, TransactionReply)>,
     pending_marker_requests: Vec<(usize, MarkerRequest)>,
     committed_batches: usize,
@@ -232,7 +243,7 @@ impl Simulation {
         self.release_committed();
     }
 
-    /// Says what is proved by now.
+    /// Releases the marker requests and replies whose batches have been committed.
     fn release_committed(&mut self) {
         let committed = self.committed_batches;
         let (released, pending) =
@@ -261,7 +272,8 @@ impl Simulation {
         self.commit(kept);
         self.log.clear();
         self.pending_marker_requests.clear();
-        // Markers already ordered may still be written; whoever would report them is gone.
+        // Markers that were already requested may still be written, but their reports are lost with the old
+        // coordinator.
         self.reports.clear();
         for (_, (client, _)) in std::mem::take(&mut self.requests) {
             self.clients[client].in_flight = None;
@@ -311,7 +323,8 @@ impl Simulation {
         self.apply_output(output);
     }
 
-    /// A producer writes; the partition asks the coordinator about a transaction it does not know.
+    /// Writes a producer's data to a partition, and returns whether it was accepted. The first write of a
+    /// transaction is verified with the coordinator (KIP-890).
     fn produce(&mut self, id: &str, producer: Producer, uid: TransactionUid, partition: i32) -> bool {
         let includes_partition = |state: &TransactionsState| {
             state.get(id).is_some_and(|transaction| {
@@ -417,7 +430,7 @@ impl Simulation {
         assert!(!(zombie && error == ErrorCode::NONE), "{stage:?} of a fenced producer succeeded");
         self.clients[client].stage = match (stage, error) {
             (stage, ErrorCode::CONCURRENT_TRANSACTIONS) => stage,
-            // Producers of the newer kind abort when they are in doubt, whatever has become of them.
+            // A producer that uses EndTxn version 5 tries to abort even after it has been fenced.
             (Stage::Adding { producer, uid, .. }, ErrorCode::PRODUCER_FENCED)
                 if self.clients[client].uses_epoch_bump =>
             {
@@ -450,7 +463,7 @@ impl Simulation {
         };
     }
 
-    /// An end is acknowledged: whoever reads now, anywhere, must see it.
+    /// Records an acknowledged EndTxn, and asserts that its outcome is already visible in every partition.
     fn acknowledge(&mut self, uid: TransactionUid, commit: bool) {
         if commit {
             self.coverage.commits += 1;
@@ -469,7 +482,7 @@ impl Simulation {
         }
     }
 
-    /// Lets everything come to rest: whatever was left open times out.
+    /// Runs until all pending work is done and all open transactions have timed out.
     fn drain(&mut self) {
         for _ in 0..8 {
             self.commit(self.log.len());

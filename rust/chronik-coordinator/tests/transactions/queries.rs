@@ -1,4 +1,4 @@
-//! DescribeTransactions and ListTransactions.
+//! Tests for DescribeTransactions and ListTransactions.
 
 use chronik_coordinator::transactions::{TransactionReply, TransactionRequest};
 use chronik_wire::error_code::ErrorCode;

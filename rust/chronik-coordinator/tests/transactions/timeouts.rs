@@ -1,4 +1,4 @@
-//! Time: open transactions that last too long, transactional ids that nobody uses.
+//! Tests for transaction timeouts and for the expiry of idle transactional ids.
 
 use chronik_coordinator::coordinator::{Coordinator, Inputs};
 use chronik_coordinator::transactions::{
@@ -14,7 +14,7 @@ fn timed_out_transaction_is_aborted_and_its_producer_fenced() {
     let producer = broker.init();
     broker.add(producer);
     broker.advance(i64::from(TIMEOUT_MS) / 2);
-    // More partitions do not give more time.
+    // Adding partitions does not extend the timeout.
     broker.call(add_request(ID, producer, &[("t", 1)], 3));
     broker.advance(i64::from(TIMEOUT_MS) / 2 - 1);
     assert_eq!(broker.status(), Some(TransactionStatus::Ongoing));
@@ -26,7 +26,8 @@ fn timed_out_transaction_is_aborted_and_its_producer_fenced() {
     broker.write_markers();
     assert_eq!(error_code(broker.end(producer, true, END_TXN_V4)), ErrorCode::PRODUCER_FENCED);
     assert_eq!(error_code(broker.end(producer, true, END_TXN_V5)), ErrorCode::INVALID_TXN_STATE);
-    // From version 5 on the producer can make the abort its own, and goes on with the epoch that fenced it.
+    // With version 5, the producer's abort is treated as a retry. It succeeds and returns the bumped epoch,
+    // with which the producer can continue.
     assert_eq!(producer_from(broker.end(producer, false, END_TXN_V5)), Ok((producer.0, 1)));
     assert_eq!(broker.add((producer.0, 1)), ErrorCode::NONE);
 }
@@ -56,7 +57,7 @@ fn idle_transactional_id_expires() {
         let expiration_ms = broker.config.id_expiration_ms;
         broker.advance(expiration_ms - 1);
         assert!(broker.status().is_some());
-        // The time already gone counts for the next coordinator too.
+        // A failover does not reset the idle time.
         broker.fail_over();
         broker.advance(1);
         assert_eq!(broker.status(), None);
@@ -117,7 +118,7 @@ fn timestamps_do_not_decrease_when_wall_clock_goes_back() {
         panic!("unexpected reply type")
     };
     assert_eq!(described.transaction_start_time_ms, began_ms);
-    // Nor does it shorten or lengthen what the broker clock decides.
+    // The timeout uses the broker clock, so the change of the wall clock does not affect it.
     broker.advance(i64::from(TIMEOUT_MS) - 1);
     assert_eq!(broker.status(), Some(TransactionStatus::Ongoing));
     broker.advance(1);

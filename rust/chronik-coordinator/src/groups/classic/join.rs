@@ -1,11 +1,14 @@
 //! JoinGroup in a classic group.
 //!
-//! Behaviour: a client without an id gets one, and from version 4 on has to come again with it (MEMBER_ID_REQUIRED), so
-//! that clients that come and go leave no members behind; a static client's id follows it from process to process, and
-//! its restart causes no rebalance while the protocol stays; who joins again unchanged while the group is settled
-//! learns the generation, and the leader's joining again starts a rebalance.
-//! Versions: 4 id required · 5 static members · 7 protocol in the answer · 9 a restarted static leader keeps the lead
-//! without assigning.
+//! A client without a member id is assigned one. From version 4 it must retry with that id
+//! (MEMBER_ID_REQUIRED, KIP-394), so that clients that give up do not leave members behind. A static member
+//! (KIP-345) is recognized across restarts by its instance id, and its restart causes no rebalance if the
+//! group is stable and the selected protocol stays the same. A member that rejoins a stable group with
+//! unchanged metadata receives the current generation, unless it is the group leader, whose rejoin starts a
+//! rebalance.
+//!
+//! Versions: 4 requires a member id, 5 adds static members, 7 adds the protocol type to the response, and 9
+//! lets a restarted static leader remain leader without assigning.
 
 use std::sync::Arc;
 
@@ -21,12 +24,12 @@ use crate::groups::limits;
 use crate::groups::request::GroupReply;
 use crate::groups::timers::Timer;
 
-/// The first version whose clients are asked to come again with the id they are given.
+/// The first version in which a new client must retry with the member id that it is assigned.
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
-/// The first version whose static leader understands that it leads without having to assign.
+/// The first version with `skip_assignment`, which tells a restarted static leader not to assign (KIP-814).
 const SKIP_ASSIGNMENT_FROM: i16 = 9;
 
-/// Who wants to join, and with what.
+/// A JoinGroup request together with the identity of its client.
 #[derive(Debug, Clone)]
 pub(crate) struct JoinRequest {
     pub(crate) request_id: RequestId,
@@ -41,18 +44,19 @@ pub(crate) struct JoinRequest {
     pub(crate) protocols: Vec<(String, Bytes)>,
 }
 
-/// The answer that only refuses.
+/// Builds a JoinGroup error response.
 pub(crate) fn join_error(member_id: &str, error_code: ErrorCode) -> GroupReply {
     GroupReply::Join(JoinGroupResponse { error_code, member_id: member_id.to_owned(), ..Default::default() })
 }
 
 impl JoinRequest {
-    /// Whether a client without an id has to come again with the one it is given.
+    /// Whether a client without a member id gets MEMBER_ID_REQUIRED and must retry with the assigned id.
     pub(crate) fn requires_member_id(&self) -> bool {
         self.version >= MEMBER_ID_REQUIRED_FROM && self.instance_id.is_none()
     }
 
-    /// A new id for the client: its own name for itself first, for those who read lists of members.
+    /// Generates a member id: the instance id or client id, which makes member lists readable, followed by a
+    /// UUID.
     pub(crate) fn new_member_id(&self, ctx: &Context<'_>) -> String {
         format!("{}-{}", self.instance_id.as_ref().unwrap_or(&self.client_id), ctx.new_uuid())
     }
@@ -74,7 +78,7 @@ impl JoinRequest {
 }
 
 impl ClassicGroup {
-    /// Somebody joins, for the first time or again.
+    /// Handles a JoinGroup request from a new or existing member.
     pub(crate) fn join(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
         if !self.has_capacity_for(ctx, &request.member_id) || !self.has_capacity_for_metadata(&request) {
             ctx.reply(request.request_id, join_error("", ErrorCode::GROUP_MAX_SIZE_REACHED));
@@ -97,7 +101,8 @@ impl ClassicGroup {
         let known = self.members.all().get(member_id);
         match self.state {
             ClassicState::Empty => members_max > 0 && self.has_pending_capacity(ctx, member_id),
-            // Who is first to join the next generation is in; others may have to stay outside.
+            // During a rebalance, members are admitted in the order in which they join, so a late member may
+            // be rejected.
             ClassicState::PreparingRebalance => {
                 known.is_some_and(|member| member.join.is_some())
                     || self.members.joined().count() < members_max
@@ -119,7 +124,8 @@ impl ClassicGroup {
         others + bytes(&request.protocols) <= limits::GROUP_METADATA_BYTES_MAX
     }
 
-    /// Ids that were given out are bounded like members, whether or not anybody comes back with them.
+    /// Whether the request stays within the limit on pending member ids. They have the same limit as members,
+    /// because clients may never retry with them.
     fn has_pending_capacity(&self, ctx: &Context<'_>, member_id: &str) -> bool {
         !member_id.is_empty() || self.pending.len() < ctx.config.classic.members_max
     }
@@ -163,7 +169,7 @@ impl ClassicGroup {
         let unchanged = member.protocols == request.protocols;
         match self.state {
             ClassicState::PreparingRebalance => self.update_member(ctx, &id, request),
-            // It missed the answer: here it is again.
+            // The member missed the response, so send it again.
             ClassicState::CompletingRebalance if unchanged => {
                 self.respond_to_join(ctx, &id, request.request_id)
             }
@@ -195,7 +201,7 @@ impl ClassicGroup {
         self.rebalance_or_complete(ctx);
     }
 
-    /// Puts what a request says in the place of what was known of its member, and lets it wait.
+    /// Updates a member from its JoinGroup request and parks the request.
     fn apply_join_request(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
         let Some(member) = self.members.get_mut(id) else { return };
         member.protocols = request.protocols;
@@ -205,7 +211,7 @@ impl ClassicGroup {
         member.client_host = request.client_host;
         let superseded = member.join.replace(request.request_id);
         if let Some(request_id) = superseded {
-            // Its client has given up on that request, or it would not have sent another.
+            // The client has abandoned the earlier request, or it would not have sent another.
             ctx.reply(request_id, join_error(id, ErrorCode::REBALANCE_IN_PROGRESS));
         }
         if !member.is_new {
@@ -213,7 +219,8 @@ impl ClassicGroup {
         }
     }
 
-    /// A static client came back as another process: it takes the place of its former self.
+    /// Gives the membership of a restarted static member to its new member id, and fences requests parked
+    /// under `old_id`.
     fn replace_static_member(
         &mut self,
         ctx: &mut Context<'_>,
@@ -250,8 +257,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Tells a static client that came back where its group stands. Before version 9 a leader that came back would take
-    /// the list of members as an order to assign, so it is told that its former self still leads.
+    /// Responds to a static member that rejoined without a rebalance. Before version 9, a restarted leader
+    /// would compute a new assignment, so the response names its old member id as the leader.
     fn respond_to_static_join(
         &self,
         ctx: &mut Context<'_>,
@@ -273,7 +280,7 @@ impl ClassicGroup {
         ctx.reply(request_id, GroupReply::Join(response));
     }
 
-    /// Tells a member of this generation where it stands.
+    /// Sends a member the JoinGroup response for the current generation.
     pub(super) fn respond_to_join(&self, ctx: &mut Context<'_>, id: &Arc<str>, request_id: RequestId) {
         ctx.reply(request_id, GroupReply::Join(self.join_response(id)));
     }

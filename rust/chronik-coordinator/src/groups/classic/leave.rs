@@ -10,7 +10,8 @@ use crate::groups::context::Context;
 use crate::groups::timers::Timer;
 
 impl ClassicGroup {
-    /// Members leave, or are put out by an administrator. One error each, in order.
+    /// Removes members that leave or that an administrator evicts. Returns one error code per member, in
+    /// request order.
     pub(crate) fn leave(&mut self, ctx: &mut Context<'_>, leaving: &[MemberIdentity]) -> Vec<ErrorCode> {
         let count_before = self.members.all().len();
         let results = leaving.iter().map(|member| self.leave_member(ctx, member)).collect();
@@ -29,7 +30,7 @@ impl ClassicGroup {
             return ErrorCode::NONE;
         }
         let member_id = match &leaving.group_instance_id {
-            // An administrator names the static id alone.
+            // An administrator identifies a static member by its instance id alone.
             Some(instance_id) if id.is_empty() => match self.members.static_member(instance_id) {
                 Some(member_id) => member_id.clone(),
                 None => return ErrorCode::UNKNOWN_MEMBER_ID,

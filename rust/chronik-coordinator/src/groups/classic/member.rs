@@ -5,7 +5,6 @@ use chronik_wire::messages::group_records::GroupMetadataMember;
 
 use crate::coordinator::RequestId;
 
-/// A member of a classic group.
 #[derive(Debug)]
 pub(crate) struct ClassicMember {
     pub(crate) instance_id: Option<String>,
@@ -13,19 +12,21 @@ pub(crate) struct ClassicMember {
     pub(crate) client_host: String,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) session_timeout_ms: i32,
-    /// The protocols it offers with its metadata for each, the preferred one first.
+    /// The supported protocols with the member's metadata for each, in order of preference.
     pub(crate) protocols: Vec<(String, Bytes)>,
     pub(crate) assignment: Bytes,
-    /// Whether it has yet to see its first generation. Its client does not heartbeat until then.
+    /// Whether the member is still waiting for its first generation. Its client sends no heartbeats until
+    /// then.
     pub(crate) is_new: bool,
-    /// Its JoinGroup, while it waits for the others.
+    /// The member's JoinGroup request, parked until the join phase ends.
     pub(crate) join: Option<RequestId>,
-    /// Its SyncGroup, while it waits for the leader.
+    /// The member's SyncGroup request, parked until the group leader sends the assignments.
     pub(crate) sync: Option<RequestId>,
 }
 
 impl ClassicMember {
-    /// The member that a record tells of. It offers the one protocol that was chosen.
+    /// Restores a member from a record. It supports only the selected `protocol`, because the record holds no
+    /// others.
     pub(crate) fn from_record(record: &GroupMetadataMember, protocol: String) -> ClassicMember {
         ClassicMember {
             instance_id: record.group_instance_id.clone(),
@@ -41,22 +42,22 @@ impl ClassicMember {
         }
     }
 
-    /// Whether it waits for an answer of ours, and need not heartbeat.
+    /// Whether the member is waiting for a JoinGroup or SyncGroup response, and therefore need not send
+    /// heartbeats.
     pub(crate) fn has_parked_request(&self) -> bool {
         self.join.is_some() || self.sync.is_some()
     }
 
-    /// Whether it offers a protocol.
     pub(crate) fn supports(&self, protocol: &str) -> bool {
         self.protocol_names().any(|name| name == protocol)
     }
 
-    /// The protocols it offers, the preferred one first.
+    /// Returns the names of the supported protocols, in order of preference.
     pub(crate) fn protocol_names(&self) -> impl Iterator<Item = &str> {
         self.protocols.iter().map(|(name, _)| name.as_str())
     }
 
-    /// Its metadata for a protocol; empty if it does not offer it.
+    /// Returns the member's metadata for a protocol, or empty bytes if the member does not support it.
     pub(crate) fn metadata(&self, protocol: &str) -> Bytes {
         let offered = self.protocols.iter().find(|(name, _)| name == protocol);
         offered.map(|(_, metadata)| metadata.clone()).unwrap_or_default()

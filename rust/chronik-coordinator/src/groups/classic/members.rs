@@ -1,4 +1,5 @@
-//! The members of a classic group: who is who, which of them leads, and which protocol suits them all.
+//! The member table of a classic group: member ids and instance ids, the group leader, and protocol
+//! selection.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,17 +8,16 @@ use chronik_wire::error_code::ErrorCode;
 
 use super::ClassicMember;
 
-/// The members of one group.
 #[derive(Debug, Default)]
 pub(crate) struct Members {
     by_id: BTreeMap<Arc<str>, ClassicMember>,
-    /// Members by static id.
+    /// The member ids of static members, by instance id.
     instances: BTreeMap<String, Arc<str>>,
     leader: Option<Arc<str>>,
 }
 
 impl Members {
-    /// These members, led by one of them or by nobody yet.
+    /// Creates a member table. `leader` is one of the members, or `None` if no leader has been elected yet.
     pub(crate) fn new(
         members: impl IntoIterator<Item = (Arc<str>, ClassicMember)>,
         leader: Option<Arc<str>>,
@@ -36,37 +36,37 @@ impl Members {
         self.by_id.insert(id, member);
     }
 
-    /// All of them, by id.
+    /// Returns all members by member id.
     pub(crate) fn all(&self) -> &BTreeMap<Arc<str>, ClassicMember> {
         &self.by_id
     }
 
-    /// All of them, to be changed in what is their own.
+    /// Iterates over all members mutably. The caller must not change a member's `instance_id`, which is
+    /// indexed.
     pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = (&Arc<str>, &mut ClassicMember)> {
         self.by_id.iter_mut()
     }
 
-    /// One of them, to be changed in what is its own.
+    /// Returns a member mutably. The caller must not change its `instance_id`, which is indexed.
     pub(crate) fn get_mut(&mut self, id: &str) -> Option<&mut ClassicMember> {
         self.by_id.get_mut(id)
     }
 
-    /// The ids of all, to go through them while they change.
+    /// Returns a copy of all member ids, so that the caller can modify members while iterating.
     pub(crate) fn ids(&self) -> Vec<Arc<str>> {
         self.by_id.keys().cloned().collect()
     }
 
-    /// Whether there is none.
     pub(crate) fn is_empty(&self) -> bool {
         self.by_id.is_empty()
     }
 
-    /// The member with a static id.
+    /// Returns the member id that is registered for an instance id.
     pub(crate) fn static_member(&self, instance_id: &str) -> Option<&Arc<str>> {
         self.instances.get(instance_id)
     }
 
-    /// Whether a member is who it says it is.
+    /// Checks that the member exists and, if an instance id is given, that it belongs to this member id.
     pub(crate) fn check_identity(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
         match instance_id {
             None if self.by_id.contains_key(member_id) => Ok(()),
@@ -79,13 +79,13 @@ impl Members {
         }
     }
 
-    /// Adds a member. It leads if nobody does.
+    /// Adds a member, which becomes the leader if the group has none.
     pub(crate) fn add(&mut self, id: Arc<str>, member: ClassicMember) {
         self.leader.get_or_insert_with(|| id.clone());
         self.insert(id, member);
     }
 
-    /// Takes a member out. If it led, another one does.
+    /// Removes a member. If it was the leader, the member with the lowest id takes over.
     pub(crate) fn remove(&mut self, id: &Arc<str>) -> Option<ClassicMember> {
         let member = self.by_id.remove(id)?;
         if let Some(instance_id) = &member.instance_id
@@ -99,7 +99,7 @@ impl Members {
         Some(member)
     }
 
-    /// A static member goes on under another id, with all it has.
+    /// Moves a static member to a new member id. It keeps its state and, if it is the leader, that role.
     pub(crate) fn rename(&mut self, old_id: &Arc<str>, id: &Arc<str>) {
         let Some(member) = self.by_id.remove(old_id) else { return };
         if self.is_leader(old_id) {
@@ -108,17 +108,16 @@ impl Members {
         self.insert(id.clone(), member);
     }
 
-    /// Who leads.
     pub(crate) fn leader(&self) -> Option<&Arc<str>> {
         self.leader.as_ref()
     }
 
-    /// Whether a member leads.
     pub(crate) fn is_leader(&self, id: &str) -> bool {
         self.leader.as_deref() == Some(id)
     }
 
-    /// Lets one lead that has joined the next generation, the present leader if it has. Says whether there is one.
+    /// Makes a member that has joined the next generation the leader, preferring the current leader. Returns
+    /// false if no member has joined.
     pub(crate) fn elect_joined_leader(&mut self) -> bool {
         let has_joined = |id: &Arc<str>| self.by_id.get(id).is_some_and(|member| member.join.is_some());
         if self.leader.as_ref().is_some_and(has_joined) {
@@ -129,23 +128,24 @@ impl Members {
         true
     }
 
-    /// Those that have joined the next generation.
+    /// Returns the ids of the members that have joined the next generation.
     pub(crate) fn joined(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_id.iter().filter(|(_, member)| member.join.is_some()).map(|(id, _)| id)
     }
 
-    /// Whether all have joined the next generation.
+    /// Whether every member has joined the next generation.
     pub(crate) fn have_all_joined(&self) -> bool {
         self.by_id.values().all(|member| member.join.is_some())
     }
 
-    /// How long they may take to join again: as long as the most patient of them allows.
+    /// Returns the group's rebalance timeout, which is the largest of the members' rebalance timeouts.
     pub(crate) fn rebalance_timeout_ms(&self) -> i64 {
         self.by_id.values().map(|member| i64::from(member.rebalance_timeout_ms)).max().unwrap_or(0)
     }
 
-    /// The protocol most members like best among those that all of them support. A tie goes to the one that the first
-    /// member prefers, so that every coordinator chooses alike.
+    /// Selects the group's protocol by vote: among the protocols that all members support, each member votes
+    /// for the one it prefers. A tie is broken by the preference of the member with the lowest id, so that
+    /// the result is deterministic.
     pub(crate) fn select_protocol(&self) -> Option<String> {
         let first = self.by_id.values().next()?;
         let candidates: Vec<&str> = first.protocol_names().filter(|name| self.all_support(name)).collect();
@@ -165,7 +165,7 @@ impl Members {
         best.map(|(_, name)| name.to_owned())
     }
 
-    /// Whether every member offers a protocol.
+    /// Whether every member supports `protocol`.
     pub(crate) fn all_support(&self, protocol: &str) -> bool {
         self.by_id.values().all(|member| member.supports(protocol))
     }

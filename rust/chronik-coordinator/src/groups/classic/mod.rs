@@ -1,9 +1,19 @@
-//! Groups of the classic protocol: members join, the leading one assigns, all fetch their part, and whenever somebody
-//! comes, goes or changes its mind it begins anew with the next generation.
+//! Groups of the classic rebalance protocol, in which one member, the group leader, computes the assignment.
 //!
-//! Owns the state of a group between its records: who waits for whom. Recorded is only what is settled: a generation
-//! with its assignment, or that nobody is left. `join`, `sync` and `leave` are the requests, `rebalance` what they lead
-//! to, `members` who is in the group.
+//! A rebalance starts when a member joins, leaves, times out or changes its metadata. For example, when B
+//! joins a stable group whose only member is A:
+//!
+//! 1. B sends JoinGroup. The group enters `PreparingRebalance` and parks the request.
+//! 2. A's next heartbeat returns REBALANCE_IN_PROGRESS, and A sends JoinGroup too.
+//! 3. All members have now joined. The generation is incremented, the group enters `CompletingRebalance`, and
+//!    both get their JoinGroup responses. The response to the leader, A, has every member's metadata.
+//! 4. B sends SyncGroup, which is parked. A sends SyncGroup with the assignments of all members.
+//! 5. The coordinator writes the group's record, the group enters `Stable`, and each member gets its
+//!    assignment.
+//!
+//! Only the result of a rebalance is written to the log: a generation with its assignments, or an empty
+//! group. A rebalance in progress is soft state, which this module owns. `join`, `sync` and `leave` handle
+//! the requests, `rebalance` has the state transitions, and `members` has the member table.
 
 mod join;
 mod leave;
@@ -29,21 +39,22 @@ use super::record::GroupRecord;
 use super::timers::Timer;
 use members::Members;
 
-/// Where a classic group stands.
+/// The state of a classic group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClassicState {
-    /// It has no members.
+    /// The group has no members.
     Empty,
-    /// Members are asked to join the next generation.
+    /// The join phase: the coordinator waits for the members to join the next generation.
     PreparingRebalance,
-    /// The next generation stands; its leader has yet to assign.
+    /// The sync phase: the new generation has started, and the coordinator waits for the group leader's
+    /// assignments.
     CompletingRebalance,
     /// Every member can fetch its assignment.
     Stable,
 }
 
 impl ClassicState {
-    /// Kafka's name of the state.
+    /// Returns Kafka's name for the state.
     pub(crate) fn name(self) -> &'static str {
         match self {
             ClassicState::Empty => "Empty",
@@ -59,26 +70,28 @@ impl ClassicState {
 pub(crate) struct ClassicGroup {
     name: Arc<str>,
     state: ClassicState,
-    /// Since when, on the wall clock: the retention of an empty group's offsets counts from here.
+    /// The wall-clock time of the last state change. The offset retention of an empty group is measured from
+    /// it.
     state_since_ms: i64,
     generation: i32,
-    /// What kind of clients these are, from the first member on.
+    /// The protocol type, such as `consumer` or `connect`, which the first member sets.
     protocol_type: Option<String>,
-    /// The protocol of this generation.
+    /// The protocol selected for this generation. For consumers, this is the name of the assignor.
     protocol: Option<String>,
     members: Members,
-    /// Ids given out to clients that have yet to join with them.
+    /// Member ids that were returned with MEMBER_ID_REQUIRED and have not been used to join yet.
     pending: BTreeSet<Arc<str>>,
-    /// Members of this generation that have yet to fetch their assignment.
+    /// Members of this generation that have not sent SyncGroup yet.
     unsynced: BTreeSet<Arc<str>>,
-    /// In the first rebalance of an empty group: how much longer it may be put off for the sake of more members.
+    /// During the initial rebalance of an empty group, how much longer the join phase may be extended to wait
+    /// for more members. `None` at other times.
     initial_delay_left_ms: Option<i64>,
-    /// Whether somebody joined since that rebalance was last put off.
+    /// Whether a member has joined since the initial rebalance delay was last started or extended.
     new_member_added: bool,
 }
 
 impl ClassicGroup {
-    /// A group nobody has joined.
+    /// Creates an empty group.
     pub(crate) fn new(name: Arc<str>, wall_ms: i64) -> ClassicGroup {
         ClassicGroup {
             name,
@@ -95,7 +108,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The group behind a record. Its members have not been heard of yet: the caller starts their sessions.
+    /// Restores a group from its record. The caller must start the members' session timers.
     pub(crate) fn from_record(name: Arc<str>, value: &GroupMetadataValue) -> ClassicGroup {
         let mut group = ClassicGroup::new(name, value.current_state_timestamp);
         group.generation = value.generation;
@@ -112,8 +125,9 @@ impl ClassicGroup {
         group
     }
 
-    /// The group of the given members at an epoch of the newer protocol. Nobody leads it yet: its first step must be a
-    /// rebalance, and a leader that finds it in the log sees that too.
+    /// Creates a classic group from the members of a downgraded consumer group, with the group epoch as
+    /// `generation`. The group has no leader, so the caller must start a rebalance. A new coordinator that
+    /// loads the group's record starts one for the same reason.
     pub(crate) fn from_members(
         name: Arc<str>,
         generation: i32,
@@ -129,7 +143,7 @@ impl ClassicGroup {
         group
     }
 
-    /// The record that says what is settled.
+    /// Returns the record that stores the current generation, members and assignments.
     pub(crate) fn to_record(&self) -> GroupRecord {
         let protocol = self.protocol.as_deref().unwrap_or_default();
         let member = |(id, member): (&Arc<str>, &ClassicMember)| GroupMetadataMember {
@@ -153,52 +167,49 @@ impl ClassicGroup {
         GroupRecord::Classic { group: self.name.clone(), value: Some(value) }
     }
 
-    /// Whether it has members of whom none leads: it has yet to rebalance.
+    /// Whether the group has members but no leader. This happens after a downgrade and requires a rebalance.
     pub(crate) fn is_leaderless(&self) -> bool {
         self.members.leader().is_none() && !self.members.is_empty()
     }
 
-    /// Where it stands.
     pub(crate) fn state(&self) -> ClassicState {
         self.state
     }
 
-    /// Since when, on the wall clock.
+    /// Returns the wall-clock time of the last state change.
     pub(crate) fn state_since_ms(&self) -> i64 {
         self.state_since_ms
     }
 
-    /// Its generation.
     pub(crate) fn generation(&self) -> i32 {
         self.generation
     }
 
-    /// What kind of clients its members are.
     pub(crate) fn protocol_type(&self) -> Option<&str> {
         self.protocol_type.as_deref()
     }
 
-    /// The protocol of this generation.
+    /// Returns the protocol selected for this generation.
     pub(crate) fn protocol(&self) -> Option<&str> {
         self.protocol.as_deref()
     }
 
-    /// The members.
     pub(crate) fn members(&self) -> &BTreeMap<Arc<str>, ClassicMember> {
         self.members.all()
     }
 
-    /// Whether its members are consumers.
+    /// Whether the group's protocol type is `consumer`.
     pub(crate) fn uses_consumer_protocol(&self) -> bool {
         self.protocol_type.as_deref() == Some(consumer_protocol::PROTOCOL_TYPE)
     }
 
-    /// Whether nothing would be lost if this object went: nobody is in it or about to join it.
+    /// Whether the group has neither members nor pending member ids, and so holds no soft state.
     pub(crate) fn is_idle(&self) -> bool {
         self.state == ClassicState::Empty && self.pending.is_empty()
     }
 
-    /// The topics its consumers are subscribed to; none if that cannot be known.
+    /// Returns the topics that the members subscribe to; `None` if they are not consumers, no protocol is
+    /// selected, or a subscription does not decode.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
         if !self.uses_consumer_protocol() {
             return None;
@@ -215,7 +226,8 @@ impl ClassicGroup {
         Some(topics)
     }
 
-    /// Whether its members read a topic, as far as anybody can know.
+    /// Whether a member subscribes to `topic`. Consumers whose subscriptions are unknown are assumed to
+    /// subscribe to every topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self.subscribed_topics() {
             Some(topics) => topics.contains(topic),
@@ -223,7 +235,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Whether somebody who commits offsets may do so.
+    /// Checks that the client may commit offsets to this group.
     pub(crate) fn check_commit(
         &self,
         member_id: &str,
@@ -241,8 +253,8 @@ impl ClassicGroup {
                 return Err(ErrorCode::ILLEGAL_GENERATION);
             }
         } else if !transactional && !is_empty {
-            // Only members commit to a group that has some. Transactional producers of old clients say nothing of
-            // themselves and are let pass.
+            // Only members may commit to a non-empty group. Transactional commits are exempt, because
+            // producers that predate KIP-447 do not send a member id or generation.
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }
         if !transactional && self.state == ClassicState::CompletingRebalance {
@@ -251,7 +263,7 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// A commit shows that its member lives.
+    /// Treats an offset commit as a heartbeat from its member.
     pub(crate) fn on_commit(&self, ctx: &mut Context<'_>, member_id: &str) {
         let extends_session = matches!(self.state, ClassicState::Stable | ClassicState::PreparingRebalance);
         if extends_session && let Some((id, _)) = self.members.all().get_key_value(member_id) {
@@ -259,7 +271,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Gives a member a full session from now on, unless it waits for us: then it may be silent.
+    /// Restarts a member's session timer. While the member has a parked request it sends no heartbeats, so
+    /// the timer is cancelled instead.
     fn restart_session(&self, ctx: &mut Context<'_>, id: &Arc<str>) {
         let Some(member) = self.members.all().get(id) else { return };
         if member.has_parked_request() {
@@ -270,7 +283,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Gives every member a full session from now on.
+    /// Restarts the session timer of every member.
     pub(crate) fn restart_sessions(&self, ctx: &mut Context<'_>) {
         for id in self.members.all().keys() {
             self.restart_session(ctx, id);

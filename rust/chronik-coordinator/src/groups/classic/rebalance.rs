@@ -1,9 +1,11 @@
-//! From one generation of a classic group to the next, because members came, went, or were silent for too long.
+//! The state transitions that take a classic group from one generation to the next. The parent module has an
+//! example.
 //!
-//! Behaviour: every member is asked to join again (REBALANCE_IN_PROGRESS in answers to heartbeats); once all have, or
-//! the most patient one's time is up, who has not joined is out and the next generation stands; a group's first
-//! rebalance waits a while for more members instead. Static members that did not join in time stay until their session
-//! ends.
+//! Heartbeats return REBALANCE_IN_PROGRESS, which tells each member to rejoin. The join phase ends when all
+//! members have rejoined or the rebalance timeout expires. Dynamic members that have not rejoined are then
+//! removed, and the next generation starts. Static members that have not rejoined stay until their session
+//! expires. The initial rebalance of an empty group instead waits `group.initial.rebalance.delay.ms` for more
+//! members.
 
 use std::sync::Arc;
 
@@ -15,7 +17,8 @@ use crate::groups::context::Context;
 use crate::groups::timers::Timer;
 
 impl ClassicGroup {
-    /// Something about the members has changed.
+    /// Reacts to a membership change: starts a rebalance or, if the join phase is in progress, checks whether
+    /// it is complete.
     pub(super) fn rebalance_or_complete(&mut self, ctx: &mut Context<'_>) {
         if self.state == ClassicState::PreparingRebalance {
             self.complete_if_all_joined(ctx);
@@ -24,7 +27,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Asks the members to join the next generation.
+    /// Starts the join phase of a rebalance.
     pub(crate) fn prepare_rebalance(&mut self, ctx: &mut Context<'_>) {
         self.reject_parked_syncs(ctx, ErrorCode::REBALANCE_IN_PROGRESS);
         self.unsynced.clear();
@@ -50,7 +53,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Goes on if nobody else is waited for. A first rebalance takes its time.
+    /// Ends the join phase if every member has joined, except in an initial rebalance, which always waits for
+    /// its delay.
     pub(super) fn complete_if_all_joined(&mut self, ctx: &mut Context<'_>) {
         let preparing = self.state == ClassicState::PreparingRebalance;
         if preparing && self.initial_delay_left_ms.is_none() && self.all_joined() {
@@ -58,7 +62,7 @@ impl ClassicGroup {
         }
     }
 
-    /// The time to join is up.
+    /// Ends the join phase, or extends the initial delay if more members have joined in the meantime.
     fn on_rebalance_timer(&mut self, ctx: &mut Context<'_>) {
         if self.state != ClassicState::PreparingRebalance {
             return;
@@ -92,7 +96,8 @@ impl ClassicGroup {
             self.remove_member(ctx, &id, ErrorCode::UNKNOWN_MEMBER_ID);
         }
         if !self.members.is_empty() && !self.members.elect_joined_leader() {
-            // All are static and none has come: they still have their sessions.
+            // Only static members are left and none has rejoined. Keep waiting, because their sessions have
+            // not expired.
             ctx.set_timer(&self.name, Timer::Rebalance, self.members.rebalance_timeout_ms());
             return;
         }
@@ -120,7 +125,8 @@ impl ClassicGroup {
         ctx.set_timer(&self.name, Timer::Sync, self.members.rebalance_timeout_ms());
     }
 
-    /// The time to fetch assignments is up.
+    /// Removes the members that did not send SyncGroup within the rebalance timeout, and starts another
+    /// rebalance.
     fn on_sync_timer(&mut self, ctx: &mut Context<'_>) {
         let late: Vec<Arc<str>> = std::mem::take(&mut self.unsynced).into_iter().collect();
         if late.is_empty() {
@@ -132,7 +138,7 @@ impl ClassicGroup {
         self.rebalance_or_complete(ctx);
     }
 
-    /// Refuses the requests of members that wait for their assignment.
+    /// Fails all parked SyncGroup requests with `error`.
     pub(super) fn reject_parked_syncs(&mut self, ctx: &mut Context<'_>, error: ErrorCode) {
         for (_, member) in self.members.all_mut() {
             if let Some(request_id) = member.sync.take() {
@@ -141,7 +147,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Refuses the requests of members that wait for the next generation.
+    /// Fails all parked JoinGroup and SyncGroup requests with `error`.
     pub(crate) fn reject_parked_requests(&mut self, ctx: &mut Context<'_>, error: ErrorCode) {
         for (id, member) in self.members.all_mut() {
             if let Some(request_id) = member.join.take() {
@@ -151,7 +157,8 @@ impl ClassicGroup {
         self.reject_parked_syncs(ctx, error);
     }
 
-    /// Takes a member out, with an error for whatever it waits for. What follows from that is the caller's.
+    /// Removes a member and fails its parked requests with `error`. The caller is responsible for the
+    /// resulting rebalance.
     pub(super) fn remove_member(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, error: ErrorCode) {
         let Some(member) = self.members.remove(id) else { return };
         if let Some(request_id) = member.join {
@@ -164,7 +171,7 @@ impl ClassicGroup {
         self.unsynced.remove(id);
     }
 
-    /// Those who are left go on without the others.
+    /// Starts or advances a rebalance after members have been removed.
     pub(super) fn after_removal(&mut self, ctx: &mut Context<'_>) {
         match self.state {
             ClassicState::Empty => {}
@@ -173,7 +180,7 @@ impl ClassicGroup {
         }
     }
 
-    /// A deadline of this group has come.
+    /// Handles an expired timer of this group.
     pub(crate) fn on_timer(&mut self, ctx: &mut Context<'_>, timer: &Timer) {
         match timer {
             Timer::Rebalance => self.on_rebalance_timer(ctx),

@@ -1,8 +1,8 @@
 //! SyncGroup and Heartbeat in a classic group.
 //!
-//! Behaviour: the leader hands in what everybody gets, the others wait for it; the assignment counts once it is
-//! recorded, and only then does anybody learn it. A member that is silent for its session time-out is out; one that
-//! waits for us may be silent.
+//! The group leader sends the assignments of all members in its SyncGroup request, and the other members'
+//! requests are parked until then. No member receives its assignment before the group's record is committed.
+//! A member that sends nothing for its session timeout is removed, unless it has a parked request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,13 +19,14 @@ use crate::groups::record::GroupRecord;
 use crate::groups::request::GroupReply;
 use crate::groups::timers::Timer;
 
-/// The answer that only refuses.
+/// Builds a SyncGroup error response.
 pub(crate) fn sync_error(error_code: ErrorCode) -> GroupReply {
     GroupReply::Sync(SyncGroupResponse { error_code, ..Default::default() })
 }
 
 impl ClassicGroup {
-    /// A member hands in the assignments, or asks for its own.
+    /// Handles a SyncGroup request, with which the group leader sends the assignments and every member
+    /// fetches its own.
     pub(crate) fn sync(&mut self, ctx: &mut Context<'_>, request_id: RequestId, request: SyncGroupRequest) {
         if let Err(error) = self.check_sync(&request) {
             ctx.reply(request_id, sync_error(error));
@@ -77,7 +78,8 @@ impl ClassicGroup {
         self.transition_to(ctx, ClassicState::Stable);
         let record = self.to_record();
         if is_too_large(&record) {
-            // Kafka fails such an append, and the members try anew with the same result: so they learn why.
+            // Kafka fails the append of such a record too. The next rebalance will have the same result, so
+            // report an error to the members.
             (self.state, self.state_since_ms) = previous;
             self.reject_parked_syncs(ctx, ErrorCode::UNKNOWN_SERVER_ERROR);
             self.prepare_rebalance(ctx);
@@ -112,7 +114,8 @@ impl ClassicGroup {
         }
     }
 
-    /// A member says that it lives, and learns whether it has to join again.
+    /// Handles a Heartbeat request: restarts the member's session, and returns REBALANCE_IN_PROGRESS if the
+    /// member must rejoin.
     pub(crate) fn heartbeat(
         &self,
         ctx: &mut Context<'_>,

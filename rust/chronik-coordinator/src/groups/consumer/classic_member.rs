@@ -1,8 +1,10 @@
-//! Members of a group of the newer protocol that speak the classic one: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup for members of a consumer group (KIP-848) that still use
+//! the classic protocol.
 //!
-//! Behaviour: joining says what a heartbeat of the newer protocol would, and is answered at once with the member's
-//! epoch as generation; syncing fetches what the coordinator assigned; REBALANCE_IN_PROGRESS asks it to join again
-//! whenever there is a step to take. Such a member never leads.
+//! JoinGroup plays the role of ConsumerGroupHeartbeat: it carries the subscription and the owned partitions,
+//! and it returns immediately, with the member epoch as the generation. SyncGroup fetches the assignment that
+//! the coordinator computed. Heartbeat returns REBALANCE_IN_PROGRESS whenever the member must rejoin for
+//! reconciliation to continue. Such a member is never the group leader.
 
 use std::sync::Arc;
 
@@ -27,7 +29,7 @@ use crate::groups::state::{ConsumerGroup, Member, MemberState};
 use crate::groups::timers::Timer;
 use crate::groups::topic_filter::TopicFilter;
 
-/// A classic client joins a group of the newer protocol.
+/// Handles a JoinGroup request for a consumer group.
 pub(crate) fn join(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -46,8 +48,9 @@ pub(crate) fn join(
     ctx.reply(request_id, reply);
 }
 
-/// Whether the group is, or now becomes, a classic one before the client joins: it has no members, or the client is the
-/// next process of the last static member that spoke the newer protocol.
+/// Converts the group to a classic group before the client joins, if possible, and returns whether it is now
+/// classic. The group is converted if it is empty, or if the client replaces the last KIP-848 member under
+/// the same instance id and the migration policy allows a downgrade.
 fn try_convert_to_classic(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -143,7 +146,8 @@ fn join_consumer_group(
     })
 }
 
-/// What a classic client wants; `None` if it is no consumer, or shares no protocol with the other classic members.
+/// Returns the subscription in a JoinGroup request; `None` if the client is not a consumer, shares no
+/// protocol with the other classic members, or sent metadata that does not decode.
 fn parse_subscription(
     consumer: &ConsumerGroup,
     request: &JoinRequest,
@@ -165,7 +169,7 @@ fn parse_subscription(
     request.protocols.first().and_then(|(_, metadata)| consumer_protocol::decode_subscription(metadata))
 }
 
-/// The classic member that a request names.
+/// Looks up the classic member that a request identifies.
 fn find_classic_member<'a>(
     consumer: &'a ConsumerGroup,
     member_id: &str,
@@ -181,7 +185,7 @@ fn find_classic_member<'a>(
     member.filter(|(_, member)| member.is_classic()).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)
 }
 
-/// A classic member fetches its assignment.
+/// Handles a SyncGroup request, with which a classic member fetches its assignment.
 pub(crate) fn sync(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -203,7 +207,8 @@ pub(crate) fn sync(
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
     let id = id.clone();
-    // Who has to give up partitions first learns which; everybody else joins the newer epoch at once.
+    // If the group epoch has advanced, the member must rejoin now. The exception is a member that must revoke
+    // partitions, which needs this response to learn which ones.
     if consumer.epoch > member.epoch && member.state != MemberState::UnrevokedPartitions {
         start_rejoin_timer(ctx, group, &id);
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
@@ -214,7 +219,8 @@ pub(crate) fn sync(
     Ok(SyncGroupResponse { protocol_type, protocol_name, assignment, ..Default::default() })
 }
 
-/// A classic member says that it lives, and learns whether it has to join again.
+/// Handles a Heartbeat request: restarts the member's session, and returns REBALANCE_IN_PROGRESS if the
+/// member must rejoin.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -228,7 +234,7 @@ pub(crate) fn heartbeat(
     }
     let id = id.clone();
     restart_session(ctx, group, &id);
-    // A classic member alone would never notice that its topics have grown.
+    // Check for topic changes here too, or a group with only classic members would not notice new partitions.
     update::bump_epoch_if_changed(ctx, group, false);
     let Some(consumer) = ctx.state.consumer(group) else { return Ok(()) };
     let Some(member) = consumer.members.get(&id) else { return Ok(()) };
@@ -244,7 +250,7 @@ pub(crate) fn heartbeat(
     Ok(())
 }
 
-/// Whether everything a member is missing is still with others.
+/// Whether every partition that the member is still missing from its target is owned by another member.
 fn is_waiting_for_release(
     ctx: &Context<'_>,
     consumer: &ConsumerGroup,
@@ -269,7 +275,8 @@ fn start_rejoin_timer(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     ctx.set_timer(group, timer, timeout_ms);
 }
 
-/// Classic members leave, or are put out by an administrator. One error each, in order.
+/// Handles a LeaveGroup request from a member or an administrator. Returns one error code per member, in
+/// request order.
 pub(crate) fn leave(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,

@@ -16,14 +16,14 @@ use crate::groups::context::Context;
 use crate::groups::partitions::Partitions;
 use crate::groups::state::{ConsumerGroup, Member};
 
-/// What kind of member it is.
+/// The values of `member_type` in the response (KIP-1099).
 const CLASSIC_MEMBER: i8 = 0;
 const CONSUMER_MEMBER: i8 = 1;
 
-/// Describes a group of the newer protocol.
+/// Describes a consumer group (KIP-848).
 pub(crate) fn describe(ctx: &Context<'_>, classics: &ClassicGroups, group_id: String) -> DescribedGroup {
     let Some(consumer) = ctx.state.consumer(&group_id) else {
-        // Clients ask this first, whatever the group is.
+        // Admin clients send this request first for any group, and then fall back to DescribeGroups.
         let message = if group_exists(ctx.state, classics, &group_id) {
             format!("Group {group_id} is not a consumer group. Use DescribeGroups for a classic group.")
         } else {
@@ -65,7 +65,7 @@ fn describe_member(
         client_id: metadata.client_id.clone(),
         client_host: metadata.client_host.clone(),
         subscribed_topic_names: metadata.subscribed_topic_names.clone(),
-        // Kafka says "no pattern" with an empty one.
+        // Kafka returns an empty string, not null, for a member without a pattern.
         subscribed_topic_regex: Some(metadata.subscribed_topic_regex.clone().unwrap_or_default()),
         assignment: describe_assignment(image, &member.assigned),
         target_assignment: target.unwrap_or_default(),
@@ -73,7 +73,8 @@ fn describe_member(
     }
 }
 
-/// Partitions with the names of their topics; those of deleted topics have none and are left out.
+/// Converts partitions to the response format, which includes topic names. Partitions of deleted topics are
+/// omitted.
 fn describe_assignment(image: &MetaImage, partitions: &Partitions) -> Assignment {
     let list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| {
         image.topic_by_id(topic_id).map(|topic| TopicPartitions {

@@ -1,4 +1,5 @@
-//! What can be read off a group of the newer protocol.
+//! Read-only queries on a consumer group (KIP-848): its state, its subscriptions, and who may commit or fetch
+//! offsets.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use crate::groups::record::GroupRecord;
 use crate::groups::state::{ConsumerGroup, Member, MemberState};
 
 impl ConsumerGroup {
-    /// Kafka's name of the state.
+    /// Returns Kafka's name for the group's state.
     pub(crate) fn state_name(&self) -> &'static str {
         let reconciled =
             |member: &Member| member.state == MemberState::Stable && member.epoch == self.target_epoch;
@@ -27,7 +28,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// The names of the topics a member is subscribed to, by name or by pattern.
+    /// Returns the topics that a member subscribes to, by name or by pattern.
     pub(crate) fn subscription<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
         let metadata = &member.metadata;
         let named = metadata.subscribed_topic_names.iter().map(String::as_str);
@@ -36,17 +37,17 @@ impl ConsumerGroup {
         named.chain(matched).collect()
     }
 
-    /// The names of the topics any member is subscribed to.
+    /// Returns the topics that at least one member subscribes to.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
         self.members.values().flat_map(|member| self.subscription(member)).collect()
     }
 
-    /// Whether any member is subscribed to a topic.
+    /// Whether any member subscribes to `topic`.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         self.members.values().any(|member| self.subscription(member).contains(topic))
     }
 
-    /// Whether somebody may commit offsets of these partitions.
+    /// Checks that `committer` may commit offsets for these partitions.
     pub(crate) fn check_commit(
         &self,
         committer: &Committer<'_>,
@@ -56,7 +57,8 @@ impl ConsumerGroup {
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
-        // Transactional producers of old clients say nothing of themselves and are let pass.
+        // Transactional producers that predate KIP-447 send no member id or epoch, so their commits are
+        // accepted.
         if transactional && epoch < 0 && member_id.is_empty() && instance_id.is_none() {
             return Ok(());
         }
@@ -64,7 +66,8 @@ impl ConsumerGroup {
         if !transactional && !member.is_classic() && version < MEMBER_EPOCH_FROM {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
-        // Who has yet to hear of a newer epoch may commit what it has had since its own (KIP-1251).
+        // A member that has not yet received its new epoch may commit for partitions that it has owned since
+        // the epoch that it sends (KIP-1251).
         let owned_at_epoch = |(topic, partition)| {
             member.assignment_epoch(topic, partition).is_some_and(|assigned_at| epoch >= assigned_at)
         };
@@ -73,13 +76,15 @@ impl ConsumerGroup {
             || is_injected(Mutant::OldGenerationCommits)
         {
             true => Ok(()),
-            // Producers know no epochs of members, and end for good on an error that they do not know.
+            // Classic members and producers do not know STALE_MEMBER_EPOCH, and a producer treats an unknown
+            // error as fatal.
             false if member.is_classic() || transactional => Err(ErrorCode::ILLEGAL_GENERATION),
             false => Err(ErrorCode::STALE_MEMBER_EPOCH),
         }
     }
 
-    /// Whether somebody who reads offsets may do so: who names itself must be what it says.
+    /// Checks that a client may fetch offsets. A client that sends a member id or epoch must be a member at
+    /// its current epoch.
     pub(crate) fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         if member_id.is_none() && epoch < 0 {
             return Ok(());
@@ -89,7 +94,7 @@ impl ConsumerGroup {
         if member.epoch == epoch { Ok(()) } else { Err(ErrorCode::STALE_MEMBER_EPOCH) }
     }
 
-    /// The records that delete all of it, members included.
+    /// Returns the tombstones that delete the group and its members, but not its offsets.
     pub(crate) fn tombstones(&self, group: &Arc<str>) -> Vec<GroupRecord> {
         let mut records = Vec::new();
         for member in self.members.keys() {

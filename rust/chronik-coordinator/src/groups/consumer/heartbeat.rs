@@ -1,9 +1,12 @@
 //! ConsumerGroupHeartbeat, versions 0-1.
 //!
-//! Behaviour: with epoch 0 a member joins, and names all it wants; with its epoch it says what has changed; -1 leaves
-//! for good, -2 leaves a static member's place open for its next process. The answer has an assignment when it changed
-//! or was asked for. A lost answer is healed: the epoch before is accepted from who has no more than it was given.
-//! Versions: 1 patterns, and ids made by the client.
+//! A member joins with epoch 0 and its full subscription. Later heartbeats carry its member epoch and only
+//! the fields that have changed. Epoch -1 leaves the group; epoch -2 lets a static member leave temporarily
+//! and keep its assignment for its restart. The response includes the assignment if it has changed or the
+//! request had all fields. To tolerate a lost response, the previous epoch is accepted from a member that
+//! owns only partitions of its current assignment.
+//!
+//! Version 1 adds regex subscriptions and client-generated member ids (KIP-1082).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,23 +28,23 @@ use crate::groups::request::Caller;
 use crate::groups::state::{Member, MemberState};
 use crate::pattern::Pattern;
 
-/// Joins.
+/// The member epoch with which a member joins or rejoins.
 const JOIN_EPOCH: i32 = 0;
-/// Leaves for good.
+/// The member epoch with which a member leaves permanently.
 const LEAVE_EPOCH: i32 = -1;
-/// Leaves, and will be back under the same static id.
+/// The member epoch with which a static member leaves temporarily, to rejoin with the same instance id.
 pub(super) const LEAVE_STATIC_EPOCH: i32 = -2;
-/// The first version whose clients make their ids themselves.
+/// The first version in which clients generate their own member ids.
 const MEMBER_ID_FROM: i16 = 1;
 
-/// A refusal with words for whoever reads the client's log.
+/// The error code and error message of a failed heartbeat.
 pub(super) type ConsumerHeartbeatError = (ErrorCode, String);
 
 pub(super) fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> ConsumerHeartbeatError {
     (error, message.into())
 }
 
-/// A member of the newer protocol speaks.
+/// Handles a ConsumerGroupHeartbeat request.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -122,7 +125,7 @@ fn validate_join(request: &ConsumerGroupHeartbeatRequest) -> Result<(), Consumer
     if !request.topic_partitions.as_ref().is_some_and(Vec::is_empty) {
         return invalid("TopicPartitions must be empty when (re-)joining.");
     }
-    // An empty list is one: clients join so that look for their topics themselves and have found none yet.
+    // An empty list is valid: clients that resolve patterns themselves join with one until a topic matches.
     if request.subscribed_topic_names.is_none() && request.subscribed_topic_regex.is_none() {
         return invalid(
             "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.",
@@ -179,13 +182,13 @@ fn join_or_update(
     })
 }
 
-/// Where a member stands in its group when it speaks.
+/// How the sender of a heartbeat relates to the group's current members.
 enum MemberSlot {
-    /// It is there.
+    /// The sender is already a member.
     Existing,
-    /// There is room for it.
+    /// The sender is a new member, and the group is not full.
     New,
-    /// It takes the place of its static former self.
+    /// The sender is a restarted static member and replaces the member with this id.
     Replaces(Arc<str>),
 }
 
@@ -237,8 +240,8 @@ fn find_member_slot(
     Ok(slot)
 }
 
-/// Who may speak with which epoch. The one before is accepted from who has no more than it was given: an answer was
-/// lost.
+/// Checks the member epoch of a heartbeat. The previous epoch is also accepted if the member owns only
+/// partitions of its current assignment, because the response with the new epoch may have been lost.
 fn check_epoch(
     member: &Member,
     epoch: i32,
@@ -257,7 +260,8 @@ fn check_epoch(
     Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
-/// A static member's next process gets what the former one had, under its new id.
+/// Transfers a static member's metadata, target and assignment from `old_id` to the member id of its
+/// restarted instance.
 pub(super) fn replace_static_member(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -267,7 +271,7 @@ pub(super) fn replace_static_member(
     let Some(consumer) = ctx.state.consumer(group) else { return };
     let Some(member) = consumer.members.get(old_id) else { return };
     let mut moved = Member { epoch: JOIN_EPOCH, previous_epoch: JOIN_EPOCH, ..member.clone() };
-    // Whoever had to give partitions up is gone, and so has given them up.
+    // The old instance is gone, so its pending revocations are complete.
     moved.revoking = Partitions::default();
     moved.state = MemberState::Stable;
     let target = consumer.targets.get(old_id).cloned();
@@ -283,7 +287,8 @@ pub(super) fn replace_static_member(
     ctx.write(GroupRecord::Current { group, member, value: Some(moved.to_record()) });
 }
 
-/// What a member wants from now on: what it did, but for what it says.
+/// Returns the member's metadata with the changes from a heartbeat applied. Fields that the request omits
+/// keep their values.
 fn updated_metadata(
     known: Option<&Member>,
     request: &ConsumerGroupHeartbeatRequest,

@@ -1,8 +1,9 @@
-//! How members of a group of the newer protocol go: by leaving, by silence, or by not giving up their partitions in
-//! time.
+//! Removes members from a consumer group (KIP-848) when they leave, their session expires, or they do not
+//! revoke partitions in time.
 //!
-//! Behaviour: what a member had is free at once, and the group's epoch rises; a static member that says it will be back
-//! (-2) keeps everything until its session ends. When only classic members are left the group becomes a classic one.
+//! The member's partitions are released immediately and the group epoch is bumped. A static member that
+//! leaves with epoch -2 keeps its assignment until its session expires. If only classic members remain and
+//! the migration policy allows it, the group is downgraded to a classic group.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ use crate::groups::record::GroupRecord;
 use crate::groups::state::{Member, MemberState};
 use crate::groups::timers::Timer;
 
-/// A member leaves.
+/// Handles a heartbeat with epoch -1 or -2.
 pub(super) fn leave(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -68,7 +69,7 @@ pub(super) fn leave(
     })
 }
 
-/// Takes members out of their group.
+/// Removes members, and either bumps the group epoch or downgrades the group to a classic group.
 pub(super) fn remove_members(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -86,7 +87,7 @@ pub(super) fn remove_members(
     update::bump_epoch(ctx, group);
 }
 
-/// Writes that a member is no more.
+/// Writes the tombstones that delete a member.
 pub(super) fn write_tombstones(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let (group, member) = (group.clone(), id.clone());
     ctx.write(GroupRecord::Current { group: group.clone(), member: member.clone(), value: None });
@@ -94,7 +95,7 @@ pub(super) fn write_tombstones(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc
     ctx.write(GroupRecord::Member { group, member, value: None });
 }
 
-/// A deadline of a member has come: it is out.
+/// Removes the member whose timer has expired.
 pub(crate) fn on_timer(ctx: &mut Context<'_>, classics: &mut ClassicGroups, group: &Arc<str>, timer: &Timer) {
     let id = match timer {
         Timer::Session(_) if is_injected(Mutant::SessionsNeverEnd) => return,

@@ -1,10 +1,21 @@
-//! Groups of the newer protocol (KIP-848): the coordinator assigns, and each member is led from what it has to what it
-//! shall have, giving up before others get.
+//! Consumer groups (KIP-848), in which the coordinator computes the assignment and rebalances incrementally.
 //!
-//! Everything but the timers is hard: it lives in [`crate::groups::state::ConsumerGroup`] and changes only by records.
-//! `heartbeat` and `leave` are the requests, `classic_member` the same for members that still speak the classic
-//! protocol. All of them come to `update`: a member changes its mind, the group's epoch rises, targets are computed
-//! (`assignor`), and the member moves a step (`reconcile`).
+//! A change to the members, their subscriptions or the subscribed topics bumps the group epoch, and the
+//! coordinator computes a target assignment for that epoch. Each member is then reconciled with its target
+//! through its own heartbeats. A partition is given to its new owner only after the old owner has revoked it.
+//! For example, when B joins a group in which A owns partitions 0 and 1 at epoch 1:
+//!
+//! 1. B sends a heartbeat with epoch 0. The group epoch becomes 2, and the target is partition 0 for A and 1
+//!    for B.
+//! 2. B moves to epoch 2 with no partitions, because A still owns partition 1 (`UnreleasedPartitions`).
+//! 3. A's next heartbeat returns only partition 0. A stays at epoch 1 (`UnrevokedPartitions`).
+//! 4. A reports that it owns only partition 0, and moves to epoch 2.
+//! 5. B's next heartbeat returns partition 1.
+//!
+//! The group is hard state: it is stored in [`crate::groups::state::ConsumerGroup`] and changes only through
+//! records. `heartbeat` and `leave` handle the requests, and `classic_member` handles those of members that
+//! still use the classic protocol. They call `update`, which bumps the group epoch, computes the target
+//! assignment (`assignor`) and advances the member by one step (`reconcile`).
 
 mod assignor;
 pub(crate) mod classic_member;
@@ -28,7 +39,7 @@ use super::context::Context;
 use super::state::{Member, MemberState, Membership};
 use super::timers::Timer;
 
-/// Starts the deadlines of all members, when a coordinator becomes active.
+/// Starts the session and revocation timers of all members when the coordinator becomes active.
 pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
     let mut members = Vec::new();
     for (name, group) in ctx.state.groups() {
@@ -48,7 +59,7 @@ pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
     }
 }
 
-/// Gives a member a full session from now on.
+/// Restarts a member's session timer.
 pub(crate) fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let Some(member) = ctx.state.consumer(group).and_then(|consumer| consumer.members.get(id)) else {
         return;
@@ -60,7 +71,7 @@ pub(crate) fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<
     ctx.set_timer(group, Timer::Session(id.clone()), timeout_ms);
 }
 
-/// Takes all deadlines of a member away.
+/// Cancels all timers of a member, and any pending forced revocation.
 fn cancel_timers(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     for timer in [Timer::Session, Timer::Revocation, Timer::ClassicJoin, Timer::ClassicSync] {
         ctx.timers.cancel(group, timer(id.clone()));
@@ -68,7 +79,8 @@ fn cancel_timers(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     ctx.forced_revocations.remove(&(group.clone(), id.clone()));
 }
 
-/// Whether a member has a deadline for giving up partitions. A classic member has one for joining again instead.
+/// Whether a member has a deadline for revoking partitions. A classic member has a deadline for rejoining
+/// instead.
 fn needs_revocation_timer(member: &Member) -> bool {
     member.state == MemberState::UnrevokedPartitions && !member.is_classic()
 }

@@ -1,8 +1,10 @@
-//! One step of a member from what it has towards what it shall have.
+//! Advances a member by one step from its current assignment towards its target assignment. The parent module
+//! has an example.
 //!
-//! Behaviour: first it gives up what it shall not keep, and stays at its epoch until it no longer reports those
-//! partitions; then it moves to the epoch of the target and gets what nobody else has; what others have yet to give up
-//! it waits for. Thus no partition has two owners, at any epoch.
+//! The member first revokes the partitions that are not in its target, and stays at its epoch until it no
+//! longer reports them as owned. It then moves to the target epoch and receives the target partitions that no
+//! other member owns. It receives the rest once their owners have revoked them. As a result, a partition
+//! never has two owners.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +15,8 @@ use chronik_wire::types::TopicId;
 use crate::groups::partitions::Partitions;
 use crate::groups::state::{ConsumerGroup, Member, MemberState};
 
-/// Whether a member has a step to take. `owned` is what it reports to have, if it does.
+/// Whether the member may be able to advance towards its target. `owned` is the partitions that its request
+/// reports, if any.
 pub(super) fn needs_reconciliation(
     group: &ConsumerGroup,
     member: &Member,
@@ -26,10 +29,11 @@ pub(super) fn needs_reconciliation(
     }
 }
 
-/// The member after its step. `subscribed` are the topics it wants that exist.
+/// Returns the member's next state. `subscribed` is the set of existing topics that it subscribes to.
 ///
 /// # Errors
-/// [`ErrorCode::FENCED_MEMBER_EPOCH`] if its state was written by something newer: it has to give up everything.
+/// [`ErrorCode::FENCED_MEMBER_EPOCH`] if the member's state is unknown, because a newer version wrote it, and
+/// the member does not report an empty assignment. It must give up all partitions and rejoin.
 pub(super) fn reconcile_member(
     group: &ConsumerGroup,
     id: &Arc<str>,
@@ -47,7 +51,7 @@ pub(super) fn reconcile_member(
     }
 }
 
-/// The member after it is told to revoke all its partitions; `None` if it has none to revoke.
+/// Returns the member with all its partitions pending revocation; `None` if it has none to revoke.
 pub(super) fn revoke_all(member: &Member, owned: Option<&Partitions>) -> Option<Member> {
     if member.assigned.is_empty() || !still_owns(owned, &member.assigned) {
         return None;
@@ -61,7 +65,8 @@ pub(super) fn revoke_all(member: &Member, owned: Option<&Partitions>) -> Option<
     ))
 }
 
-/// Whether a member has any of these, as far as it says. Who says nothing has them.
+/// Whether the member reports owning any of `partitions`. If the heartbeat omits the owned partitions, the
+/// member is assumed to still own them.
 fn still_owns(owned: Option<&Partitions>, partitions: &Partitions) -> bool {
     owned.is_none_or(|owned| owned.intersects(partitions))
 }
@@ -91,7 +96,7 @@ impl Reconciler<'_> {
         self.with_assignment(self.group.target_epoch, state, retained.union(&free), empty)
     }
 
-    /// Whether nobody else has a partition. One that this member is about to give up is its own.
+    /// Whether no other member owns the partition. A partition that this member was revoking counts as free.
     fn is_free(&self, topic: TopicId, partition: i32) -> bool {
         self.group.owner(topic, partition).is_none_or(|owner| owner == self.id)
     }

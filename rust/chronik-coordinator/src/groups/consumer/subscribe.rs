@@ -1,5 +1,5 @@
-//! What the members of a group are subscribed to: names, patterns and what they match, and whether the cluster's topics
-//! have changed under them.
+//! Resolves the subscriptions of a consumer group's members, by name and by pattern, and detects changes to
+//! the subscribed topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use crate::groups::state::{ConsumerGroup, Member, ResolvedPattern};
 use crate::groups::topic_filter::TopicFilter;
 use crate::pattern::Pattern;
 
-/// A hash over topics by name, id and size: 64-bit FNV-1a, which is the same everywhere and for ever.
+/// Hashes the name, id and partition count of those topics that exist; returns 0 if none does. The hash is
+/// stored in the log, so it uses 64-bit FNV-1a, which does not change between releases.
 pub(crate) fn topics_hash<'a>(image: &MetaImage, names: impl IntoIterator<Item = &'a str>) -> i64 {
     const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0000_0100_0000_01b3;
@@ -33,7 +34,8 @@ pub(crate) fn topics_hash<'a>(image: &MetaImage, names: impl IntoIterator<Item =
     if has_topics { hash.cast_signed() } else { 0 }
 }
 
-/// A member that uses a pattern has spoken: from now on the pattern matches what that member may know of.
+/// Restricts a pattern to the topics that `filter` allows. The filter is that of the member that most
+/// recently sent a heartbeat with this pattern.
 pub(super) fn set_pattern_filter(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -46,8 +48,8 @@ pub(super) fn set_pattern_filter(
     }
 }
 
-/// Resolves the members' patterns anew, writes down what is different, and forgets those nobody uses. Says whether any
-/// pattern matches other topics than before.
+/// Resolves the members' patterns again, writes the results that have changed, and deletes unused patterns.
+/// Returns whether any pattern is new or matches different topics than before.
 pub(super) fn resolve_patterns(ctx: &mut Context<'_>, group: &Arc<str>) -> bool {
     let Some(consumer) = ctx.state.consumer(group) else { return false };
     let used: BTreeSet<&str> = consumer
@@ -60,7 +62,8 @@ pub(super) fn resolve_patterns(ctx: &mut Context<'_>, group: &Arc<str>) -> bool 
     if let Some(filters) = ctx.pattern_filters.get_mut(group) {
         filters.retain(|text, _| used.contains(text.as_str()));
     }
-    // A new coordinator leaves a pattern as it is until it has heard a member that uses it.
+    // A new coordinator has no filter for a pattern, and leaves it unchanged, until a member that uses it
+    // sends a heartbeat.
     for (text, filter) in ctx.pattern_filters.get(group).into_iter().flatten() {
         let resolved = resolve_pattern(ctx, text, filter);
         let known = consumer.patterns.get(text.as_str());
@@ -80,7 +83,8 @@ pub(super) fn resolve_patterns(ctx: &mut Context<'_>, group: &Arc<str>) -> bool 
     matches_changed
 }
 
-/// What a pattern matches now. Internal topics are nobody's to subscribe to by accident.
+/// Returns the topics that a pattern currently matches. Internal topics never match, to prevent accidental
+/// subscriptions.
 fn resolve_pattern(ctx: &Context<'_>, text: &str, filter: &TopicFilter) -> ResolvedPattern {
     let image = &ctx.config.topics;
     let pattern = Pattern::new(text);
@@ -94,7 +98,7 @@ fn resolve_pattern(ctx: &Context<'_>, text: &str, filter: &TopicFilter) -> Resol
     ResolvedPattern { topics, version: image.offset.0, timestamp_ms: ctx.inputs.wall_ms }
 }
 
-/// The ids of the topics a member wants, as far as they exist.
+/// Returns the ids of the existing topics that a member subscribes to.
 pub(super) fn subscribed_topic_ids(
     image: &MetaImage,
     group: &ConsumerGroup,

@@ -1,5 +1,5 @@
-//! A member says what it wants: the group's epoch rises if that changes anything, targets are computed for the new
-//! epoch, and the member takes a step towards its own.
+//! Applies a member's request to its consumer group: bumps the group epoch if a subscription or topic has
+//! changed, computes the target assignment for the new epoch, and advances the member towards its target.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,11 +19,12 @@ use crate::groups::state::{ConsumerGroup, Member, MemberState};
 use crate::groups::timers::Timer;
 use crate::groups::topic_filter::TopicFilter;
 
-/// Brings everything up to date with what a member wants and has. `owned` is what it reports to have, if it does.
+/// Stores a member's metadata, and updates the group epoch, the target assignment and the member's assignment
+/// as needed. `owned` is the partitions that the request reports, if any.
 ///
 /// # Errors
-/// [`ErrorCode::INVALID_REQUEST`] if no record can hold what it wants, [`ErrorCode::FENCED_MEMBER_EPOCH`] if it has to
-/// join anew. Nothing has been written.
+/// [`ErrorCode::INVALID_REQUEST`] if the metadata does not fit in a record, or
+/// [`ErrorCode::FENCED_MEMBER_EPOCH`] if the member must rejoin. Nothing is written in either case.
 pub(super) fn update_member(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -70,7 +71,8 @@ fn write_member(
     Ok(())
 }
 
-/// Raises the group's epoch if a member subscribes differently, or the topics subscribed to are others than before.
+/// Bumps the group epoch if a member has changed its subscription (`resubscribed`) or the subscribed topics
+/// have changed.
 pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, resubscribed: bool) {
     let version = ctx.config.topics.offset;
     if !resubscribed && ctx.checked_image_offsets.get(group) == Some(&version) {
@@ -86,9 +88,10 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, res
     }
 }
 
-/// Raises the group's epoch because members are gone.
+/// Bumps the group epoch after members have been removed.
 pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
-    // Patterns go by the rights of those who stay, as soon as one of them speaks.
+    // Drop the filters, which may be a removed member's. The next heartbeat of a remaining member supplies a
+    // filter with that member's ACLs.
     ctx.pattern_filters.remove(group);
     bump_epoch_if_changed(ctx, group, true);
 }
@@ -107,7 +110,7 @@ fn write_epoch(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, metadata_has
     ctx.write(GroupRecord::Epoch { group: group.clone(), value });
 }
 
-/// Computes the targets if the group's epoch has risen since.
+/// Computes a new target assignment if the group epoch is ahead of the target epoch.
 fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
     let Some(consumer) = ctx.state.consumer(group) else { return };
     if consumer.epoch == consumer.target_epoch {
@@ -124,17 +127,17 @@ fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
         let value = Some(target_record(&target));
         ctx.write(GroupRecord::Target { group: group.clone(), member, value });
     }
-    // The epoch comes last: a leader that finds only the targets computes them once more.
+    // Write the epoch last: a new leader that finds only some of these records computes the targets again.
     let value = Some(ConsumerGroupTargetAssignmentMetadataValue { assignment_epoch });
     ctx.write(GroupRecord::TargetEpoch { group: group.clone(), value });
 }
 
-/// What a record says of a member's target.
+/// Returns the record value for a member's target assignment.
 pub(crate) fn target_record(target: &Partitions) -> ConsumerGroupTargetAssignmentMemberValue {
     ConsumerGroupTargetAssignmentMemberValue { topic_partitions: target.to_record() }
 }
 
-/// The assignor that most members prefer, or the first there is.
+/// Returns the assignor that most members request, or the first of `assignors` if no member requests one.
 pub(super) fn preferred_assignor(consumer: &ConsumerGroup, assignors: &[String]) -> String {
     let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
     for member in consumer.members.values() {
@@ -194,7 +197,8 @@ fn advance_member(
     Ok(())
 }
 
-/// Whether a member has not moved. The epoch before is no matter: while it waits, it must stay what it was.
+/// Whether reconciliation has changed nothing. `previous_epoch` is not compared, because it must keep its
+/// value while the member waits.
 fn is_unchanged(next: &Member, member: &Member) -> bool {
     next.epoch == member.epoch
         && next.state == member.state

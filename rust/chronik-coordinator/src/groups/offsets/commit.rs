@@ -1,8 +1,8 @@
 //! OffsetCommit and TxnOffsetCommit.
 //!
-//! Behaviour: members commit with their generation or epoch; anybody commits to a group without members by naming no
-//! generation. One partition's bad metadata (OFFSET_METADATA_TOO_LARGE) fails that partition alone. An offset committed
-//! in a transaction counts from its marker on.
+//! Members commit with their generation or member epoch. Any client may commit to a group without members by
+//! sending a negative generation. OFFSET_METADATA_TOO_LARGE fails only the partition concerned. An offset
+//! committed in a transaction takes effect when the commit marker is applied.
 
 use std::sync::Arc;
 
@@ -28,14 +28,14 @@ use crate::groups::record::GroupRecord;
 use crate::groups::request::{Caller, commit_error_response, txn_commit_error_response};
 use crate::groups::state::GroupsState;
 
-/// The first version whose clients know that a group may not exist.
+/// The first OffsetCommit version that returns GROUP_ID_NOT_FOUND for an unknown group.
 const GROUP_NOT_FOUND_FROM: i16 = 9;
-/// The first OffsetCommit whose clients know of member epochs.
+/// The first OffsetCommit version that supports member epochs.
 pub(crate) const MEMBER_EPOCH_FROM: i16 = 9;
-/// What an OffsetCommit of an old client means by "the broker's retention".
+/// The `retention_time_ms` with which old clients select the broker's retention.
 const DEFAULT_RETENTION: i64 = -1;
 
-/// One partition's commit, whatever the request.
+/// One partition's offset from an OffsetCommit or TxnOffsetCommit request.
 struct PartitionCommit<'a> {
     topic: &'a Arc<str>,
     topic_id: TopicId,
@@ -45,17 +45,17 @@ struct PartitionCommit<'a> {
     metadata: Option<String>,
 }
 
-/// Who commits.
+/// The identity with which a client commits offsets.
 pub(crate) struct Committer<'a> {
     pub(crate) member_id: &'a str,
     pub(crate) instance_id: Option<&'a str>,
-    /// The generation of a classic group, the member's epoch in one of the newer protocol.
+    /// The generation in a classic group, or the member epoch in a consumer or streams group.
     pub(crate) generation: i32,
     pub(crate) version: i16,
     pub(crate) transactional: bool,
 }
 
-/// Commits offsets.
+/// Handles an OffsetCommit request.
 pub(crate) fn commit(
     ctx: &mut Context<'_>,
     classics: &ClassicGroups,
@@ -115,7 +115,7 @@ pub(crate) fn commit(
     response
 }
 
-/// Commits offsets as part of a transaction.
+/// Handles a TxnOffsetCommit request.
 pub(crate) fn commit_in_transaction(
     ctx: &mut Context<'_>,
     classics: &ClassicGroups,
@@ -188,14 +188,15 @@ fn check_commit(
     let exists = ctx.state.group(group).is_some();
     match generation {
         ..0 => Ok(()),
-        // Others have committed offsets to it, but it has no members.
+        // The group has committed offsets but no members.
         _ if exists => Err(ErrorCode::UNKNOWN_MEMBER_ID),
         _ if version >= GROUP_NOT_FOUND_FROM && !transactional => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         _ => Err(ErrorCode::ILLEGAL_GENERATION),
     }
 }
 
-/// Kafka has no such bounds and no such errors; this one tells the client that it commits too much.
+/// Checks the limits on offsets per group and on groups. Kafka has no such limits and no error for them, so
+/// INVALID_COMMIT_OFFSET_SIZE is used as the closest match.
 fn check_offset_limit(state: &GroupsState, group: &Arc<str>, partitions: usize) -> Result<(), ErrorCode> {
     let fits = match state.group(group) {
         Some(group) => group.offsets.len() + partitions <= limits::OFFSETS_PER_GROUP_MAX,
@@ -204,7 +205,8 @@ fn check_offset_limit(state: &GroupsState, group: &Arc<str>, partitions: usize) 
     if fits { Ok(()) } else { Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE) }
 }
 
-/// Whether the group has an offset for every partition of the commit, so that their number stays the same.
+/// Whether the group already has an offset for every partition in the request, so that the number of offsets
+/// stays the same.
 fn only_replaces_offsets(state: &GroupsState, request: &OffsetCommitRequest) -> bool {
     state.group(&request.group_id).is_some_and(|group| {
         request.topics.iter().all(|topic| {
@@ -236,7 +238,7 @@ fn check_transaction(
     Ok(())
 }
 
-/// The id the client named, or the one we know the topic by.
+/// Returns the topic id from the request or, if it has none, the id that the topic has in the metadata image.
 fn resolve_topic_id(config: &GroupsConfig, name: &str, requested: TopicId) -> TopicId {
     match requested {
         TopicId::ZERO => config.topics.topic(name).map_or(TopicId::ZERO, |topic| topic.id),
@@ -255,12 +257,13 @@ fn write_offset(
         return ErrorCode::INVALID_TOPIC_EXCEPTION;
     }
     let metadata = commit.metadata.unwrap_or_default();
-    // Kafka counts Java's characters; the record has room for 32 KiB of bytes.
+    // Kafka measures the limit in UTF-16 code units. In addition, the record's string field holds at most
+    // 32,767 bytes.
     let too_long = metadata.encode_utf16().count() > ctx.config.offset_metadata_bytes_max;
     if too_long || i16::try_from(metadata.len()).is_err() {
         return ErrorCode::OFFSET_METADATA_TOO_LARGE;
     }
-    // The one version of the record that has an expiry has neither leader epoch nor topic id.
+    // Only version 1 of the record has an expiry time, and it has neither a leader epoch nor a topic id.
     let expires = expire_timestamp != -1;
     let value = OffsetCommitValue {
         offset: commit.offset,

@@ -1,8 +1,9 @@
 //! OffsetDelete.
 //!
-//! Behaviour: a classic group whose members are not consumers keeps its offsets while it has members (NON_EMPTY_GROUP);
-//! others keep those of the topics they read (GROUP_SUBSCRIBED_TO_TOPIC); a share group has none (GROUP_ID_NOT_FOUND).
-//! A partition that does not exist is UNKNOWN_TOPIC_OR_PARTITION; deleting an offset that was never committed succeeds.
+//! A classic group whose members are not consumers rejects the request while it has members
+//! (NON_EMPTY_GROUP). Other groups reject it for the topics that they subscribe to
+//! (GROUP_SUBSCRIBED_TO_TOPIC). A share group has no offsets (GROUP_ID_NOT_FOUND). A partition that does not
+//! exist gets UNKNOWN_TOPIC_OR_PARTITION. Deleting an offset that was never committed succeeds.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::groups::context::Context;
 use crate::groups::record::GroupRecord;
 use crate::groups::state::{GroupsState, Membership};
 
-/// Forgets offsets.
+/// Handles an OffsetDelete request.
 pub(crate) fn delete(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -61,7 +62,8 @@ pub(crate) fn delete(
         }
         response.topics.push(OffsetDeleteResponseTopic { name: topic.name, partitions });
     }
-    // A group without offsets and members is there until it is deleted or expires.
+    // A group that consists only of offsets would vanish with its last offset. Write an empty classic group
+    // record, so that the group exists until it is deleted or expires.
     let is_simple = classics.get(&group).is_none()
         && ctx.state.group(&group).is_some_and(|group| group.membership == Membership::None);
     if is_simple && !records.is_empty() {
@@ -85,7 +87,8 @@ fn check_delete(state: &GroupsState, classics: &ClassicGroups, group: &Arc<str>)
     }
 }
 
-/// Whether a group reads a topic, as far as anybody can know.
+/// Whether the group subscribes to `topic`. Classic consumers whose subscriptions are unknown are assumed to
+/// do so.
 fn is_subscribed(state: &GroupsState, classics: &ClassicGroups, group: &str, topic: &str) -> bool {
     if let Some(streams) = state.streams(group) {
         return streams.subscribed_topics().contains(topic);

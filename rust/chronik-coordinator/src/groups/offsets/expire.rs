@@ -1,8 +1,9 @@
-//! How offsets go by themselves: by age, or with their topic.
+//! Finds the offsets to delete because they have expired or their topic was deleted.
 //!
-//! Behaviour: an empty classic group's offsets are kept for the retention from when it became empty; those of another
-//! group that is empty, and those of topics that its members no longer read, from when they were committed. Nothing
-//! goes that an open transaction may yet change. A group of which nothing is left goes as well.
+//! The offsets of an empty classic group are retained from the time at which it became empty. Those of other
+//! empty groups, and those of topics that a group no longer subscribes to, are retained from the time of
+//! their commit. An offset does not expire while an open transaction has an offset for the same partition. A
+//! group with neither members nor offsets is deleted too, unless it is a share group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,15 +16,17 @@ use crate::groups::config::GroupsConfig;
 use crate::groups::record::GroupRecord;
 use crate::groups::state::{CommittedOffset, Group, GroupsState, Membership, TopicPartition};
 
-/// What the retention of a group's offsets depends on.
+/// Decides which offsets of a group can expire, and when their retention period starts.
 enum RetentionRule {
-    /// Nobody is in it or ever was: every offset counts from its commit.
+    /// The group has never had members. Retention starts at each offset's commit.
     FromCommit,
-    /// Nobody is in it any more since then, on the wall clock: every offset counts from there.
+    /// The classic group has been empty since this wall-clock time. Retention starts then, or at the commit
+    /// if that is later.
     EmptySince(i64),
-    /// Its members read these topics; offsets of others count from the commit.
+    /// The members subscribe to these topics, whose offsets are kept. For other topics, retention starts at
+    /// the commit.
     KeepSubscribed(BTreeSet<String>),
-    /// Its members may read any topic.
+    /// The members' subscriptions are unknown, so no offset expires.
     KeepAll,
 }
 
@@ -54,7 +57,8 @@ impl RetentionRule {
         }
     }
 
-    /// From when on the retention of an offset counts, if it does.
+    /// Returns the wall-clock time at which an offset's retention period starts; `None` if the offset cannot
+    /// expire.
     fn retention_start_ms(&self, topic: &str, offset: &CommittedOffset) -> Option<i64> {
         match self {
             RetentionRule::FromCommit => Some(offset.commit_timestamp_ms),
@@ -68,8 +72,9 @@ impl RetentionRule {
     }
 }
 
-/// The records that delete what has expired by `wall_ms` of one group. `classic` is what the leader knows of its
-/// members.
+/// Returns the tombstones for a group's offsets that have expired by `wall_ms`, and for the group itself if
+/// it then has neither offsets nor members. `classic` is the group's in-memory state, if it is a classic
+/// group.
 pub(crate) fn expiry_tombstones(
     config: &GroupsConfig,
     name: &Arc<str>,
@@ -92,7 +97,7 @@ pub(crate) fn expiry_tombstones(
         .filter(|(key, offset)| is_expired(key, offset))
         .map(|(key, _)| tombstone(name, key))
         .collect();
-    // A share group stays until somebody deletes it.
+    // A share group never expires; it must be deleted explicitly.
     let is_share = matches!(group.membership, Membership::Share(_));
     if records.len() == group.offsets.len() && !is_share && !has_members(group, classic) {
         records.extend(group_tombstones(name, group));
@@ -109,7 +114,7 @@ fn has_members(group: &Group, classic: Option<&ClassicGroup>) -> bool {
     }
 }
 
-/// The records that delete a group without members, but for its offsets.
+/// Returns the tombstones that delete an empty group, but not its offsets.
 pub(crate) fn group_tombstones(name: &Arc<str>, group: &Group) -> Vec<GroupRecord> {
     match &group.membership {
         Membership::None => Vec::new(),
@@ -122,14 +127,15 @@ pub(crate) fn group_tombstones(name: &Arc<str>, group: &Group) -> Vec<GroupRecor
     }
 }
 
-/// The record that deletes an offset.
+/// Returns the tombstone for one offset.
 pub(crate) fn tombstone(group: &Arc<str>, key: &TopicPartition) -> GroupRecord {
     let (topic, partition) = key;
     GroupRecord::Offset { group: group.clone(), topic: topic.clone(), partition: *partition, value: None }
 }
 
-/// The records that delete the offsets of topics that `before` had and `current` has not. A topic that is in neither says
-/// nothing: this node may know less of the cluster than whoever committed.
+/// Returns the tombstones for the offsets of topics that are in `before` but not in `current`. A topic that
+/// is in neither image is not considered deleted, because this node's metadata may be older than the
+/// committer's.
 pub(crate) fn deleted_topic_tombstones(
     state: &GroupsState,
     before: &MetaImage,

@@ -1,8 +1,9 @@
 //! OffsetFetch, for one group.
 //!
-//! Behaviour: what nobody committed is -1 without an error, for a group that does not exist too; a partition with
-//! offsets of an open transaction is unstable (UNSTABLE_OFFSET_COMMIT) for those who ask for stable offsets only; an
-//! offset belongs to a topic id, so that a topic created anew under the name of a deleted one begins with none.
+//! A partition without a committed offset returns -1 and no error, even if the group does not exist. If the
+//! client requires stable offsets, a partition with an offset in an open transaction returns
+//! UNSTABLE_OFFSET_COMMIT (KIP-447). An offset is tied to a topic id, so a topic that is deleted and
+//! recreated starts without offsets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use chronik_wire::types::TopicId;
 use crate::groups::request::GroupReply;
 use crate::groups::state::{CommittedOffset, Group, GroupsState, Membership, Offsets};
 
-/// Reads committed offsets of one group.
+/// Returns the committed offsets of one group.
 pub(crate) fn fetch(
     state: &GroupsState,
     image: &MetaImage,
@@ -62,7 +63,7 @@ pub(crate) fn fetch(
     }
 }
 
-/// What one request asks of a group's offsets.
+/// Reads a group's offsets for one request.
 struct OffsetReader<'a> {
     offsets: &'a Offsets,
     image: &'a MetaImage,
@@ -81,7 +82,8 @@ impl OffsetReader<'_> {
             }
         }
         if self.require_stable {
-            // What only an open transaction knows of is unstable as well.
+            // Include partitions whose only offset is in an open transaction, so that they are reported as
+            // unstable.
             for (_, (topic, partition), _) in offsets.open() {
                 by_topic.entry(topic).or_default().insert(*partition);
             }
@@ -131,7 +133,8 @@ impl OffsetReader<'_> {
         }
     }
 
-    /// Whether an offset belongs to the topic that is meant: the one of that id, or else the one that has the name now.
+    /// Whether an offset belongs to the requested topic: the one with `topic_id` or, if that is zero, the one
+    /// that currently has this name.
     fn matches_topic_id(&mut self, name: &str, topic_id: TopicId, offset: &CommittedOffset) -> bool {
         if offset.topic_id == TopicId::ZERO || offset.topic_id == topic_id {
             return true;
@@ -140,7 +143,8 @@ impl OffsetReader<'_> {
             return false;
         }
         let is_known = self.image.topic(name).is_some_and(|topic| topic.id == offset.topic_id);
-        // Whoever committed may have known more of the cluster than this node does.
+        // This node's metadata may be older than the committer's, so a mismatch counts only if the metadata
+        // is known to be current.
         self.needs_current_metadata |= !is_known && !self.metadata_is_current;
         is_known || !self.metadata_is_current
     }

@@ -1,4 +1,5 @@
-//! Committed offsets: committing them, alone or in a transaction; reading, deleting and expiring them.
+//! Committed offsets: committing them, with or without a transaction, and fetching, deleting and expiring
+//! them.
 
 mod commit;
 mod delete;

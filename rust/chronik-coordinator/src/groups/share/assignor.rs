@@ -1,9 +1,10 @@
-//! The assignor of share groups, which Kafka calls "simple": who shall read which partitions. Several members may read
-//! one.
+//! The partition assignor of share groups, which Kafka calls "simple". It may assign one partition to several
+//! members.
 //!
-//! Behaviour: members divide the partitions evenly. With more members than partitions each partition is shared by as
-//! many as it takes for everybody to have one. Who has a partition keeps it if that is no worse than anything else. If
-//! not all members want the same topics, each topic is divided for itself among those who want it.
+//! Partitions are spread evenly over the members. If there are more members than partitions, each partition
+//! is shared by up to `ceil(members / partitions)` members, so that every member gets at least one. The
+//! assignor is sticky: a member keeps its previous partitions as far as the balance allows. If the members
+//! have different subscriptions, each topic is distributed separately among its subscribers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,19 +13,19 @@ use chronik_wire::types::TopicId;
 
 use crate::groups::partitions::Partitions;
 
-/// Kafka's name of it.
+/// The assignor name that ShareGroupDescribe reports.
 pub(crate) const NAME: &str = "simple";
 
-/// What one member wants, and what it had.
+/// The assignor's input for one member.
 #[derive(Debug, Default)]
 pub(crate) struct MemberSubscription {
-    /// The topics it wants.
+    /// The topics that the member subscribes to.
     pub(crate) topics: BTreeSet<TopicId>,
-    /// Its former target.
+    /// The member's previous target assignment; empty for a new member.
     pub(crate) previous_target: Partitions,
 }
 
-/// What each member shall have, out of the partitions there are.
+/// Computes the target assignment of every member from the `assignable` partitions.
 pub(crate) fn assign(
     member_subscriptions: &BTreeMap<Arc<str>, MemberSubscription>,
     assignable: &Partitions,
@@ -59,7 +60,8 @@ pub(crate) fn assign(
     targets
 }
 
-/// Divides partitions among members who want all of them.
+/// Distributes `partitions` among `members`, all of which subscribe to them. Each member is given as its ID
+/// and its previous target assignment.
 fn distribute_partitions(
     members: &[(&Arc<str>, &Partitions)],
     partitions: &Partitions,
@@ -73,7 +75,8 @@ fn distribute_partitions(
     let quota = |index: usize| {
         (slot_count * (index + 1)).div_ceil(member_count) - (slot_count * index).div_ceil(member_count)
     };
-    // How many have each partition, the least shared first.
+    // First pass: members retain their previous partitions up to their quota. The second pass fills the
+    // quotas with the least shared partitions.
     let mut reader_counts: BTreeMap<(TopicId, i32), usize> = partitions.iter().map(|key| (key, 0)).collect();
     let mut retained_by_member: Vec<Partitions> = Vec::with_capacity(member_count);
     for (index, (_, previous_target)) in members.iter().enumerate() {
@@ -98,7 +101,7 @@ fn distribute_partitions(
     for (index, ((id, _), mut target)) in members.iter().zip(retained_by_member).enumerate() {
         while target.len() < quota(index) {
             let next = least_shared.iter().find(|(_, topic, partition)| !target.contains(topic, *partition));
-            // What is left over it has already.
+            // Stop if the member already has every partition that can take another member.
             let Some(next @ (count, topic, partition)) = next.copied() else { break };
             least_shared.remove(&next);
             if count + 1 < members_per_partition {

@@ -1,4 +1,4 @@
-//! ShareGroupDescribe, for one group.
+//! Builds the ShareGroupDescribe result for one group.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use super::assignor;
 use crate::groups::partitions::Partitions;
 use crate::groups::state::{GroupsState, ShareMember};
 
-/// Describes a share group.
+/// Describes a share group. The result has `GROUP_ID_NOT_FOUND` if the group does not exist or is of another
+/// type.
 pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String) -> DescribedGroup {
     let Some(share) = state.share(&group_id) else {
         return DescribedGroup {
@@ -47,7 +48,8 @@ fn describe_member(image: &MetaImage, id: &Arc<str>, member: &ShareMember) -> De
     }
 }
 
-/// Partitions with the names of their topics; those of deleted topics have none and are left out.
+/// Converts `partitions` to the response format, which includes topic names. Deleted topics have no name and
+/// are omitted.
 fn describe_assignment(image: &MetaImage, partitions: &Partitions) -> Assignment {
     let list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| {
         image.topic_by_id(topic_id).map(|topic| TopicPartitions {

@@ -1,4 +1,4 @@
-//! What can be read off a share group.
+//! Read-only queries on a share group and its members.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,18 +11,18 @@ use crate::groups::partitions::Partitions;
 use crate::groups::state::{NamedPartitions, ShareGroup, ShareMember};
 
 impl ShareGroup {
-    /// Kafka's name of the state.
+    /// Returns Kafka's name for the group state.
     pub(crate) fn state_name(&self) -> &'static str {
         if self.members.is_empty() { "Empty" } else { "Stable" }
     }
 
-    /// The names of the topics any member is subscribed to.
+    /// Returns the names of the topics that at least one member subscribes to.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let names = self.members.values().flat_map(|member| &member.metadata.subscribed_topic_names);
         names.map(String::as_str).collect()
     }
 
-    /// The partitions that can be given to members: their topics exist and their states are initialized.
+    /// Returns the partitions that can be assigned: their topic exists and their share state is initialized.
     pub(crate) fn assignable_partitions(&self, image: &MetaImage) -> Partitions {
         self.initialized
             .iter()
@@ -31,7 +31,8 @@ impl ShareGroup {
             .collect()
     }
 
-    /// The partitions that members want and that have no state yet, but for those in `in_progress`.
+    /// Returns the subscribed partitions whose share state is not initialized, excluding those in
+    /// `in_progress`.
     pub(crate) fn uninitialized_partitions(
         &self,
         image: &MetaImage,
@@ -56,7 +57,7 @@ impl ShareGroup {
         missing
     }
 
-    /// The records that delete all of it, members included.
+    /// Returns the tombstones that delete the group and all of its members.
     pub(crate) fn tombstones(&self, group: &Arc<str>) -> Vec<ShareGroupRecord> {
         let name = || group.clone();
         let mut records = Vec::new();
@@ -77,7 +78,7 @@ impl ShareGroup {
 }
 
 impl ShareMember {
-    /// The ids of the topics it wants, as far as they exist.
+    /// Returns the IDs of the subscribed topics that exist.
     pub(crate) fn subscribed_topic_ids(&self, image: &MetaImage) -> BTreeSet<TopicId> {
         let names = self.metadata.subscribed_topic_names.iter();
         names.filter_map(|name| image.topic(name)).map(|topic| topic.id).collect()

@@ -1,9 +1,12 @@
-//! ShareGroupHeartbeat, version 1.
+//! Handles ShareGroupHeartbeat, version 1.
 //!
-//! Behaviour: with epoch 0 a member joins, and names the topics it wants; with its epoch it says what has changed; -1
-//! leaves. The answer has an assignment when it changed, or the topics were named. A lost answer is healed: the epoch
-//! before is accepted too. Partitions that nobody has read yet get a state first; what the share coordinators are to do
-//! for that leaves with the answer.
+//! A member joins with epoch 0 and must include its subscription. Later heartbeats carry the member epoch and
+//! only the fields that changed. Epoch -1 leaves the group. The response includes the assignment if it
+//! changed or if the request included the subscription. The member's previous epoch is also accepted, because
+//! the response with the new epoch may have been lost.
+//!
+//! A partition can be assigned only after its share state is initialized. The partitions that need
+//! initialization are returned to the broker together with the response (see `states`).
 
 use std::sync::Arc;
 
@@ -24,19 +27,20 @@ use crate::groups::request::{Caller, ShareInitRequest};
 use crate::groups::state::{ShareGroup, ShareMember};
 use crate::groups::timers::Timer;
 
-/// Joins.
+/// The member epoch with which a member joins or rejoins.
 const JOIN_EPOCH: i32 = 0;
-/// Leaves.
+/// The member epoch with which a member leaves.
 const LEAVE_EPOCH: i32 = -1;
 
-/// A refusal with words for whoever reads the client's log.
+/// The error code and error message of a rejected heartbeat.
 type ShareHeartbeatError = (ErrorCode, String);
 
 fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> ShareHeartbeatError {
     (error, message.into())
 }
 
-/// A member of a share group speaks. What the share coordinators are to do first comes with the answer.
+/// Handles a heartbeat. Returns the response and, if there are any, the partitions whose share state the
+/// broker must initialize before it responds.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
     classics: &ClassicGroups,
@@ -50,12 +54,12 @@ pub(crate) fn heartbeat(
     result.unwrap_or_else(|error| (error_response(error), None))
 }
 
-/// The answer that only refuses.
+/// Builds a response that contains only an error.
 pub(super) fn error_response((error_code, message): ShareHeartbeatError) -> ShareGroupHeartbeatResponse {
     ShareGroupHeartbeatResponse { error_code, error_message: Some(message), ..Default::default() }
 }
 
-/// A member of a share group was silent for too long.
+/// Removes a member whose session has timed out.
 pub(crate) fn on_timer(ctx: &mut Context<'_>, group: &Arc<str>, timer: &Timer) {
     if let Timer::Session(id) = timer {
         remove_member(ctx, group, id);
@@ -129,7 +133,7 @@ fn join_or_update_member(
     Ok((response, initialization))
 }
 
-/// The share group of a name; `None` if there is none and this member makes it.
+/// Looks up a share group. Returns `None` if the group does not exist and this join may create it.
 fn find_group<'a>(
     ctx: &'a Context<'_>,
     classics: &ClassicGroups,
@@ -163,7 +167,7 @@ fn validate_member_epoch(
         let message = messages::unknown_member(id, group);
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, message));
     };
-    // An answer with the newer epoch may have been lost.
+    // Accept the previous epoch too: the response with the current epoch may have been lost.
     if epoch == existing.epoch || epoch == existing.previous_epoch {
         return Ok(());
     }
@@ -171,7 +175,7 @@ fn validate_member_epoch(
     Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
-/// What the member is from now on: what it does not say stays.
+/// Returns the member's metadata after this request. Fields that the request omits keep their values.
 fn updated_metadata(
     existing: Option<&ShareMember>,
     request: &ShareGroupHeartbeatRequest,
@@ -206,7 +210,7 @@ fn write_member(
     Ok(())
 }
 
-/// What a member is told, assignment included.
+/// Builds a successful response that includes the member's assignment.
 pub(super) fn build_response(
     ctx: &Context<'_>,
     group: &Arc<str>,
@@ -252,7 +256,7 @@ fn leave(
     })
 }
 
-/// Takes a member out of its group.
+/// Removes a member from its group and bumps the group epoch.
 fn remove_member(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let Some(share) = ctx.state.share(group).filter(|share| share.members.contains_key(id)) else { return };
     let has_target = share.targets.contains_key(id);

@@ -1,11 +1,17 @@
-//! Share groups (KIP-932): members that read the same partitions side by side. Which records each gets is not decided
-//! here but by the leaders of the partitions; this machine says who reads which partition.
+//! Membership and partition assignment of share groups (KIP-932), whose members may consume the same
+//! partition concurrently. This module decides which member reads which partition. The partition leaders
+//! decide which records each member receives (see [`crate::share`]).
 //!
-//! Everything but the timers is hard: it lives in [`crate::groups::state::ShareGroup`] and changes only by records. A
-//! member says what it wants (`heartbeat`); the group's epoch rises, states are initialized for partitions that have
-//! none, and targets are computed over those that have (`update`, `assignor`). The states belong to the share
-//! coordinators: what they are to do leaves with the answer, and the broker reports back when it is done (`states`).
-//! `describe` describes and moves.
+//! The hard state of a group is stored in [`crate::groups::state::ShareGroup`] and changes only through
+//! records; timers are soft state. A rebalance works as follows:
+//!
+//! 1. A member sends a new subscription (`heartbeat`), which bumps the group epoch.
+//! 2. The target assignment is computed over the partitions whose share state is initialized, and the member
+//!    moves to its target immediately (`update`, `assignor`).
+//! 3. Subscribed partitions without share state are returned to the broker, which has the share coordinators
+//!    initialize them and reports the result (`states`). Step 2 is then repeated with the new partitions.
+//!
+//! `describe` implements ShareGroupDescribe.
 
 mod assignor;
 mod describe;
@@ -29,10 +35,10 @@ use super::context::Context;
 use super::state::Membership;
 use super::timers::Timer;
 
-/// Kafka's name of the protocol.
+/// Kafka's protocol type of share groups.
 pub(crate) const PROTOCOL_TYPE: &str = "share";
 
-/// Starts the sessions of all members, when a coordinator becomes active.
+/// Starts the session timers of all members. Called when a coordinator becomes active.
 pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
     let mut members = Vec::new();
     for (name, group) in ctx.state.groups() {
@@ -45,7 +51,7 @@ pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
     }
 }
 
-/// Gives a member a full session from now on.
+/// Resets a member's session timer to the full session timeout.
 fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let timeout_ms = ctx.config.share_session_timeout_ms(group);
     ctx.set_timer(group, Timer::Session(id.clone()), timeout_ms);

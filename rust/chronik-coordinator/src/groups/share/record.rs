@@ -1,4 +1,5 @@
-//! Share groups as records of `__consumer_offsets`, in Kafka's layout (record types 10 to 15).
+//! Encodes and decodes the share group records of `__consumer_offsets`, in Kafka's layout (record types 10 to
+//! 15).
 
 use std::sync::Arc;
 
@@ -20,25 +21,25 @@ const TARGET_MEMBER: i16 = 13;
 const CURRENT_MEMBER: i16 = 14;
 const SHARE_PARTITIONS: i16 = 15;
 
-/// One record: what it is about, and what is so of it from now on. `None` deletes it.
+/// A share group record: the key fields and the new value. A value of `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum ShareGroupRecord {
-    /// The group's epoch; without it the group is gone.
+    /// The group epoch and the hash of the subscribed topics. Its tombstone deletes the group.
     Epoch { group: Arc<str>, value: Option<ShareGroupMetadataValue> },
-    /// What a member says of itself.
+    /// A member's metadata and subscription.
     Member { group: Arc<str>, member: Arc<str>, value: Option<ShareGroupMemberMetadataValue> },
     /// The epoch of the target assignment.
     TargetEpoch { group: Arc<str>, value: Option<ShareGroupTargetAssignmentMetadataValue> },
-    /// A member's target.
+    /// A member's target assignment.
     Target { group: Arc<str>, member: Arc<str>, value: Option<ShareGroupTargetAssignmentMemberValue> },
-    /// A member's present assignment.
+    /// A member's current assignment.
     Current { group: Arc<str>, member: Arc<str>, value: Option<ShareGroupCurrentMemberAssignmentValue> },
-    /// Which share-partitions have a state, are to get one and are to lose theirs.
+    /// The partitions whose share state is initialized, being initialized or being deleted.
     Partitions { group: Arc<str>, value: Option<ShareGroupStatePartitionMetadataValue> },
 }
 
 impl ShareGroupRecord {
-    /// The group it is about.
+    /// Returns the group ID.
     pub(crate) fn group(&self) -> &Arc<str> {
         match self {
             ShareGroupRecord::Epoch { group, .. }
@@ -50,7 +51,6 @@ impl ShareGroupRecord {
         }
     }
 
-    /// Whether it takes something away.
     pub(crate) fn is_tombstone(&self) -> bool {
         match self {
             ShareGroupRecord::Epoch { value, .. } => value.is_none(),
@@ -62,7 +62,7 @@ impl ShareGroupRecord {
         }
     }
 
-    /// The record as it is appended.
+    /// Encodes the key and value for the log.
     pub(crate) fn encode(&self) -> CoordinatorRecord {
         let group_key = |group: &Arc<str>| ShareGroupKey { group_id: group.to_string() };
         let member_key = |group: &Arc<str>, member: &Arc<str>| ShareGroupMemberKey {
@@ -91,10 +91,11 @@ impl ShareGroupRecord {
         }
     }
 
-    /// Reads the rest of a record behind its type; `None` for a type that says nothing about share groups.
+    /// Decodes a record of type `kind`; `key` is positioned after the type. Returns `None` if the type does
+    /// not belong to share groups.
     ///
     /// # Errors
-    /// Key or value do not decode.
+    /// The key or the value cannot be decoded.
     pub(crate) fn decode(
         kind: i16,
         key: Reader,

@@ -1,8 +1,14 @@
-//! Which share-partitions have a state at a share coordinator: initializing, moving and deleting states.
+//! Tracks which partitions of a share group have share state at a share coordinator, and starts the
+//! initialization, reset and deletion of that state.
 //!
-//! In order: a record says what is about to be done, the share coordinators are asked by the broker, and its report
-//! turns the record into what is so. What was never reported is ordered again after a while, which does no harm: a
-//! state that exists is not begun again.
+//! Each operation has three steps:
+//!
+//! 1. The group coordinator writes a record that marks the partitions as initializing or deleting.
+//! 2. The broker sends the requests to the share coordinators.
+//! 3. The broker reports the result, and the group coordinator records it.
+//!
+//! If the result of an initialization is never reported, a heartbeat requests it again after
+//! `initialize_retry_ms`. That is safe because such a request leaves existing share state unchanged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +31,8 @@ use crate::groups::state::{
     named_partitions_to_lists,
 };
 
-/// Orders states for the partitions that members want and that have none.
+/// Marks the subscribed partitions that have no share state as initializing, and returns them for the broker
+/// to initialize. Returns `None` if there are none or if the record would be too large.
 pub(super) fn prepare_state_initialization(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -53,7 +60,8 @@ pub(super) fn prepare_state_initialization(
     Some(ShareInitRequest { state_epoch, topics: named_partitions_to_lists(&missing) })
 }
 
-/// Writes which partitions have states, if that is different. Says whether a record can hold it.
+/// Writes the partition metadata record of `next` if it differs from the current one. Returns `false`,
+/// without writing, if the record exceeds the size limit.
 fn write_partitions(ctx: &mut Context<'_>, group: &Arc<str>, next: &ShareGroup) -> bool {
     let value = Some(next.partitions_record());
     let current = ctx.state.share(group).map(ShareGroup::partitions_record);
@@ -85,8 +93,9 @@ fn subtract_partitions(mut all: NamedPartitions, removed: &NamedPartitions) -> N
     all
 }
 
-/// States have begun, or could not be begun. Answers the member in whose name that was, if there is one: with what it
-/// now has.
+/// Records for which partitions initialization succeeded or failed. If a heartbeat triggered the
+/// initialization, returns that member's response with its updated assignment; otherwise returns an empty
+/// response.
 pub(crate) fn on_states_initialized(
     ctx: &mut Context<'_>,
     report: ShareInitReport,
@@ -110,7 +119,7 @@ pub(crate) fn on_states_initialized(
     heartbeat::build_response(ctx, &group, &id).unwrap_or_else(heartbeat::error_response)
 }
 
-/// States are forgotten.
+/// Records that the share coordinators have deleted the group's share state for `topics`.
 pub(crate) fn on_states_deleted(ctx: &mut Context<'_>, group: &Arc<str>, topics: &[TopicId]) {
     if let Some(share) = ctx.state.share(group) {
         let mut next = share.clone();
@@ -119,7 +128,8 @@ pub(crate) fn on_states_deleted(ctx: &mut Context<'_>, group: &Arc<str>, topics:
     }
 }
 
-/// The partitions that have states.
+/// Returns the partitions whose share state is initialized. The list is empty if the group does not exist; a
+/// group of another type gives `GROUP_ID_NOT_FOUND`.
 pub(crate) fn initialized_partitions(
     state: &GroupsState,
     classics: &ClassicGroups,
@@ -132,7 +142,7 @@ pub(crate) fn initialized_partitions(
     }
 }
 
-/// The records that strike deleted topics from what share groups have.
+/// Returns the records that remove deleted topics from the partition metadata of all share groups.
 pub(crate) fn records_for_deleted_topics(
     state: &GroupsState,
     is_deleted: impl Fn(TopicId) -> bool,
@@ -153,7 +163,8 @@ pub(crate) fn records_for_deleted_topics(
     records
 }
 
-/// An empty share group; `None` if there is no group of that name.
+/// Looks up a share group that must have no members. Returns `None` if no group has this ID, and an error if
+/// the group has members or is of another type.
 fn find_empty_group<'a>(
     ctx: &'a Context<'_>,
     classics: &ClassicGroups,
@@ -167,8 +178,9 @@ fn find_empty_group<'a>(
     }
 }
 
-/// Orders states that begin at given places, whatever they were before. The group must be empty; one that does not
-/// exist is made.
+/// Marks partitions as initializing so that the broker can reset their start offsets
+/// (AlterShareGroupOffsets), and returns the state epoch to use. The group must be empty, and is created if
+/// it does not exist.
 pub(crate) fn prepare_offset_reset(
     ctx: &mut Context<'_>,
     classics: &ClassicGroups,
@@ -186,7 +198,7 @@ pub(crate) fn prepare_offset_reset(
     if to_reset.is_empty() {
         return Ok(share.epoch);
     }
-    // A higher epoch fences whoever goes on with the state as it was.
+    // The higher epoch fences partition leaders that still use the old share state.
     let epoch = share.epoch.checked_add(1).unwrap_or(1);
     let value = Some(ShareGroupMetadataValue { epoch, metadata_hash: share.metadata_hash });
     let mut next = share;
@@ -201,7 +213,8 @@ pub(crate) fn prepare_offset_reset(
     Ok(epoch)
 }
 
-/// Orders that states be deleted: those of some topics, or all. The group must be empty. Answers with the partitions.
+/// Marks the share state of `topics`, or of all topics if `None`, as deleting. Returns the partitions whose
+/// state the broker must delete. The group must be empty.
 pub(crate) fn prepare_state_deletion(
     ctx: &mut Context<'_>,
     classics: &ClassicGroups,
@@ -212,7 +225,8 @@ pub(crate) fn prepare_state_deletion(
     let is_selected = |topic: &TopicId| topics.is_none_or(|topics| topics.contains(topic));
     let mut to_delete = merge_partitions(share.initialized.clone(), share.initializing.clone());
     to_delete.retain(|topic, _| is_selected(topic));
-    // Those that were to go before and were not reported: which partitions they had is what the topic has.
+    // Retry earlier deletions that were never confirmed. Only their topics are recorded, so include every
+    // partition of those topics.
     let unconfirmed: BTreeMap<TopicId, String> = share
         .deleting
         .iter()

@@ -1,5 +1,7 @@
-//! The group's epoch rises, targets are computed for it, and a member moves to its target at once: nobody has to give
-//! up a partition before another may read it.
+//! Bumps the group epoch, computes the target assignment and moves members to it.
+//!
+//! A member moves to its target in one step. Partitions can be shared, so no other member has to revoke them
+//! first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,8 +18,8 @@ use crate::groups::context::Context;
 use crate::groups::partitions::Partitions;
 use crate::groups::state::{ShareGroup, ShareMember};
 
-/// Raises the group's epoch if the caller has a reason, if the topics subscribed to are others than before, or if there
-/// are partitions with states that nobody shall read.
+/// Bumps the group epoch if `force` is set, if the metadata of the subscribed topics has changed, or if an
+/// assignable partition is missing from the target assignment.
 pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, force: bool) {
     let Some(share) = ctx.state.share(group) else { return };
     let has_unassigned = share.epoch == share.target_epoch && has_unassigned_partitions(ctx, share);
@@ -34,7 +36,7 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
     }
 }
 
-/// Whether somebody wants partitions that can be given and that no target has.
+/// Whether some subscribed, assignable partition is in no member's target assignment.
 fn has_unassigned_partitions(ctx: &Context<'_>, share: &ShareGroup) -> bool {
     let image = &ctx.config.topics;
     let subscribed = share.subscribed_topics().into_iter().filter_map(|name| image.topic(name));
@@ -46,7 +48,7 @@ fn has_unassigned_partitions(ctx: &Context<'_>, share: &ShareGroup) -> bool {
         .is_subset(&assigned)
 }
 
-/// Computes the targets if the group's epoch has risen since.
+/// Computes and writes a new target assignment if the group epoch has changed since the last one.
 pub(super) fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
     let Some(share) = ctx.state.share(group) else { return };
     if share.epoch == share.target_epoch {
@@ -67,13 +69,14 @@ pub(super) fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) 
         let value = Some(ShareGroupTargetAssignmentMemberValue { topic_partitions: target.to_record() });
         ctx.write(ShareGroupRecord::Target { group: group.clone(), member, value }.into());
     }
-    // The epoch comes last: a leader that finds only the targets computes them once more.
+    // Write the assignment epoch last: a new leader that finds only the targets in the log computes them
+    // again.
     let assignment_timestamp = ctx.inputs.wall_ms;
     let value = Some(ShareGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp });
     ctx.write(ShareGroupRecord::TargetEpoch { group: group.clone(), value }.into());
 }
 
-/// Moves a member to its target.
+/// Moves a member to its target assignment and to the assignment epoch, unless it is already at that epoch.
 pub(super) fn reconcile(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let Some(share) = ctx.state.share(group) else { return };
     let Some(member) = share.members.get(id).filter(|member| member.epoch != share.target_epoch) else {

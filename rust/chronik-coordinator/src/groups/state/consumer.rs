@@ -1,4 +1,4 @@
-//! A group of the newer protocol (KIP-848) as its records say it: all of it is hard but the timers.
+//! The hard state of a consumer group (KIP-848), as built from its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,60 +13,60 @@ use super::Membership;
 use crate::groups::partitions::Partitions;
 use crate::groups::record::GroupRecord;
 
-/// A group of the newer protocol.
+/// A consumer group (KIP-848).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ConsumerGroup {
-    /// Raised whenever the members, their subscriptions or the topics change.
+    /// The group epoch, which is bumped whenever the members, their subscriptions or the subscribed topics
+    /// change.
     pub(crate) epoch: i32,
-    /// A hash over the topics subscribed to when the epoch was last raised.
+    /// The hash of the subscribed topics when the epoch was last bumped.
     pub(crate) metadata_hash: i64,
-    /// The epoch at which the targets were computed.
+    /// The group epoch for which the target assignment was computed.
     pub(crate) target_epoch: i32,
-    /// The members, by id.
+    /// The members, by member id.
     pub(crate) members: BTreeMap<Arc<str>, Member>,
-    /// What each member shall have.
+    /// The target assignment, by member id.
     pub(crate) targets: BTreeMap<Arc<str>, Partitions>,
-    /// What the members' patterns match.
+    /// The topics that each subscription pattern matches, by pattern.
     pub(crate) patterns: BTreeMap<Arc<str>, ResolvedPattern>,
-    /// Who has a partition, or has yet to give it up. Follows from the members.
+    /// For each partition, the member that has it assigned or pending revocation. Derived from `members`.
     owners: BTreeMap<(TopicId, i32), Arc<str>>,
 }
 
-/// A member.
+/// A member of a consumer group.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Member {
-    /// What it says of itself.
+    /// The metadata that the member sent, such as its client id and subscription.
     pub(crate) metadata: ConsumerGroupMemberMetadataValue,
-    /// The epoch it is expected to send.
+    /// The member epoch, which the member must send in its requests.
     pub(crate) epoch: i32,
-    /// The one before, which it sends if an answer was lost.
+    /// The previous member epoch, which the member sends if it missed a response.
     pub(crate) previous_epoch: i32,
-    /// How far it is on its way to its target.
     pub(crate) state: MemberState,
-    /// What it has.
+    /// The member's current assignment.
     pub(crate) assigned: Partitions,
-    /// What it has yet to give up.
+    /// The partitions that the member has not yet revoked.
     pub(crate) revoking: Partitions,
-    /// The epoch at which it was given each of both (KIP-1251).
+    /// The epoch at which each partition in `assigned` and `revoking` was assigned (KIP-1251).
     pub(crate) assignment_epochs: BTreeMap<(TopicId, i32), i32>,
 }
 
-/// How far a member is on its way to its target.
+/// The progress of a member's reconciliation with its target assignment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum MemberState {
-    /// It has what it shall have at its epoch.
+    /// The member has the full target assignment of its epoch.
     #[default]
     Stable,
-    /// It has yet to give up partitions.
+    /// The member must revoke partitions before it can move to the next epoch.
     UnrevokedPartitions,
-    /// It waits for partitions that others have yet to give up.
+    /// The member is waiting for partitions that other members have not yet revoked.
     UnreleasedPartitions,
-    /// A state that a later Kafka may have written.
+    /// A state that this version does not know, which a newer Kafka may have written.
     Unknown,
 }
 
 impl MemberState {
-    /// The number in records.
+    /// Returns the number that represents the state in records.
     fn to_code(self) -> i8 {
         match self {
             MemberState::Stable => 0,
@@ -86,19 +86,19 @@ impl MemberState {
     }
 }
 
-/// What a pattern matches.
+/// The topics that a subscription pattern matches.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ResolvedPattern {
-    /// Names of topics, in order.
+    /// The topic names, in sorted order.
     pub(crate) topics: Vec<String>,
-    /// The version of the cluster's metadata they were found in.
+    /// The offset of the metadata image against which the pattern was resolved.
     pub(crate) version: i64,
-    /// When, in milliseconds since the Unix epoch.
+    /// When the pattern was resolved, in milliseconds since the Unix epoch.
     pub(crate) timestamp_ms: i64,
 }
 
 impl Member {
-    /// Its present assignment as a record.
+    /// Returns the record value for the member's current assignment.
     pub(crate) fn to_record(&self) -> ConsumerGroupCurrentMemberAssignmentValue {
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
@@ -109,7 +109,7 @@ impl Member {
         }
     }
 
-    /// Partitions of this member with the epochs of their assignment.
+    /// Converts partitions of this member to record lists that include their assignment epochs.
     fn with_assignment_epochs(&self, partitions: &Partitions) -> Vec<OwnedTopicPartitions> {
         let to_list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| OwnedTopicPartitions {
             topic_id,
@@ -122,12 +122,14 @@ impl Member {
         partitions.topics().map(to_list).collect()
     }
 
-    /// The epoch at which it was given a partition that it has or has yet to give up.
+    /// Returns the epoch at which a partition was assigned; `None` if the member neither has it nor is
+    /// revoking it.
     pub(crate) fn assignment_epoch(&self, topic: TopicId, partition: i32) -> Option<i32> {
         self.assignment_epochs.get(&(topic, partition)).copied()
     }
 
-    /// The same member with other partitions: what is new to it was assigned at `epoch`, its next one.
+    /// Returns a copy of the member at `epoch` with a new assignment. Partitions that are new to the member
+    /// get `epoch` as their assignment epoch.
     pub(crate) fn with_assignment(
         &self,
         epoch: i32,
@@ -143,7 +145,7 @@ impl Member {
         Member { metadata, epoch, previous_epoch, state, assigned, revoking, assignment_epochs }
     }
 
-    /// Takes over what a record says of the present assignment.
+    /// Sets the epochs, state and partitions from a current-assignment record.
     fn apply_assignment(&mut self, value: &ConsumerGroupCurrentMemberAssignmentValue) {
         self.epoch = value.member_epoch;
         self.previous_epoch = value.previous_member_epoch;
@@ -157,13 +159,14 @@ impl Member {
             lists.into_iter().flatten().flat_map(|list| assignment_epochs(list, self.epoch)).collect();
     }
 
-    /// Whether it speaks the classic protocol.
+    /// Whether the member uses the classic protocol.
     pub(crate) fn is_classic(&self) -> bool {
         self.metadata.classic_member_metadata.is_some()
     }
 }
 
-/// When each partition of a list was assigned. Who wrote no epochs knew only the member's.
+/// Returns the assignment epoch of each partition in a list. If the record has no assignment epochs, the
+/// member epoch is used.
 fn assignment_epochs(
     list: &OwnedTopicPartitions,
     member_epoch: i32,
@@ -174,7 +177,6 @@ fn assignment_epochs(
 }
 
 impl ResolvedPattern {
-    /// The record that says it.
     pub(crate) fn to_record(&self) -> ConsumerGroupRegularExpressionValue {
         ConsumerGroupRegularExpressionValue {
             topics: self.topics.clone(),
@@ -185,12 +187,12 @@ impl ResolvedPattern {
 }
 
 impl ConsumerGroup {
-    /// Who has a partition, or has yet to give it up.
+    /// Returns the member that has a partition assigned or pending revocation.
     pub(crate) fn owner(&self, topic: TopicId, partition: i32) -> Option<&Arc<str>> {
         self.owners.get(&(topic, partition))
     }
 
-    /// The member with a static id.
+    /// Returns the member with this instance id.
     pub(crate) fn static_member(&self, instance_id: &str) -> Option<(&Arc<str>, &Member)> {
         self.members.iter().find(|(_, member)| member.metadata.instance_id.as_deref() == Some(instance_id))
     }
@@ -204,7 +206,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Makes a member owner of nothing.
+    /// Removes a member's partitions from the `owners` index.
     fn release_partitions(&mut self, id: &Arc<str>) {
         let Some(member) = self.members.get(id) else { return };
         for partition in member.assigned.iter().chain(member.revoking.iter()) {
@@ -241,7 +243,7 @@ impl ConsumerGroup {
             }
             GroupRecord::Current { member, value: Some(value), .. } => self.apply_assignment(member, &value),
             GroupRecord::Current { member, value: None, .. } => {
-                // What is left of the member goes with its own record.
+                // Clear only the assignment. The tombstone of the `Member` record removes the member.
                 if self.members.contains_key(&member) {
                     self.apply_assignment(member, &ConsumerGroupCurrentMemberAssignmentValue::default());
                 }
@@ -253,7 +255,7 @@ impl ConsumerGroup {
             GroupRecord::Pattern { pattern, value: None, .. } => {
                 self.patterns.remove(&pattern);
             }
-            // Handled by the membership and by the state.
+            // Handled by `Membership::apply_consumer` and `GroupsState::apply_record`.
             GroupRecord::Epoch { value: None, .. }
             | GroupRecord::Offset { .. }
             | GroupRecord::Classic { .. }
@@ -264,8 +266,8 @@ impl ConsumerGroup {
 }
 
 impl Membership {
-    /// Applies a record of a group of the newer protocol. Compaction may leave the others before the one with the
-    /// epoch, so that any of them makes the group.
+    /// Applies a record of a consumer group. After compaction, other records may precede the epoch record, so
+    /// any record that is not a tombstone creates the group.
     pub(super) fn apply_consumer(&mut self, record: GroupRecord) {
         if let GroupRecord::Epoch { value: None, .. } = record {
             if matches!(self, Membership::Consumer(_)) {

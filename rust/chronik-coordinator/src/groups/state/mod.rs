@@ -1,7 +1,8 @@
-//! The hard state: what the records of one partition of `__consumer_offsets` add up to.
+//! The group coordinator's hard state, built from the records of one `__consumer_offsets` partition.
 //!
-//! Every replica has one and applies each committed record to it; the leader's machine has another that runs ahead.
-//! Both go through the same functions. Groups are shared between clones until one of them changes.
+//! Every replica has a copy and applies each committed record to it. The leader's state machine has a second
+//! copy, which also includes uncommitted records. Both are updated by the same functions. Clones share their
+//! groups (copy-on-write).
 
 mod consumer;
 mod offsets;
@@ -30,49 +31,48 @@ pub(crate) use streams::{StreamsGroup, StreamsMember, target_record};
 use super::record::GroupRecord;
 use crate::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
 
-/// What the log of one partition of `__consumer_offsets` says.
+/// The groups and offsets stored in one partition of `__consumer_offsets`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct GroupsState {
     groups: BTreeMap<Arc<str>, Arc<Group>>,
-    /// Groups with offsets of open transactions, by producer id.
+    /// The groups that have offsets in an open transaction, by producer id.
     producers: BTreeMap<i64, BTreeSet<Arc<str>>>,
-    /// Offset records applied so far. It orders a transaction's offsets and later commits of the same partition, and
-    /// does not depend on when a marker is seen: see [`Offsets::end_transaction`].
+    /// The number of offset commits applied so far. It orders a transaction's offsets relative to other
+    /// commits for the same partition, regardless of when the marker is applied: see
+    /// [`Offsets::end_transaction`].
     position: u64,
 }
 
-/// One group.
+/// The members and offsets of one group, of any type.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Group {
-    /// Who is in it, and by which protocol.
     pub(crate) membership: Membership,
-    /// What it has committed.
     pub(crate) offsets: Offsets,
 }
 
-/// Who is in a group.
+/// The type of a group, with the membership state of that type.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) enum Membership {
-    /// Nobody ever joined: only offsets.
+    /// The group has only offsets and no membership record.
     #[default]
     None,
     /// A classic group at its last recorded generation.
     Classic(GroupMetadataValue),
-    /// A group of the newer protocol.
+    /// A consumer group (KIP-848).
     Consumer(ConsumerGroup),
-    /// A share group.
+    /// A share group (KIP-932).
     Share(ShareGroup),
-    /// A streams group.
+    /// A streams group (KIP-1071).
     Streams(StreamsGroup),
 }
 
 impl GroupsState {
-    /// A group.
+    /// Returns the group with this id, of any type.
     pub(crate) fn group(&self, name: &str) -> Option<&Group> {
         self.groups.get(name).map(Arc::as_ref)
     }
 
-    /// A group of the newer protocol.
+    /// Returns the group with this id if it is a consumer group (KIP-848).
     pub(crate) fn consumer(&self, name: &str) -> Option<&ConsumerGroup> {
         match &self.group(name)?.membership {
             Membership::Consumer(group) => Some(group),
@@ -80,7 +80,7 @@ impl GroupsState {
         }
     }
 
-    /// A share group.
+    /// Returns the group with this id if it is a share group.
     pub(crate) fn share(&self, name: &str) -> Option<&ShareGroup> {
         match &self.group(name)?.membership {
             Membership::Share(group) => Some(group),
@@ -88,7 +88,7 @@ impl GroupsState {
         }
     }
 
-    /// A streams group.
+    /// Returns the group with this id if it is a streams group.
     pub(crate) fn streams(&self, name: &str) -> Option<&StreamsGroup> {
         match &self.group(name)?.membership {
             Membership::Streams(group) => Some(group),
@@ -96,30 +96,29 @@ impl GroupsState {
         }
     }
 
-    /// All groups, by name.
+    /// Iterates over all groups, sorted by id.
     pub(crate) fn groups(&self) -> impl Iterator<Item = (&Arc<str>, &Group)> {
         self.groups.iter().map(|(name, group)| (name, group.as_ref()))
     }
 
-    /// How many groups there are.
     pub(crate) fn group_count(&self) -> usize {
         self.groups.len()
     }
 
-    /// About how many bytes a group takes in a snapshot.
+    /// Estimates the size of a group in a snapshot, in bytes.
     pub(crate) fn group_bytes(&self, name: &Arc<str>) -> Option<usize> {
         self.group(name).map(|group| snapshot::group_bytes(name, group))
     }
 
-    /// The groups in which a producer has an open transaction.
+    /// Returns the groups in which a producer has offsets in an open transaction.
     pub(crate) fn groups_of_producer(&self, producer: i64) -> impl Iterator<Item = &Arc<str>> {
         self.producers.get(&producer).into_iter().flatten()
     }
 
-    /// Applies a record that has been read already.
+    /// Applies a decoded record.
     ///
     /// # Errors
-    /// A record about membership, or a deletion, that claims to be part of a transaction. Nothing has changed.
+    /// The record is part of a transaction but is a membership record or a tombstone. The state is unchanged.
     pub(crate) fn apply_record(
         &mut self,
         record: GroupRecord,
@@ -160,7 +159,7 @@ impl GroupsState {
         Ok(())
     }
 
-    /// Drops a group of which nothing is left.
+    /// Removes a group that has neither a membership nor offsets.
     fn remove_if_empty(&mut self, name: &Arc<str>) {
         let Some(group) = self.groups.get(name) else { return };
         if group.membership == Membership::None && group.offsets.is_empty() {
@@ -169,7 +168,7 @@ impl GroupsState {
     }
 }
 
-/// A producer has no transaction open in a group any more.
+/// Updates the `producers` index after a producer's last open transaction in `group` has gone.
 fn remove_producer_group(producers: &mut BTreeMap<i64, BTreeSet<Arc<str>>>, producer: i64, group: &Arc<str>) {
     if let Some(groups) = producers.get_mut(&producer) {
         groups.remove(group);

@@ -1,4 +1,4 @@
-//! A group's committed offsets, and those that wait for the end of a transaction.
+//! A group's committed offsets, and the pending offsets of open transactions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,26 +8,25 @@ use chronik_wire::types::TopicId;
 
 use crate::coordinator::OpenTransaction;
 
-/// A partition by its topic's name: commits outlive what topic ids know.
+/// A topic name and partition number. Offsets are keyed by name because a commit does not always have a topic
+/// id.
 pub(crate) type TopicPartition = (Arc<str>, i32);
 
-/// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct CommittedOffset {
     pub(crate) offset: i64,
     pub(crate) leader_epoch: i32,
     pub(crate) metadata: Arc<str>,
     pub(crate) commit_timestamp_ms: i64,
-    /// When it expires whatever the retention says; asked for by old clients only.
+    /// An explicit expiry time that overrides the broker's retention. Only old clients request one.
     pub(crate) expire_timestamp_ms: Option<i64>,
-    /// [`TopicId::ZERO`] if the coordinator did not know it.
+    /// [`TopicId::ZERO`] if the topic id was not recorded with the commit.
     pub(crate) topic_id: TopicId,
-    /// Its place among all offset records of the partition.
+    /// The sequence number of this commit among all offset commits on the coordinator partition.
     pub(crate) position: u64,
 }
 
 impl CommittedOffset {
-    /// What a record says.
     pub(crate) fn from_record(value: OffsetCommitValue, position: u64) -> Self {
         CommittedOffset {
             offset: value.offset,
@@ -40,7 +39,6 @@ impl CommittedOffset {
         }
     }
 
-    /// The record that says it.
     pub(crate) fn to_record(&self) -> OffsetCommitValue {
         OffsetCommitValue {
             offset: self.offset,
@@ -53,7 +51,7 @@ impl CommittedOffset {
     }
 }
 
-/// What a group has committed.
+/// The offsets of one group.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Offsets {
     committed: BTreeMap<TopicPartition, CommittedOffset>,
@@ -62,44 +60,44 @@ pub(crate) struct Offsets {
 }
 
 impl Offsets {
-    /// Whether there is nothing, not even in a transaction.
+    /// Whether the group has no offsets, including those of open transactions.
     pub(crate) fn is_empty(&self) -> bool {
         self.committed.is_empty() && self.open.is_empty()
     }
 
-    /// How many there are, those of open transactions included.
+    /// Returns the number of offsets, including those of open transactions.
     pub(crate) fn len(&self) -> usize {
         self.committed.len() + self.open.values().map(BTreeMap::len).sum::<usize>()
     }
 
-    /// How many transactions with offsets of this group are open.
+    /// Returns the number of open transactions that have offsets in this group.
     pub(crate) fn open_transaction_count(&self) -> usize {
         self.open.len()
     }
 
-    /// Whether this transaction has offsets of this group.
+    /// Whether this transaction has offsets in this group.
     pub(crate) fn is_open(&self, transaction: OpenTransaction) -> bool {
         self.open.contains_key(&(transaction.producer, transaction.epoch))
     }
 
-    /// Whether a later epoch of its producer has.
+    /// Whether a later epoch of the same producer has an open transaction in this group.
     pub(crate) fn is_fenced(&self, transaction: OpenTransaction) -> bool {
         let OpenTransaction { producer, epoch } = transaction;
         let last = self.open.range((producer, epoch)..=(producer, i16::MAX)).next_back();
         last.is_some_and(|((_, newest), _)| *newest > epoch)
     }
 
-    /// The offset committed for a partition.
+    /// Returns the committed offset of a partition, ignoring open transactions.
     pub(crate) fn get(&self, partition: &TopicPartition) -> Option<&CommittedOffset> {
         self.committed.get(partition)
     }
 
-    /// All committed offsets.
+    /// Iterates over the committed offsets.
     pub(crate) fn committed(&self) -> impl Iterator<Item = (&TopicPartition, &CommittedOffset)> {
         self.committed.iter()
     }
 
-    /// All offsets of open transactions.
+    /// Iterates over the offsets of open transactions.
     pub(crate) fn open(&self) -> impl Iterator<Item = (OpenTransaction, &TopicPartition, &CommittedOffset)> {
         self.open.iter().flat_map(|(&(producer, epoch), offsets)| {
             offsets
@@ -108,7 +106,7 @@ impl Offsets {
         })
     }
 
-    /// Whether an open transaction may yet change a partition's offset.
+    /// Whether an open transaction has an offset for the partition.
     pub(crate) fn is_unstable(&self, partition: &TopicPartition) -> bool {
         self.open.values().any(|offsets| offsets.contains_key(partition))
     }
@@ -128,8 +126,8 @@ impl Offsets {
         };
     }
 
-    /// Applies a deletion; says which producers have no transaction open here any more. What open transactions say of
-    /// the partition goes too: the deletion is later.
+    /// Deletes a partition's offset, including its offsets in open transactions, which precede the deletion
+    /// in the log. Returns the producers that no longer have an open transaction in this group as a result.
     pub(crate) fn delete(&mut self, partition: &TopicPartition) -> Vec<i64> {
         self.committed.remove(partition);
         let mut emptied = Vec::new();
@@ -148,11 +146,12 @@ impl Offsets {
         self.open.range((producer, i16::MIN)..=(producer, i16::MAX)).next().is_some()
     }
 
-    /// Applies the end of a producer's transaction; says whether the producer has another one open here.
+    /// Applies a transaction marker. Returns whether the producer has another open transaction in this group.
     ///
-    /// The leader's machine sees a marker only once it is committed, and by then may have applied commits that follow
-    /// it in the log. Therefore an offset of the transaction never replaces one whose record is later: in whatever
-    /// order marker and later commits are applied, the last record wins.
+    /// The leader's state machine sees a marker only once it is committed, and by then it may have applied
+    /// commits that follow the marker in the log. An offset from the transaction therefore never replaces one
+    /// with a later record: the last record wins, regardless of the order in which the marker and later
+    /// commits are applied.
     pub(crate) fn end_transaction(&mut self, ended: OpenTransaction, committed: bool) -> bool {
         let producer_range = (ended.producer, i16::MIN)..=(ended.producer, ended.epoch);
         let keys: Vec<_> = self.open.range(producer_range).map(|(key, _)| *key).collect();
@@ -172,7 +171,7 @@ impl Offsets {
         self.has_open_transaction(ended.producer)
     }
 
-    /// Puts an offset back where a snapshot found it.
+    /// Restores an offset from a snapshot.
     pub(super) fn restore(
         &mut self,
         partition: TopicPartition,

@@ -1,4 +1,4 @@
-//! A share group (KIP-932) as its records say it: all of it is hard but the timers.
+//! The hard state of a share group (KIP-932), as built from its records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,49 +14,49 @@ use super::Membership;
 use crate::groups::partitions::Partitions;
 use crate::groups::share::ShareGroupRecord;
 
-/// A share group.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ShareGroup {
-    /// Raised whenever the members, their subscriptions, the topics or the partitions with states change.
+    /// The group epoch, which is bumped whenever the members, their subscriptions, the topics or the
+    /// initialized partitions change.
     pub(crate) epoch: i32,
-    /// A hash over the topics subscribed to when the epoch was last raised.
+    /// The hash of the subscribed topics when the epoch was last bumped.
     pub(crate) metadata_hash: i64,
-    /// The epoch at which the targets were computed.
+    /// The group epoch for which the target assignment was computed.
     pub(crate) target_epoch: i32,
-    /// When they were computed, in milliseconds since the Unix epoch.
+    /// When the target assignment was computed, in milliseconds since the Unix epoch.
     pub(crate) target_timestamp_ms: i64,
-    /// The members, by id.
+    /// The members, by member id.
     pub(crate) members: BTreeMap<Arc<str>, ShareMember>,
-    /// What each member shall have.
+    /// The target assignment, by member id.
     pub(crate) targets: BTreeMap<Arc<str>, Partitions>,
-    /// Partitions whose states are about to begin.
+    /// Partitions whose share-partition state is being initialized.
     pub(crate) initializing: NamedPartitions,
-    /// Partitions whose states are initialized: only these are given to members.
+    /// Partitions whose state is initialized. Only these are assigned to members.
     pub(crate) initialized: NamedPartitions,
-    /// Topics whose states are about to be forgotten, with their names.
+    /// The ids and names of the topics whose state is being deleted.
     pub(crate) deleting: BTreeMap<TopicId, String>,
 }
 
-/// Partitions by topic, with the topics' names. No topic has an empty set.
+/// Partitions by topic id, with each topic's name. No topic has an empty set.
 pub(crate) type NamedPartitions = BTreeMap<TopicId, (String, BTreeSet<i32>)>;
 
-/// A member.
+/// A member of a share group.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ShareMember {
-    /// What it says of itself.
+    /// The metadata that the member sent, such as its client id and subscription.
     pub(crate) metadata: ShareGroupMemberMetadataValue,
-    /// The epoch it is expected to send.
+    /// The member epoch, which the member must send in its heartbeats.
     pub(crate) epoch: i32,
-    /// The one before, which it sends if an answer was lost.
+    /// The previous member epoch, which the member sends if it missed a response.
     pub(crate) previous_epoch: i32,
-    /// Kafka's number of its state: members of share groups are always stable (0).
+    /// Kafka's code for the member state. Members of share groups are always stable (0).
     pub(crate) state: i8,
-    /// What it has.
+    /// The member's current assignment.
     pub(crate) assigned: Partitions,
 }
 
 impl ShareMember {
-    /// Its present assignment as a record.
+    /// Returns the record value for the member's current assignment.
     pub(crate) fn to_record(&self) -> ShareGroupCurrentMemberAssignmentValue {
         ShareGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
@@ -74,7 +74,7 @@ impl ShareMember {
     }
 }
 
-/// The partitions that a record lists.
+/// Builds a set of partitions from the lists in a record or request.
 pub(crate) fn named_partitions_from_lists(lists: Vec<ShareTopicPartitions>) -> NamedPartitions {
     let mut named = NamedPartitions::new();
     for ShareTopicPartitions { topic_id, topic_name, partitions } in lists {
@@ -86,7 +86,7 @@ pub(crate) fn named_partitions_from_lists(lists: Vec<ShareTopicPartitions>) -> N
     named
 }
 
-/// Partitions as a record lists them.
+/// Converts a set of partitions to the lists of a record or request.
 pub(crate) fn named_partitions_to_lists(named: &NamedPartitions) -> Vec<ShareTopicPartitions> {
     let list = |(topic, (name, partitions)): (&TopicId, &(String, BTreeSet<i32>))| ShareTopicPartitions {
         topic_id: *topic,
@@ -97,7 +97,7 @@ pub(crate) fn named_partitions_to_lists(named: &NamedPartitions) -> Vec<ShareTop
 }
 
 impl ShareGroup {
-    /// Which partitions have states, as a record.
+    /// Returns the record value that lists the initializing, initialized and deleting partitions.
     pub(crate) fn partitions_record(&self) -> ShareGroupStatePartitionMetadataValue {
         let topic = |(topic_id, name): (&TopicId, &String)| ShareTopic {
             topic_id: *topic_id,
@@ -110,12 +110,12 @@ impl ShareGroup {
         }
     }
 
-    /// Whether it has, or is to get, states of partitions.
+    /// Whether any partition of the group is initializing, initialized or being deleted.
     pub(crate) fn has_partitions(&self) -> bool {
         !self.initializing.is_empty() || !self.initialized.is_empty() || !self.deleting.is_empty()
     }
 
-    /// The records that lead to it.
+    /// Returns the records that rebuild this group, for a snapshot.
     pub(crate) fn to_records(&self, group: &Arc<str>) -> Vec<ShareGroupRecord> {
         let name = || group.clone();
         let epoch = ShareGroupMetadataValue { epoch: self.epoch, metadata_hash: self.metadata_hash };
@@ -150,7 +150,7 @@ impl ShareGroup {
                 self.epoch = value.epoch;
                 self.metadata_hash = value.metadata_hash;
             }
-            // Handled by the membership.
+            // Handled by `Membership::apply_share`.
             ShareGroupRecord::Epoch { value: None, .. } => {}
             ShareGroupRecord::Member { member, value: Some(value), .. } => {
                 self.members.entry(member).or_default().metadata = value;
@@ -173,7 +173,7 @@ impl ShareGroup {
                 self.members.entry(member).or_default().apply_assignment(&value);
             }
             ShareGroupRecord::Current { member, value: None, .. } => {
-                // What is left of the member goes with its own record.
+                // Clear only the assignment. The tombstone of the `Member` record removes the member.
                 if let Some(member) = self.members.get_mut(&member) {
                     member.apply_assignment(&ShareGroupCurrentMemberAssignmentValue::default());
                 }
@@ -190,8 +190,8 @@ impl ShareGroup {
 }
 
 impl Membership {
-    /// Applies a record of a share group. Compaction may leave the others before the one with the epoch, so that any of
-    /// them makes the group.
+    /// Applies a record of a share group. After compaction, other records may precede the epoch record, so
+    /// any record that is not a tombstone creates the group.
     pub(super) fn apply_share(&mut self, record: ShareGroupRecord) {
         if let ShareGroupRecord::Epoch { value: None, .. } = record {
             if matches!(self, Membership::Share(_)) {

@@ -1,7 +1,8 @@
-//! The hard state as bytes: the records that lead to it, each offset with its place in the order of all.
+//! The snapshot format of the hard state: the records that rebuild it, with the position of each offset in
+//! the commit order.
 //!
-//! Equal states give equal bytes, because the records are written in the order of the maps and restored by applying
-//! them.
+//! Equal states produce equal bytes, because the records are written in the order of the sorted maps. A
+//! snapshot is restored by applying its records.
 
 use std::sync::Arc;
 
@@ -28,9 +29,9 @@ struct StoredSnapshot {
 coded_struct!(StoredSnapshot { position: u64, records: Vec<StoredRecord> });
 
 struct StoredRecord {
-    /// The position of an offset, else 0.
+    /// `CommittedOffset::position` for an offset record; otherwise 0.
     position: u64,
-    /// Producer id and epoch of the open transaction an offset belongs to.
+    /// For an offset of an open transaction, the producer id and epoch.
     transaction: Option<(i64, i16)>,
     key: Bytes,
     value: Bytes,
@@ -42,7 +43,7 @@ coded_struct!(StoredRecord {
     value: Bytes,
 });
 
-/// Writes the whole state.
+/// Serializes the entire state.
 pub(super) fn write(state: &GroupsState) -> Bytes {
     let mut records = Vec::new();
     for (name, group) in &state.groups {
@@ -54,16 +55,16 @@ pub(super) fn write(state: &GroupsState) -> Bytes {
     out.into()
 }
 
-/// The most that a record takes in a snapshot in addition to its key and value; for an offset, in addition to its
-/// three strings.
+/// An upper bound on the bytes that a record takes in a snapshot in addition to its key and value or, for an
+/// offset, in addition to its three strings.
 pub(crate) const RECORD_OVERHEAD_BYTES: usize = 80;
 
-/// About how many bytes an offset takes in a snapshot.
+/// Estimates the size of an offset in a snapshot, in bytes.
 pub(crate) fn offset_bytes(group: &str, topic: &str, metadata: &str) -> usize {
     group.len() + topic.len() + metadata.len() + RECORD_OVERHEAD_BYTES
 }
 
-/// About how many bytes a group takes in a snapshot.
+/// Estimates the size of a group in a snapshot, in bytes.
 pub(super) fn group_bytes(name: &Arc<str>, group: &Group) -> usize {
     let mut records = Vec::new();
     write_membership(name, group, &mut records);
@@ -159,7 +160,7 @@ fn stored_record(record: &GroupRecord, position: u64, transaction: Option<OpenTr
     }
 }
 
-/// Reads a whole state.
+/// Rebuilds the state from a snapshot.
 pub(super) fn read(bytes: &Bytes) -> Result<GroupsState, DecodeError> {
     let stored: StoredSnapshot =
         codec::decode_versioned(bytes, VERSION, "snapshot of groups", limits::SNAPSHOT_BYTES_MAX)?;
@@ -184,7 +185,7 @@ pub(super) fn read(bytes: &Bytes) -> Result<GroupsState, DecodeError> {
             other => state.apply_record(other, transaction)?,
         }
     }
-    // Snapshots are compared byte by byte, so that a state must have one form only.
+    // Snapshots are compared byte by byte, so accept only the canonical encoding of a state.
     if write(&state) != *bytes {
         return Err(DecodeError::inconsistent(
             "a snapshot of groups is not in the form in which it is written",

@@ -1,5 +1,5 @@
-//! A streams group (KIP-1071) as its records say it: all of it is hard but the timers and what
-//! [`StreamsSoftState`](crate::groups::streams::StreamsSoftState) holds.
+//! The hard state of a streams group (KIP-1071), as built from its records. Only the timers and
+//! [`StreamsSoftState`](crate::groups::streams::StreamsSoftState) are not stored in the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,23 +14,22 @@ use chronik_wire::messages::streams_group_records::{
 use super::{MemberState, Membership};
 use crate::groups::streams::{Assignment, StreamsGroupRecord, Task, Tasks, to_list};
 
-/// The epoch of a group that nobody has joined yet, and of its targets, of which there are none.
+/// The group epoch and target epoch of a group that no member has joined yet.
 const FIRST_EPOCH: i32 = 1;
 
-/// A streams group.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct StreamsGroup {
-    /// Its epoch, and what the topics and settings were when it was last raised.
+    /// The group epoch, and the state of the topics and settings when it was last bumped.
     pub(crate) metadata: StreamsGroupMetadataValue,
-    /// How the application is built.
+    /// The application's topology.
     pub(crate) topology: Option<Arc<Topology>>,
-    /// The epoch at which the targets were computed.
+    /// The group epoch for which the target assignment was computed.
     pub(crate) target_epoch: i32,
-    /// When they were computed, in milliseconds since the Unix epoch.
+    /// When the target assignment was computed, in milliseconds since the Unix epoch.
     pub(crate) target_timestamp_ms: i64,
-    /// The members, by id.
+    /// The members, by member id.
     pub(crate) members: BTreeMap<Arc<str>, StreamsMember>,
-    /// What each member shall have.
+    /// The target assignment, by member id.
     pub(crate) targets: BTreeMap<Arc<str>, Assignment>,
 }
 
@@ -47,26 +46,25 @@ impl Default for StreamsGroup {
     }
 }
 
-/// A member: one thread of an application.
+/// A member of a streams group: one stream thread of the application.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct StreamsMember {
-    /// What it says of itself.
+    /// The metadata that the member sent, such as its client id and process id.
     pub(crate) metadata: StreamsGroupMemberMetadataValue,
-    /// The epoch it is expected to send.
+    /// The member epoch, which the member must send in its requests.
     pub(crate) epoch: i32,
-    /// The one before, which it sends if an answer was lost.
+    /// The previous member epoch, which the member sends if it missed a response.
     pub(crate) previous_epoch: i32,
-    /// How far it is on its way to its target.
     pub(crate) state: MemberState,
-    /// What it has.
+    /// The member's current assignment.
     pub(crate) assigned: Assignment,
-    /// What it has yet to give up.
+    /// The tasks that the member has not yet revoked.
     pub(crate) revoking: Assignment,
-    /// The epoch at which it was given each active task of both.
+    /// The epoch at which each active task in `assigned` and `revoking` was assigned.
     assignment_epochs: BTreeMap<Task, i32>,
 }
 
-/// Kafka's numbers of the states, which differ from those of consumers.
+/// Returns Kafka's code for a member state. Streams groups use different codes than consumer groups.
 fn state_to_code(state: MemberState) -> i8 {
     match state {
         MemberState::Stable => 1,
@@ -86,12 +84,14 @@ fn state_from_code(code: i8) -> MemberState {
 }
 
 impl StreamsMember {
-    /// The epoch at which it was given an active task that it has or has yet to give up.
+    /// Returns the epoch at which an active task was assigned; `None` if the member neither has it nor is
+    /// revoking it.
     pub(crate) fn assignment_epoch(&self, task: &Task) -> Option<i32> {
         self.assignment_epochs.get(task).copied()
     }
 
-    /// The same member with other tasks: active ones that are new to it were assigned at `epoch`, its next one.
+    /// Returns a copy of the member at `epoch` with a new assignment. Active tasks that are new to the member
+    /// get `epoch` as their assignment epoch.
     pub(crate) fn with_assignment(
         &self,
         epoch: i32,
@@ -109,7 +109,7 @@ impl StreamsMember {
         StreamsMember { metadata, epoch, previous_epoch, state, assigned, revoking, assignment_epochs }
     }
 
-    /// Its present assignment as a record.
+    /// Returns the record value for the member's current assignment.
     pub(crate) fn to_record(&self) -> StreamsGroupCurrentMemberAssignmentValue {
         let active = |tasks: &Tasks| {
             let mut lists = tasks_to_record(tasks);
@@ -154,7 +154,8 @@ impl StreamsMember {
     }
 }
 
-/// When each task of a list was assigned. Who wrote no epochs knew only the member's.
+/// Returns the assignment epoch of each task in a list. If the record has no assignment epochs, the member
+/// epoch is used.
 fn assignment_epochs(list: &OwnedTaskIds, member_epoch: i32) -> impl Iterator<Item = (Task, i32)> {
     let subtopology: Arc<str> = Arc::from(&*list.subtopology_id);
     let epochs = list.assignment_epochs.iter().flatten().copied().chain(std::iter::repeat(member_epoch));
@@ -165,7 +166,7 @@ fn tasks_from_record(lists: &[OwnedTaskIds]) -> Tasks {
     Tasks::from_lists(lists.iter().map(|list| (Arc::from(&*list.subtopology_id), list.partitions.as_slice())))
 }
 
-/// Tasks without the epochs of their assignment.
+/// Converts tasks to record lists without assignment epochs.
 fn tasks_to_record(tasks: &Tasks) -> Vec<OwnedTaskIds> {
     let list = |TaskIds { subtopology_id, partitions }| OwnedTaskIds {
         subtopology_id,
@@ -175,7 +176,7 @@ fn tasks_to_record(tasks: &Tasks) -> Vec<OwnedTaskIds> {
     to_list(tasks).into_iter().map(list).collect()
 }
 
-/// What a record says of a member's target.
+/// Returns the record value for a member's target assignment.
 pub(crate) fn target_record(target: &Assignment) -> StreamsGroupTargetAssignmentMemberValue {
     StreamsGroupTargetAssignmentMemberValue {
         active_tasks: to_list(&target.active),
@@ -185,7 +186,7 @@ pub(crate) fn target_record(target: &Assignment) -> StreamsGroupTargetAssignment
 }
 
 impl StreamsGroup {
-    /// The records that lead to it.
+    /// Returns the records that rebuild this group, for a snapshot.
     pub(crate) fn to_records(&self, group: &Arc<str>) -> Vec<StreamsGroupRecord> {
         let name = || group.clone();
         let target_epoch = StreamsGroupTargetAssignmentMetadataValue {
@@ -216,7 +217,7 @@ impl StreamsGroup {
     fn apply(&mut self, record: StreamsGroupRecord) {
         match record {
             StreamsGroupRecord::Epoch { value: Some(value), .. } => self.metadata = value,
-            // Handled by the membership.
+            // Handled by `Membership::apply_streams`.
             StreamsGroupRecord::Epoch { value: None, .. } => {}
             StreamsGroupRecord::Topology { value, .. } => self.topology = value.map(Arc::new),
             StreamsGroupRecord::TargetEpoch { value, .. } => {
@@ -243,7 +244,7 @@ impl StreamsGroup {
                 self.members.entry(member).or_default().apply_assignment(&value);
             }
             StreamsGroupRecord::Current { member, value: None, .. } => {
-                // What is left of the member goes with its own record.
+                // Clear only the assignment. The tombstone of the `Member` record removes the member.
                 if let Some(member) = self.members.get_mut(&member) {
                     *member = StreamsMember {
                         metadata: std::mem::take(&mut member.metadata),
@@ -256,8 +257,8 @@ impl StreamsGroup {
 }
 
 impl Membership {
-    /// Applies a record of a streams group. Compaction may leave the others before the one with the epoch, so that any
-    /// of them makes the group.
+    /// Applies a record of a streams group. After compaction, other records may precede the epoch record, so
+    /// any record that is not a tombstone creates the group.
     pub(super) fn apply_streams(&mut self, record: StreamsGroupRecord) {
         if let StreamsGroupRecord::Epoch { value: None, .. } = record {
             if matches!(self, Membership::Streams(_)) {

@@ -1,9 +1,15 @@
-//! Who shall have which tasks: Kafka's sticky assignor. A pure function of members, topology and former targets.
+//! The sticky task assignor of streams groups. It is a pure function of the members, the topology and the
+//! previous target assignment.
 //!
-//! Behaviour: every member has as many active tasks as the others, or one more, and keeps those that it had as far as
-//! that allows; then those of which it keeps a copy. What is left goes to the processes with the fewest tasks for each
-//! of their members. Standby tasks come after the active ones, never two of one task to a process; where there are too
-//! few processes some are not handed out.
+//! Each member has a quota: an even share of the tasks. An active task goes to the first of these that
+//! applies:
+//!
+//! 1. The member that had it as an active task, if that member is below its quota.
+//! 2. The least loaded member that had it as a standby task, if that member is below its quota.
+//! 3. The least loaded member of the process with the fewest tasks per member.
+//!
+//! Standby tasks are assigned after the active ones, with a similar preference for previous owners. A process
+//! never gets the same task twice, so some standby tasks stay unassigned if there are too few processes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,16 +17,17 @@ use std::sync::Arc;
 use super::tasks::{Assignment, Task};
 use super::topology::ConfiguredSubtopology;
 
-/// A member, as the assignor sees it.
+/// The assignor's input for one member.
 #[derive(Debug)]
 pub(super) struct AssignorMember<'a> {
-    /// The process it is a thread of.
+    /// The ID of the process in which the member, a stream thread, runs.
     pub(super) process: &'a str,
-    /// Its former target, if it had one.
+    /// The member's previous target assignment, if it had one.
     pub(super) previous_target: Option<&'a Assignment>,
 }
 
-/// What each member shall have. Every task is active at exactly one member, if there is one.
+/// Computes the target assignment of every member. Unless the group is empty, every task is active on exactly
+/// one member.
 pub(super) fn assign(
     members: &BTreeMap<Arc<str>, AssignorMember<'_>>,
     subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
@@ -44,8 +51,8 @@ pub(super) fn assign(
     builder.assigned
 }
 
-/// How many tasks each member may have, so that all get equally many: what does not divide makes one more for the
-/// first.
+/// The number of tasks per member that gives an even distribution. The fields count the members that have not
+/// reached the quota and the tasks left for them, so the first members to reach it take the remainder.
 struct Quota {
     tasks: usize,
     members: usize,
@@ -56,7 +63,7 @@ impl Quota {
         self.tasks.div_ceil(self.members.max(1))
     }
 
-    /// A member has `count` tasks now.
+    /// Updates the quota after a member's task count has grown to `count`.
     fn on_task_assigned(&mut self, count: usize) {
         if count == self.per_member() {
             self.tasks = self.tasks.saturating_sub(count);
@@ -65,13 +72,14 @@ impl Quota {
     }
 }
 
-/// The least loaded comes first: tasks for each member of a process, in 2^-32 of a task; then the name.
+/// Processes in ascending order of load, then of ID. The load is the number of tasks per member, as a
+/// fixed-point number with 32 fractional bits.
 type ProcessesByLoad<'a> = BTreeSet<(u64, &'a str)>;
 
 struct Process<'a> {
-    /// Its members by how many tasks they have.
+    /// The members of the process, in ascending order of task count.
     members: BTreeSet<(usize, Arc<str>)>,
-    /// What its members have: no task twice, of whatever kind.
+    /// The active and standby tasks of all members of the process.
     tasks: BTreeSet<Task>,
     name: &'a str,
 }
@@ -90,7 +98,7 @@ struct AssignmentBuilder<'a> {
     active_quota: Quota,
     total_quota: Quota,
     assigned: BTreeMap<Arc<str>, Assignment>,
-    /// Who had which active task, and who had copies.
+    /// The member that had each active task in the previous target assignment.
     previous_active: BTreeMap<Task, Arc<str>>,
     previous_standbys: BTreeMap<Task, Vec<Arc<str>>>,
 }
@@ -133,7 +141,8 @@ impl<'a> AssignmentBuilder<'a> {
     }
 
     fn assign_active_tasks(&mut self, mut tasks: Vec<Task>) {
-        // By partition, so that tasks that read the same partitions of joined topics stay together.
+        // Sort by partition first, so that tasks that read the same partitions of joined topics stay
+        // together.
         tasks.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
         tasks.retain(|task| {
             let previous_owner = self.previous_active.get(task).cloned();
@@ -195,14 +204,14 @@ impl<'a> AssignmentBuilder<'a> {
         self.task_counts.get(id).is_some_and(|count| *count < quota.per_member())
     }
 
-    /// Whether a member has room for a copy of a task that nobody in its process has.
+    /// Whether a member is below its quota and no member of its process has `task`.
     fn can_take_standby(&self, id: &Arc<str>, task: &Task) -> bool {
         let process = self.members.get(id).and_then(|member| self.processes.get(member.process));
         self.is_below_quota(id, TaskRole::Standby)
             && process.is_some_and(|process| !process.tasks.contains(task))
     }
 
-    /// The one whose process, and who itself, has least to do.
+    /// Returns the member whose process has the lowest load. Ties go to the member with the fewest tasks.
     fn least_loaded<'b>(&self, ids: impl Iterator<Item = &'b Arc<str>>) -> Option<Arc<str>> {
         let load = |id: &&Arc<str>| {
             let process = self.members.get(*id).and_then(|member| self.processes.get(member.process));
@@ -215,7 +224,7 @@ impl<'a> AssignmentBuilder<'a> {
         self.processes.get(process)?.members.first().map(|(_, id)| id.clone())
     }
 
-    /// Gives a task to a member. Says that it is done, for whoever keeps what is not.
+    /// Assigns a task to a member and updates the loads and quotas. Returns `false` if the member is unknown.
     fn assign_task(&mut self, id: &Arc<str>, task: &Task, role: TaskRole) -> bool {
         let Some(process) = self.members.get(id).and_then(|member| self.processes.get_mut(member.process))
         else {
@@ -254,7 +263,8 @@ mod tests {
         specs.iter().enumerate().map(subtopology).collect()
     }
 
-    /// Members by number, with the numbers of their processes.
+    /// Runs the assignor. Member `m<i>` runs in process `p<members[i]>`, and each spec gives a subtopology's
+    /// task count and whether it is stateful.
     fn run_assignor(
         members: &[u8],
         specs: &[(i32, bool)],
@@ -281,7 +291,7 @@ mod tests {
         assert_eq!((two_members["m0"].active.len(), two_members["m1"].active.len()), (3, 3));
         assert!(two_members["m0"].active.is_subset(&one_member["m0"].active));
         assert_eq!(run_assignor(&[0, 1], &specs, 1, &two_members), two_members, "the assignment is stable");
-        // The second goes, and the copies at the first are where its tasks go on.
+        // When the second member leaves, the first takes over all active tasks.
         assert_eq!(run_assignor(&[0], &specs, 1, &two_members)["m0"].active, one_member["m0"].active);
     }
 

@@ -1,4 +1,4 @@
-//! StreamsGroupDescribe, for one group.
+//! Builds the StreamsGroupDescribe result for one group.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use super::tasks::{Assignment, to_list};
 use super::topology::{ConfiguredTopology, configure};
 use crate::groups::state::{GroupsState, StreamsGroup, StreamsMember};
 
-/// Describes a streams group.
+/// Describes a streams group. The result has `GROUP_ID_NOT_FOUND` if the group does not exist or is of
+/// another type.
 pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String) -> DescribedGroup {
     let Some(streams) = state.streams(&group_id) else {
         return DescribedGroup {
@@ -39,7 +40,8 @@ pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String)
     }
 }
 
-/// A topology with the sizes that its internal topics have, if it runs.
+/// Describes a topology. Internal topics get their computed partition counts, or the declared ones if the
+/// topology could not be configured.
 fn describe_topology(topology: &Topology, configured: &ConfiguredTopology) -> DescribedTopology {
     let with_partition_counts = |topics: &[TopicInfo]| {
         let partition_count = |topic: &TopicInfo| {

@@ -1,4 +1,5 @@
-//! Which process of an application has the state of which partitions: what its queries ask each other by.
+//! Maps the endpoints of an application's processes to the partitions whose state they hold. Kafka Streams
+//! uses this to route interactive queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +11,7 @@ use super::tasks::Tasks;
 use super::topology::sources;
 use crate::groups::state::StreamsGroup;
 
-/// The partitions of every member that says where its process answers queries.
+/// Returns the active and standby partitions of every member that has a user endpoint.
 pub(super) fn partitions_by_endpoint(streams: &StreamsGroup, image: &MetaImage) -> Vec<EndpointToPartitions> {
     let Some(topology) = &streams.topology else { return Vec::new() };
     let members = streams.members.values().filter_map(|member| {
@@ -23,7 +24,8 @@ pub(super) fn partitions_by_endpoint(streams: &StreamsGroup, image: &MetaImage) 
     members.collect()
 }
 
-/// The partitions that tasks read. A topic smaller than the largest of its subtopology has none for the last tasks.
+/// Returns the source partitions that `tasks` read. A topic with fewer partitions than its subtopology has
+/// tasks contributes none for the higher task numbers.
 fn source_partitions(topology: &Topology, image: &MetaImage, tasks: &Tasks) -> Vec<TopicPartition> {
     let by_id: BTreeMap<&str, &BTreeSet<i32>> = tasks.lists().map(|(id, tasks)| (&**id, tasks)).collect();
     let mut partitions: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! What can be read off a streams group.
+//! Read-only queries on a streams group, including the validation of offset commits and fetches.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::groups::offsets::{Committer, MEMBER_EPOCH_FROM};
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
 
 impl StreamsGroup {
-    /// Kafka's name of the state.
+    /// Returns Kafka's name for the group state.
     pub(crate) fn state_name(&self) -> &'static str {
         let reconciled =
             |member: &StreamsMember| member.state == MemberState::Stable && member.epoch == self.target_epoch;
@@ -31,20 +31,20 @@ impl StreamsGroup {
         }
     }
 
-    /// The names of all topics that the application reads and keeps its state in.
+    /// Returns the names of the topology's source, repartition and changelog topics.
     pub(crate) fn required_topics(&self) -> BTreeSet<&str> {
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let changelogs = subtopologies.clone().flat_map(|subtopology| &subtopology.state_changelog_topics);
         subtopologies.flat_map(sources).chain(changelogs.map(|topic| topic.name.as_str())).collect()
     }
 
-    /// The names of the topics that the application reads while anybody is there.
+    /// Returns the names of the source and repartition topics. A group without members subscribes to none.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let topology = self.topology.iter().filter(|_| !self.members.is_empty());
         topology.flat_map(|topology| &topology.subtopologies).flat_map(sources).collect()
     }
 
-    /// Whether somebody may commit offsets of these partitions.
+    /// Checks that `committer` may commit offsets for `partitions`.
     pub(crate) fn check_commit(
         &self,
         committer: &Committer<'_>,
@@ -55,7 +55,8 @@ impl StreamsGroup {
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
-        // Transactional producers of old clients say nothing of themselves and are let pass.
+        // Old transactional producers send no group metadata, so their commits cannot be validated and are
+        // accepted.
         if transactional && epoch < 0 && member_id.is_empty() && instance_id.is_none() {
             return Ok(());
         }
@@ -63,7 +64,8 @@ impl StreamsGroup {
         if !transactional && version < MEMBER_EPOCH_FROM {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
-        // Who has yet to hear of a newer epoch may commit what it has had since its own (KIP-1251).
+        // A member with a stale epoch may commit partitions whose task it has owned since that epoch or
+        // earlier (KIP-1251).
         let was_assigned = |(topic, partition)| {
             let subtopology =
                 image.topic_by_id(topic).and_then(|topic| self.subtopology_for_source(&topic.name));
@@ -73,7 +75,7 @@ impl StreamsGroup {
         };
         match member.epoch == epoch || (epoch < member.epoch && partitions.all(was_assigned)) {
             true => Ok(()),
-            // Producers know no epochs of members, and end for good on an error that they do not know.
+            // Producers do not know `STALE_MEMBER_EPOCH`, and treat an unknown error as fatal.
             false if transactional => Err(ErrorCode::ILLEGAL_GENERATION),
             false => Err(ErrorCode::STALE_MEMBER_EPOCH),
         }
@@ -86,7 +88,8 @@ impl StreamsGroup {
         Some(Arc::from(&*subtopology.subtopology_id))
     }
 
-    /// Whether somebody who reads offsets may do so: who names itself must be what it says.
+    /// Checks an offset fetch. A request that has a member ID or an epoch must match a member and its current
+    /// epoch.
     pub(crate) fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         if member_id.is_none() && epoch < 0 {
             return Ok(());
@@ -96,7 +99,7 @@ impl StreamsGroup {
         if member.epoch == epoch { Ok(()) } else { Err(ErrorCode::STALE_MEMBER_EPOCH) }
     }
 
-    /// The records that delete all of it, members included.
+    /// Returns the tombstones that delete the group and all of its members.
     pub(crate) fn tombstones(&self, group: &Arc<str>) -> Vec<StreamsGroupRecord> {
         let name = || group.clone();
         let mut records = Vec::new();

@@ -1,10 +1,14 @@
-//! StreamsGroupHeartbeat, version 0.
+//! Handles StreamsGroupHeartbeat, version 0.
 //!
-//! Behaviour: with epoch 0 a member joins, and says how its application is built; with its epoch it says what has
-//! changed; -1 leaves. The answer has tasks when they changed or are not those that the member says it has, and says
-//! what keeps the application from running. A lost answer is healed: the epoch before is accepted from who has no more
-//! than it was given. Where topics are not as the application needs them nothing happens yet: the broker makes sure
-//! that they are not, creates the internal ones that are missing, and brings the heartbeat again.
+//! A member joins with epoch 0 and must include its topology. Later heartbeats carry the member epoch and
+//! only the fields that changed. Epoch -1 leaves the group. The response includes the member's tasks if they
+//! changed or differ from those that the member reports, and lists statuses that explain why the application
+//! cannot run. The previous member epoch is also accepted, in case a response was lost, provided that the
+//! member reports a subset of its assigned tasks.
+//!
+//! If topics are missing or have the wrong partition count, the first attempt changes nothing. The broker
+//! then brings its metadata up to date, creates the missing internal topics and submits the same heartbeat
+//! again.
 
 use std::sync::Arc;
 
@@ -28,22 +32,26 @@ use crate::groups::request::Caller;
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
 use crate::groups::timers::Timer;
 
-/// Joins.
+/// The member epoch with which a member joins or rejoins.
 pub(super) const JOIN_EPOCH: i32 = 0;
-/// Leaves.
+/// The member epoch with which a member leaves.
 pub(super) const LEAVE_EPOCH: i32 = -1;
-/// Leaves, and will be back under the same static id: for other kinds of groups.
+/// The member epoch with which a static member leaves temporarily. Streams groups do not support static
+/// membership.
 pub(super) const LEAVE_STATIC_EPOCH: i32 = -2;
 
-/// A refusal with words for whoever reads the client's log.
+/// The error code and error message of a rejected heartbeat.
 pub(super) type StreamsHeartbeatError = (ErrorCode, String);
 
 pub(super) fn heartbeat_error(error: ErrorCode, message: impl Into<String>) -> StreamsHeartbeatError {
     (error, message.into())
 }
 
-/// A member of a streams group speaks. `creation_errors` says what came of what the answer to the same heartbeat asked for:
-/// nothing if all went well. The answer may come with internal topics to create first.
+/// Handles a heartbeat. Returns the response, or a list of internal topics that the broker must create before
+/// it submits the heartbeat again.
+///
+/// `creation_errors` is `None` on the first attempt. On the second it describes the topics that could not be
+/// created, and is empty if there were no errors.
 pub(crate) fn heartbeat(
     ctx: &mut Context<'_>,
     classics: &mut ClassicGroups,
@@ -73,11 +81,12 @@ pub(crate) fn heartbeat(
     }
 }
 
-/// What a heartbeat leads to.
+/// The result of a heartbeat that was not rejected.
 enum HeartbeatOutcome {
-    /// The member is answered.
+    /// The response can be sent to the member.
     Respond(StreamsGroupHeartbeatResponse),
-    /// The topics are not as they should be. That has to be made sure of, and these have to be created, first.
+    /// The topics do not match the topology. The broker must refresh its metadata, create these internal
+    /// topics (possibly none) and submit the heartbeat again.
     CreateTopics(Vec<TopicInfo>),
 }
 
@@ -120,7 +129,7 @@ fn join_or_update_member(
         return Ok(HeartbeatOutcome::CreateTopics(configured.missing_topics));
     }
     let previous_assignment = existing.map(|member| member.assigned.clone());
-    // Nothing is refused from here on: what is written stays.
+    // Validation is complete. Records are applied as they are written and cannot be rolled back.
     let is_first_member = streams.members.is_empty();
     let changed = !records.is_empty();
     migrate::delete_classic_group(ctx, classics, &group);
@@ -135,7 +144,8 @@ fn join_or_update_member(
     if request.shutdown_application {
         leave::request_shutdown(ctx, &group, &id);
     }
-    // Who has other tasks than it should, and says so, may not have heard what it should have.
+    // If the member reports tasks other than its assignment, it may have missed a response, so send the
+    // assignment again.
     let known_assignment = previous_assignment
         .as_ref()
         .filter(|previous_assignment| owned.as_ref().is_none_or(|owned| owned == *previous_assignment));
@@ -145,7 +155,8 @@ fn join_or_update_member(
     Ok(HeartbeatOutcome::Respond(response))
 }
 
-/// The streams group of a name; `None` if there is none and this member makes it.
+/// Looks up a streams group. Returns `None` if this join may create it, which includes replacing an empty
+/// classic group.
 fn find_group<'a>(
     ctx: &'a Context<'_>,
     classics: &ClassicGroups,
@@ -169,7 +180,7 @@ fn find_group<'a>(
     Ok(None)
 }
 
-/// Whether there is room for a member, and whether it may speak with its epoch.
+/// Checks that the group has capacity for a new member, or that an existing member's epoch is acceptable.
 fn validate_member(
     ctx: &Context<'_>,
     group: &str,
@@ -189,7 +200,8 @@ fn validate_member(
             Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
         }
         None => Ok(()),
-        // Somebody newer wrote its state: it has to give up everything.
+        // A newer version wrote a member state that this one does not know, so the member must give up all
+        // its tasks.
         Some(existing)
             if existing.state == MemberState::Unknown && !owned.is_some_and(Assignment::is_empty) =>
         {
@@ -209,13 +221,14 @@ fn validate_member(
     }
 }
 
-/// The tasks a member says it has, if it says so.
+/// Returns the tasks that the member reports as owned, or `None` if the heartbeat omits them.
 fn owned_tasks(request: &StreamsGroupHeartbeatRequest) -> Option<Assignment> {
     let (active, standby) = (request.active_tasks.as_ref()?, request.standby_tasks.as_ref()?);
     Some(Assignment::from_lists(active, standby, request.warmup_tasks.as_ref()?))
 }
 
-/// The group's topology: that of the first who came.
+/// Returns the group's topology, which the first member to join defines. A different topology is rejected
+/// unless its epoch is older than the group's.
 fn resolve_topology(
     streams: &StreamsGroup,
     request: &StreamsGroupHeartbeatRequest,
@@ -239,7 +252,7 @@ fn resolve_topology(
     }
 }
 
-/// Whether there are such tasks as the member says it has.
+/// Checks that the active and standby tasks that the member reports exist in the topology.
 fn validate_owned_tasks(
     configured: &ConfiguredTopology,
     request: &StreamsGroupHeartbeatRequest,
@@ -266,7 +279,7 @@ fn validate_owned_tasks(
     }
 }
 
-/// What the member is from now on: what it does not say stays.
+/// Returns the member's metadata after this request. Fields that the request omits keep their values.
 fn updated_metadata(
     existing: Option<&StreamsMember>,
     request: &StreamsGroupHeartbeatRequest,
@@ -293,7 +306,7 @@ fn updated_metadata(
     }
 }
 
-/// An empty group gives others time to come before it hands out tasks.
+/// Delays the first assignment of a previously empty group, to give other members time to join.
 fn start_initial_rebalance_delay(ctx: &mut Context<'_>, group: &Arc<str>) {
     let delay_ms = ctx.config.for_group(ctx.config.streams.initial_rebalance_delay_ms, group);
     if delay_ms > 0 && !ctx.timers.is_set(group, Timer::Rebalance) {
@@ -335,7 +348,8 @@ fn build_response(
     })
 }
 
-/// What is to be said about the group.
+/// Collects the statuses for the response: stale topology, delayed assignment, topic problems and shutdown
+/// request.
 fn build_statuses(
     ctx: &Context<'_>,
     group: &Arc<str>,

@@ -1,4 +1,4 @@
-//! A member of a streams group goes: by itself, or because it was silent for too long.
+//! Removes members from a streams group, on request or after a timeout, and records shutdown requests.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::groups::context::Context;
 use crate::groups::messages;
 use crate::groups::timers::Timer;
 
-/// A member leaves.
+/// Handles a heartbeat with which a member leaves the group.
 pub(super) fn leave(
     ctx: &mut Context<'_>,
     request: &StreamsGroupHeartbeatRequest,
@@ -39,13 +39,15 @@ pub(super) fn leave(
     })
 }
 
-/// A member wants the whole application to stop: everybody is told until nobody is left.
+/// Records that a member has requested a shutdown of the whole application. Heartbeat responses carry the
+/// shutdown status until the group is empty.
 pub(super) fn request_shutdown(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let soft = ctx.streams.entry(group.clone()).or_default();
     soft.shutdown_requested_by.get_or_insert_with(|| id.clone());
 }
 
-/// Takes a member out of its group.
+/// Removes a member from its group and bumps the group epoch. Removing the last member also drops the group's
+/// soft state.
 fn remove_member(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let Some(streams) = ctx.state.streams(group).filter(|streams| streams.members.contains_key(id)) else {
         return;
@@ -67,7 +69,8 @@ fn remove_member(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     }
 }
 
-/// A deadline has come: of a member, which is out, or of an empty group that waited for more members.
+/// Handles an expired timer. A session or revocation timeout removes the member; the end of the initial
+/// rebalance delay triggers the assignment.
 pub(crate) fn on_timer(ctx: &mut Context<'_>, group: &Arc<str>, timer: &Timer) {
     match timer {
         Timer::Session(id) | Timer::Revocation(id) => remove_member(ctx, group, id),

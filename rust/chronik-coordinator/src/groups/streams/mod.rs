@@ -1,11 +1,16 @@
-//! Streams groups (KIP-1071): the threads of an application of Kafka Streams. The coordinator knows how the application
-//! is built, has its internal topics created, and hands out its tasks.
+//! Streams groups (KIP-1071), whose members are the stream threads of a Kafka Streams application. The
+//! coordinator stores the application's topology, has its internal topics created and assigns its tasks.
 //!
-//! Everything but the timers and [`StreamsSoftState`] is hard: it lives in [`crate::groups::state::StreamsGroup`] and changes
-//! only by records. A member says how the application is built and what it has (`heartbeat`, `validate`); that is laid
-//! beside the topics there are (`topology`, `repartition`); what is missing leaves with the answer for the broker to
-//! create. Then the group's epoch rises, targets are computed (`update`, `assignor`), and the member moves a step
-//! (`reconcile`). `endpoints` tells the application's processes where to ask for each other's state.
+//! The hard state of a group is stored in [`crate::groups::state::StreamsGroup`] and changes only through
+//! records; timers and [`StreamsSoftState`] exist only on the leader. A rebalance works as follows:
+//!
+//! 1. A member sends its topology and the tasks that it owns (`heartbeat`, `validate`).
+//! 2. The topology is resolved against the cluster's topics (`topology`, `repartition`). Missing internal
+//!    topics are returned to the broker, which creates them and submits the heartbeat again.
+//! 3. The group epoch is bumped and a new target assignment is computed (`update`, `assignor`).
+//! 4. With each heartbeat, a member moves one step towards its target (`reconcile`).
+//!
+//! `endpoints` provides the routing information for interactive queries.
 
 mod assignor;
 mod describe;
@@ -35,21 +40,24 @@ use super::context::Context;
 use super::state::{MemberState, Membership};
 use super::timers::Timer;
 
-/// Kafka's name of the protocol.
+/// Kafka's protocol type of streams groups.
 pub(crate) const PROTOCOL_TYPE: &str = "streams";
 
-/// What only the leader knows of a streams group with members. The next one begins without.
+/// The state of a non-empty streams group that is not written to the log. A new coordinator starts without
+/// it.
 #[derive(Debug, Default)]
 pub(crate) struct StreamsSoftState {
-    /// Who wanted the whole application to stop.
+    /// The first member that requested a shutdown of the whole application.
     shutdown_requested_by: Option<Arc<str>>,
-    /// Raised whenever a process that answers queries gets other tasks.
+    /// Incremented whenever an assignment is sent to a member that has a user endpoint. Members that report
+    /// another epoch receive the endpoint information again.
     endpoint_epoch: i32,
-    /// When the targets were last computed, on the broker clock.
+    /// When the target assignment was last computed, on the broker clock.
     assigned_at_ms: Option<i64>,
 }
 
-/// Starts the deadlines of all members, when a coordinator becomes active.
+/// Starts the session timers of all members, and the revocation timers of those that are revoking tasks.
+/// Called when a coordinator becomes active.
 pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
     let mut members = Vec::new();
     for (name, group) in ctx.state.groups() {
@@ -69,7 +77,7 @@ pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
     }
 }
 
-/// Gives a member a full session from now on.
+/// Resets a member's session timer to the full session timeout.
 fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let timeout_ms = ctx.config.for_group(ctx.config.streams.session_timeout_ms, group);
     ctx.set_timer(group, Timer::Session(id.clone()), timeout_ms);

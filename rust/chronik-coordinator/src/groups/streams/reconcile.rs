@@ -1,9 +1,15 @@
-//! One step of a member from the tasks it has towards those it shall have.
+//! Moves a member of a streams group one step from its current assignment towards its target.
 //!
-//! Behaviour: first it gives up what it shall not keep, and stays at its epoch until it no longer reports those tasks;
-//! then it moves to the epoch of the target and gets what is free. An active task is free when nobody has it as one,
-//! and nobody in the member's process has its state; a standby task when nobody else in the process has the task at
-//! all. Thus no task is processed twice, and no two threads open one state directory.
+//! The member first revokes the tasks that are not in its target, and keeps its epoch until it stops
+//! reporting them. It then moves to the assignment epoch and receives the target tasks that are available:
+//!
+//! - An active task is available if no other member has it as an active task and no other member of the same
+//!   process has it in any role.
+//! - A standby task is available if no other member of the same process has it in any role.
+//!
+//! As a result no task is processed twice, and no two threads open the same state directory. For example,
+//! when a task moves from A to B, A's next response omits the task, A's following heartbeat confirms the
+//! revocation, and only then does B receive it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,7 +17,8 @@ use std::sync::Arc;
 use super::tasks::{Assignment, Task, Tasks};
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
 
-/// The member after its step; `None` if it has none to take. `owned` is what it reports to have, if it does.
+/// Returns the member's state after one step, or `None` if nothing changes. `owned` holds the tasks that the
+/// member reports, if the heartbeat includes them.
 pub(super) fn reconcile_member(
     streams: &StreamsGroup,
     id: &Arc<str>,
@@ -21,7 +28,7 @@ pub(super) fn reconcile_member(
     let epoch = match member.state {
         MemberState::Stable if member.epoch == streams.target_epoch => return None,
         MemberState::UnrevokedPartitions if still_owns(owned, &member.revoking) => return None,
-        // It has done what it was told, and may have to give up more.
+        // The member has completed its revocation, but a newer target may require another one.
         MemberState::UnrevokedPartitions => member.epoch.saturating_add(1).min(streams.target_epoch),
         MemberState::Unknown => streams.target_epoch,
         MemberState::Stable | MemberState::UnreleasedPartitions => member.epoch,
@@ -34,7 +41,7 @@ pub(super) fn reconcile_member(
     has_changed.then_some(next)
 }
 
-/// Whether a member has any of these, as far as it says. Who says nothing has them.
+/// Whether the member still owns any of `tasks`. If the heartbeat omits the owned tasks, assume that it does.
 fn still_owns(owned: Option<&Assignment>, tasks: &Assignment) -> bool {
     owned.is_none_or(|owned| owned.intersects(tasks))
 }
@@ -62,11 +69,11 @@ fn next_member_state(
     member.with_assignment(streams.target_epoch, state, retained.union(&available), empty)
 }
 
-/// What other members have, or have yet to give up.
+/// The tasks that other members are assigned or are still revoking.
 struct OwnedTasks {
-    /// Active tasks, wherever.
+    /// Active tasks in any process.
     active: BTreeSet<Task>,
-    /// Tasks of any kind in the member's own process.
+    /// Tasks of any role in the reconciling member's process.
     in_process: BTreeSet<Task>,
 }
 
@@ -84,7 +91,7 @@ impl OwnedTasks {
         owned
     }
 
-    /// Those that the member may have now.
+    /// Returns the tasks of `missing` that can be assigned now.
     fn available_tasks(&self, missing: &Assignment) -> Assignment {
         let unused = |tasks: &Tasks| -> Tasks {
             tasks.iter().filter(|task| !self.in_process.contains(task)).collect()

@@ -1,4 +1,5 @@
-//! Streams groups as records of `__consumer_offsets`, in Kafka's layout (record types 17 and 19 to 23).
+//! Encodes and decodes the streams group records of `__consumer_offsets`, in Kafka's layout (record types 17
+//! and 19 to 23).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use chronik_wire::messages::streams_group_records::{
 use crate::coordinator::CoordinatorRecord;
 use crate::groups::record::{decode_remaining, decode_value, encode_record};
 
-/// The record types of streams groups.
+/// The range that contains the record types of streams groups.
 pub(crate) const STREAMS_RECORD_TYPES: RangeInclusive<i16> = EPOCH..=TOPOLOGY;
 const EPOCH: i16 = 17;
 const MEMBER: i16 = 19;
@@ -24,25 +25,25 @@ const TARGET_MEMBER: i16 = 21;
 const CURRENT_MEMBER: i16 = 22;
 const TOPOLOGY: i16 = 23;
 
-/// One record: what it is about, and what is so of it from now on. `None` deletes it.
+/// A streams group record: the key fields and the new value. A value of `None` is a tombstone.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum StreamsGroupRecord {
-    /// The group's epoch; without it the group is gone.
+    /// The group epoch and the inputs that the assignment depends on. Its tombstone deletes the group.
     Epoch { group: Arc<str>, value: Option<StreamsGroupMetadataValue> },
-    /// What a member says of itself.
+    /// A member's metadata.
     Member { group: Arc<str>, member: Arc<str>, value: Option<StreamsGroupMemberMetadataValue> },
     /// The epoch of the target assignment.
     TargetEpoch { group: Arc<str>, value: Option<StreamsGroupTargetAssignmentMetadataValue> },
-    /// A member's target.
+    /// A member's target assignment.
     Target { group: Arc<str>, member: Arc<str>, value: Option<StreamsGroupTargetAssignmentMemberValue> },
-    /// A member's present assignment.
+    /// A member's current assignment.
     Current { group: Arc<str>, member: Arc<str>, value: Option<StreamsGroupCurrentMemberAssignmentValue> },
-    /// How the application is built.
+    /// The application's topology.
     Topology { group: Arc<str>, value: Option<Topology> },
 }
 
 impl StreamsGroupRecord {
-    /// The group it is about.
+    /// Returns the group ID.
     pub(crate) fn group(&self) -> &Arc<str> {
         match self {
             StreamsGroupRecord::Epoch { group, .. }
@@ -54,7 +55,6 @@ impl StreamsGroupRecord {
         }
     }
 
-    /// Whether it takes something away.
     pub(crate) fn is_tombstone(&self) -> bool {
         match self {
             StreamsGroupRecord::Epoch { value, .. } => value.is_none(),
@@ -66,7 +66,7 @@ impl StreamsGroupRecord {
         }
     }
 
-    /// The record as it is appended.
+    /// Encodes the key and value for the log.
     pub(crate) fn encode(&self) -> CoordinatorRecord {
         let group_key = |group: &Arc<str>| StreamsGroupKey { group_id: group.to_string() };
         let member_key = |group: &Arc<str>, member: &Arc<str>| StreamsGroupMemberKey {
@@ -95,10 +95,11 @@ impl StreamsGroupRecord {
         }
     }
 
-    /// Reads the rest of a record behind its type; `None` for a type that says nothing about streams groups.
+    /// Decodes a record of type `kind`; `key` is positioned after the type. Returns `None` if the type does
+    /// not belong to streams groups.
     ///
     /// # Errors
-    /// Key or value do not decode.
+    /// The key or the value cannot be decoded.
     pub(crate) fn decode(
         kind: i16,
         key: Reader,

@@ -1,8 +1,8 @@
-//! How many partitions the repartition topics of an application get.
+//! Computes the partition counts of an application's repartition topics.
 //!
-//! Behaviour: as many as the application says, or else as many as the largest topic that is read where they are
-//! written. So the sizes go down the topology from part to part; where parts feed each other in a circle, what is known
-//! of the sources has to do.
+//! A repartition topic has the count that the topology declares. Otherwise it has as many partitions as the
+//! largest source of the subtopology that writes to it, so counts propagate downstream from one subtopology
+//! to the next. In a cycle, only the sources whose counts are already known are considered.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +10,7 @@ use chronik_wire::messages::streams_common::Subtopology;
 
 use super::topology::{PartitionCounts, TopologyError, invalid_topology, sources};
 
-/// Decides the size of every repartition topic.
+/// Computes the partition count of every repartition topic and stores it in `counts`.
 pub(super) fn compute_partition_counts<'a>(
     subtopologies: &'a [Subtopology],
     counts: &mut PartitionCounts<'a>,
@@ -55,15 +55,16 @@ pub(super) fn compute_partition_counts<'a>(
     Ok(())
 }
 
-/// The parts that write repartition topics, in the order in which the sizes of their sources become known.
+/// Visits the subtopologies in the order in which the partition counts of their sources become known.
 struct TopologyTraversal<'a> {
     subtopologies: &'a [Subtopology],
-    /// Where each repartition topic of open size is read.
+    /// For each repartition topic without a declared count, the indexes of the subtopologies that read it.
     readers: BTreeMap<&'a str, Vec<usize>>,
-    /// How many sources of each part still have no size; `None` for parts that are done.
+    /// For each subtopology, the number of sources whose count is still unknown; `None` once it has been
+    /// visited.
     unresolved_sources: Vec<Option<usize>>,
     ready: VecDeque<usize>,
-    /// Parts that are not done, and have a source whose size is known.
+    /// Unvisited subtopologies for which some, but not all, source counts are known.
     partially_resolved: BTreeSet<usize>,
 }
 
@@ -94,7 +95,8 @@ impl<'a> TopologyTraversal<'a> {
         traversal
     }
 
-    /// The size of a source. That of a repartition topic does not depend on whether it exists already.
+    /// Returns the partition count of a source, if known. For a repartition topic without a declared count
+    /// this is the computed count, even if the topic already exists.
     fn source_partition_count(&self, counts: &PartitionCounts<'a>, source: &str) -> Option<i32> {
         match self.readers.contains_key(source) {
             true => counts.computed.get(source).copied(),
@@ -102,7 +104,9 @@ impl<'a> TopologyTraversal<'a> {
         }
     }
 
-    /// The next part: one whose sources all have sizes, or else, within a circle, the first with any that has.
+    /// Returns the next subtopology to visit: one whose source counts are all known or, to break a cycle, the
+    /// first with any known count. Failing that it returns any unvisited one, for which the caller reports an
+    /// error.
     fn next(&mut self) -> Option<(usize, &'a Subtopology)> {
         let first_unvisited = || {
             (0..self.subtopologies.len())
@@ -123,7 +127,7 @@ impl<'a> TopologyTraversal<'a> {
         }
     }
 
-    /// The size of a repartition topic is known.
+    /// Updates the readers of a repartition topic after its partition count has been computed.
     fn on_topic_resolved(&mut self, topic: &str) {
         for index in self.readers.get(topic).into_iter().flatten() {
             if let Some(Some(unresolved_sources)) = self.unresolved_sources.get_mut(*index) {

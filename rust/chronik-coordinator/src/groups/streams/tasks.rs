@@ -1,4 +1,5 @@
-//! Tasks: a task is a partition of a subtopology, and a member has it as one of three kinds.
+//! Sets of tasks. A task is one partition of a subtopology, and a member has it in one of three roles:
+//! active, standby or warm-up.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,68 +8,68 @@ use chronik_wire::messages::streams_common::TaskIds;
 
 use crate::groups::partitions::PartitionSet;
 
-/// Tasks by subtopology.
+/// A set of tasks, grouped by subtopology ID.
 pub(crate) type Tasks = PartitionSet<Arc<str>>;
 
-/// One task: the subtopology and the partition.
+/// A subtopology ID and a partition number.
 pub(crate) type Task = (Arc<str>, i32);
 
-/// The tasks of a member.
+/// The tasks of a member, by role.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Assignment {
-    /// Those that process records.
+    /// Tasks that process records.
     pub(crate) active: Tasks,
-    /// Those that keep a copy of another member's state.
+    /// Tasks that maintain a replica of the state of another member's active task.
     pub(crate) standby: Tasks,
-    /// Those that fetch the state of a task which the member is to take over.
+    /// Tasks that restore state before the member takes over the active task.
     pub(crate) warmup: Tasks,
 }
 
 impl Assignment {
-    /// The tasks that a record or a request lists.
+    /// Builds an assignment from the task lists of a record or request.
     pub(crate) fn from_lists(active: &[TaskIds], standby: &[TaskIds], warmup: &[TaskIds]) -> Assignment {
         Assignment { active: from_list(active), standby: from_list(standby), warmup: from_list(warmup) }
     }
 
-    /// Whether there are none.
+    /// Whether there is no task in any role.
     pub(crate) fn is_empty(&self) -> bool {
         self.active.is_empty() && self.standby.is_empty() && self.warmup.is_empty()
     }
 
-    /// Whether some task is in both, as the same kind.
+    /// Whether some task is in both assignments in the same role.
     pub(crate) fn intersects(&self, other: &Assignment) -> bool {
         self.active.intersects(&other.active)
             || self.standby.intersects(&other.standby)
             || self.warmup.intersects(&other.warmup)
     }
 
-    /// Whether every task of this is in the other, as the same kind.
+    /// Whether every task is also in `other` in the same role.
     pub(crate) fn is_subset(&self, other: &Assignment) -> bool {
         self.active.is_subset(&other.active)
             && self.standby.is_subset(&other.standby)
             && self.warmup.is_subset(&other.warmup)
     }
 
-    /// Those that the other has as well.
+    /// Returns the tasks that `other` has in the same role.
     pub(crate) fn intersection(&self, other: &Assignment) -> Assignment {
         self.combine(other, |own, other| {
             own.filtered(|subtopology, partition| other.contains(subtopology, partition))
         })
     }
 
-    /// Those that the other has not.
+    /// Returns the tasks that `other` does not have in the same role.
     pub(crate) fn difference(&self, other: &Assignment) -> Assignment {
         self.combine(other, |own, other| {
             own.filtered(|subtopology, partition| !other.contains(subtopology, partition))
         })
     }
 
-    /// Those of both.
+    /// Returns the tasks of both assignments, role by role.
     pub(crate) fn union(&self, other: &Assignment) -> Assignment {
         self.combine(other, Tasks::union)
     }
 
-    /// All tasks, of whatever kind.
+    /// Iterates over the tasks of all roles.
     pub(crate) fn tasks(&self) -> impl Iterator<Item = Task> + '_ {
         self.active.iter().chain(self.standby.iter()).chain(self.warmup.iter())
     }
@@ -86,7 +87,7 @@ fn from_list(lists: &[TaskIds]) -> Tasks {
     Tasks::from_lists(lists.iter().map(|list| (Arc::from(&*list.subtopology_id), list.partitions.as_slice())))
 }
 
-/// Tasks as records and answers list them.
+/// Converts tasks to the list format of records and responses.
 pub(crate) fn to_list(tasks: &Tasks) -> Vec<TaskIds> {
     let list = |(subtopology, partitions): (&Arc<str>, &BTreeSet<i32>)| TaskIds {
         subtopology_id: subtopology.to_string(),

@@ -1,8 +1,13 @@
-//! An application's topology beside the topics there are: how many tasks each part has, which internal topics are
-//! missing, and what keeps the application from running.
+//! Resolves an application's topology against the cluster's topics. The result has the number of tasks of
+//! each subtopology, the internal topics that are missing, and any problem that prevents the application from
+//! running.
 //!
-//! Behaviour: an internal topic whose size the application leaves open has as many partitions as the largest topic that
-//! is read where it is written, or kept where it is a changelog; sources that are joined must have equally many.
+//! Partition counts are computed in three steps:
+//!
+//! 1. A repartition topic without a declared count gets the largest source count of the subtopology that
+//!    writes to it (`repartition`).
+//! 2. The topics of a copartition group, such as the inputs of a join, must all have the same count.
+//! 3. A changelog topic gets the largest source count of its subtopology.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,36 +19,36 @@ use chronik_wire::messages::streams_group_heartbeat::{Status, status};
 use super::repartition;
 use crate::groups::limits;
 
-/// How many topics a message names before it only counts them.
+/// The number of topic names that a status message lists; further topics are only counted.
 const LISTED_TOPICS_MAX: usize = 3;
 
-/// A topology beside the topics there are.
+/// A topology resolved against the cluster's topics.
 #[derive(Debug, Default)]
 pub(crate) struct ConfiguredTopology {
-    /// Its parts by name; none if the topics it reads are not there or do not fit.
+    /// The subtopologies by ID. Empty if source topics are missing or partition counts do not match.
     pub(crate) subtopologies: BTreeMap<Arc<str>, ConfiguredSubtopology>,
-    /// How many partitions each internal topic has or is to have.
+    /// The required partition count of each internal topic.
     pub(crate) partition_counts: BTreeMap<String, i32>,
-    /// The internal topics that do not exist, as they are to be created.
+    /// The internal topics that do not exist yet, with the partition count to create them with.
     pub(crate) missing_topics: Vec<TopicInfo>,
-    /// What keeps the application from running.
+    /// The status that prevents the application from running, if any.
     pub(crate) problem: Option<Status>,
 }
 
-/// A part of a topology.
+/// The properties of a subtopology that the assignor needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ConfiguredSubtopology {
-    /// How many tasks it has: one for each partition of its largest source.
+    /// The number of tasks: one for each partition of the largest source topic.
     pub(crate) tasks: i32,
-    /// Whether its tasks have state.
+    /// Whether the subtopology is stateful, that is, has changelog topics.
     pub(crate) has_state: bool,
 }
 
 /// Why a topology cannot be configured.
 pub(super) enum TopologyError {
-    /// It makes no sense, whatever the topics.
+    /// The topology is invalid; the heartbeat is rejected with this message.
     Invalid(String),
-    /// It does not fit the topics there are.
+    /// Source topics are missing or partition counts do not match; members receive this status.
     TopicMismatch(Status),
 }
 
@@ -58,10 +63,11 @@ pub(super) fn incorrectly_partitioned(message: String) -> TopologyError {
     })
 }
 
-/// Looks what the topology comes to with the topics there are.
+/// Resolves `topology` against the topics in `image`. Missing or incorrectly partitioned topics are not an
+/// error; they are reported in `problem`.
 ///
 /// # Errors
-/// In words, why no topics could make it run.
+/// A message that explains why the topology is invalid.
 pub(super) fn configure(topology: &Topology, image: &MetaImage) -> Result<ConfiguredTopology, String> {
     match PartitionCounts::compute(topology, image).and_then(|counts| counts.into_configured(topology)) {
         Ok(configured) => Ok(configured),
@@ -72,16 +78,16 @@ pub(super) fn configure(topology: &Topology, image: &MetaImage) -> Result<Config
     }
 }
 
-/// All sources of a part: the application's own topics and repartition topics.
+/// Returns the names of all topics that a subtopology reads: external source topics and repartition topics.
 pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &str> {
     let repartition = subtopology.repartition_source_topics.iter().map(|topic| topic.name.as_str());
     subtopology.source_topics.iter().map(String::as_str).chain(repartition)
 }
 
-/// How many partitions topics have, or are to have.
+/// The partition counts of existing topics, and the counts computed for internal topics.
 pub(super) struct PartitionCounts<'a> {
     image: &'a MetaImage,
-    /// What was found out about internal topics.
+    /// The counts computed so far for internal topics.
     pub(super) computed: BTreeMap<&'a str, i32>,
 }
 
@@ -121,7 +127,8 @@ impl<'a> PartitionCounts<'a> {
         Ok(counts)
     }
 
-    /// How many partitions a topic has or is to have, if that is known.
+    /// Returns the partition count of a topic if it exists, and otherwise its computed count, if there is
+    /// one.
     pub(super) fn get(&self, topic: &str) -> Option<i32> {
         let existing = self.image.topic(topic).map(|topic| topic.partitions.len());
         existing.and_then(|count| i32::try_from(count).ok()).or_else(|| self.computed.get(topic).copied())
@@ -141,7 +148,12 @@ impl<'a> PartitionCounts<'a> {
         largest.ok_or_else(|| no_source_topics_error(subtopology))
     }
 
-    /// Gives joined sources the same size. `declared` has all repartition topics: those with 0 take any size.
+    /// Gives the repartition topics of a copartition group a common partition count, and fails if the counts
+    /// conflict.
+    ///
+    /// External source topics determine the count; without them the declared counts do, and otherwise the
+    /// largest count. `declared` has an entry for every repartition topic, where 0 means that any count is
+    /// acceptable.
     fn enforce_copartitioning(
         &mut self,
         subtopology: &'a Subtopology,
@@ -236,7 +248,7 @@ fn no_source_topics_error(subtopology: &Subtopology) -> TopologyError {
     invalid_topology(format!("No source topics found for subtopology {}", subtopology.subtopology_id))
 }
 
-/// The names of joined sources.
+/// Resolves the indexes of a copartition group to topic names.
 fn copartitioned_topics<'a>(
     subtopology: &'a Subtopology,
     group: &CopartitionGroup,

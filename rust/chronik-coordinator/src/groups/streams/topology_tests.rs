@@ -1,4 +1,4 @@
-//! How many partitions the topics of an application get, and which applications can never run.
+//! Tests the partition counts of internal topics and the detection of invalid topologies.
 
 use chronik_wire::messages::streams_common::{CopartitionGroup, Subtopology, TopicInfo, Topology};
 use chronik_wire::messages::streams_group_heartbeat::status;
@@ -6,7 +6,7 @@ use chronik_wire::messages::streams_group_heartbeat::status;
 use super::topology::{ConfiguredTopology, configure};
 use crate::groups::tests::topics;
 
-/// Repartition topics with their sizes.
+/// Names and declared partition counts; 0 means undeclared.
 type RepartitionTopics<'a> = &'a [(&'a str, i32)];
 
 fn subtopology(
@@ -31,7 +31,7 @@ fn subtopology(
     }
 }
 
-/// Has all sources of a part joined.
+/// Puts all sources of a subtopology into one copartition group.
 fn copartitioned(mut spec: Subtopology) -> Subtopology {
     let indexes = |count: usize| (0..).take(count).collect();
     spec.copartition_groups = vec![CopartitionGroup {
@@ -42,7 +42,7 @@ fn copartitioned(mut spec: Subtopology) -> Subtopology {
     spec
 }
 
-/// With the topics `t` (4 partitions) and `u` (2).
+/// Configures a topology in a cluster with the topics `t` (4 partitions) and `u` (2 partitions).
 fn configure_topology(subtopologies: Vec<Subtopology>) -> Result<ConfiguredTopology, String> {
     configure(&Topology { epoch: 0, subtopologies }, &topics(&[("t", 1, 4), ("u", 2, 2)]))
 }
@@ -100,7 +100,7 @@ fn large_cyclic_topology_is_resolved() {
     let subtopologies: Vec<Subtopology> = (0..count)
         .map(|index| {
             let mut spec = subtopology(&index.to_string(), &[], &[], &[&name(index)]);
-            // Each reads what thirty others write.
+            // Each subtopology reads the output of 29 others.
             spec.repartition_source_topics = (1..30)
                 .map(|step| TopicInfo { name: name((index + step * 31) % count), ..Default::default() })
                 .collect();
@@ -121,7 +121,8 @@ fn copartitioned_sources_get_the_same_partition_count() {
             .expect("the topic has a count")
             .1
     };
-    // Own topics decide; else a size that the application gave; else the largest.
+    // External source topics determine the count; without them a declared count does, and otherwise the
+    // largest count.
     let with_source_topic = copartitioned(subtopology("1", &["u"], &[("r", 0), ("s", 0)], &[]));
     assert_eq!(count_of(vec![writer.clone(), with_source_topic], "r"), 2);
     let with_declared_count = copartitioned(subtopology("1", &[], &[("r", 0), ("s", 7)], &[]));

@@ -1,5 +1,5 @@
-//! The group's epoch rises when anything that tasks depend on changes, targets are computed for the new epoch, and a
-//! member takes a step towards its own.
+//! Bumps the group epoch when an input of the assignment changes, computes the target assignment for the new
+//! epoch, and writes the reconciliation steps of members.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,12 +19,13 @@ use crate::groups::context::Context;
 use crate::groups::state::{MemberState, StreamsGroup, target_record};
 use crate::groups::timers::Timer;
 
-/// What Kafka calls the one setting that assignments depend on.
+/// Kafka's name for the only configuration that the assignment depends on.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
-/// The epoch of a topology that does not run with the topics there are.
+/// The validated topology epoch of a group whose topics do not match its topology.
 const NOT_VALIDATED: i32 = -1;
 
-/// Raises the group's epoch if the caller has a reason, or if the topics or settings are others than before.
+/// Bumps the group epoch if `force` is set, or if the topic metadata, the validity of the topology or the
+/// number of standby replicas has changed.
 pub(super) fn bump_epoch_if_changed(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -50,7 +51,7 @@ pub(super) fn bump_epoch_if_changed(
     }
 }
 
-/// Raises the group's epoch because a member is gone.
+/// Bumps the group epoch unconditionally, after a member has been removed.
 pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
     if let Some(streams) = ctx.state.streams(group) {
         write_next_epoch(ctx, group, streams.metadata.clone());
@@ -67,7 +68,8 @@ fn standby_replicas(ctx: &Context<'_>, group: &str) -> usize {
     usize::try_from(ctx.config.for_group(ctx.config.streams.standby_replicas, group)).unwrap_or(0)
 }
 
-/// Computes the targets if the group's epoch has risen since. Says why, if that has to wait.
+/// Computes a new target assignment if the group epoch has changed since the last one. If the assignment is
+/// delayed, returns the reason for the member's status.
 pub(super) fn update_target_assignment(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
@@ -89,7 +91,7 @@ pub(super) fn update_target_assignment(
     None
 }
 
-/// Computes the targets of a group that has waited for more members.
+/// Computes the target assignment when the initial rebalance delay ends.
 pub(super) fn on_initial_delay_expired(ctx: &mut Context<'_>, group: &Arc<str>) {
     let topology = ctx.state.streams(group).and_then(|streams| streams.topology.clone());
     if let Some(Ok(configured)) = topology.map(|topology| configure(&topology, &ctx.config.topics)) {
@@ -113,8 +115,8 @@ fn write_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>, configured: 
         let value = Some(target_record(&target));
         ctx.write(StreamsGroupRecord::Target { group: group.clone(), member, value }.into());
     }
-    // The epoch comes last: a leader that finds only the targets computes them once more.
-    // For who reads the log; the time between two assignments goes by the broker clock.
+    // Write the assignment epoch last: a new leader that finds only the targets in the log computes them
+    // again. The timestamp is informational; the assignment interval is measured on the broker clock.
     let assignment_timestamp = ctx.inputs.wall_ms;
     let value = Some(StreamsGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp });
     ctx.write(StreamsGroupRecord::TargetEpoch { group: group.clone(), value }.into());
@@ -131,7 +133,8 @@ fn assignor_members(streams: &StreamsGroup) -> BTreeMap<Arc<str>, AssignorMember
         .collect()
 }
 
-/// Moves a member a step towards its target. `owned` is what it reports to have, if it does.
+/// Moves a member one step towards its target, writes its new assignment, and starts or cancels its
+/// revocation timer. `owned` holds the tasks that the member reports, if the heartbeat includes them.
 pub(super) fn reconcile_and_write(
     ctx: &mut Context<'_>,
     group: &Arc<str>,

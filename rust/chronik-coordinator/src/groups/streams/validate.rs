@@ -1,4 +1,4 @@
-//! What of a heartbeat is wrong whatever the group.
+//! Validates a StreamsGroupHeartbeat request on its own, without the state of the group.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,10 @@ use chronik_wire::messages::streams_common::{Subtopology, Topology};
 use super::heartbeat::{JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, StreamsHeartbeatError, heartbeat_error};
 use crate::groups::limits;
 
-/// Whether a heartbeat makes sense.
+/// Checks that a heartbeat is well-formed and uses only supported features.
 ///
 /// # Errors
-/// Kafka's code, with words for whoever reads the client's log.
+/// `INVALID_REQUEST` or `STREAMS_INVALID_TOPOLOGY`, with a message for the client.
 pub(super) fn validate_request(request: &StreamsGroupHeartbeatRequest) -> Result<(), StreamsHeartbeatError> {
     let invalid = |message: &str| Err(heartbeat_error(ErrorCode::INVALID_REQUEST, message));
     if request.instance_id.is_some() {

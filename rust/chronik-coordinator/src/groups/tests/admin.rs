@@ -1,4 +1,4 @@
-//! Listing, describing and deleting groups.
+//! Tests for listing, describing and deleting groups.
 
 use super::*;
 

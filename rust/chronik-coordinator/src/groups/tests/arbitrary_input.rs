@@ -1,12 +1,16 @@
-//! Callers that know no rules, on both protocols at once, and bytes that are no records: whatever comes, the test
-//! broker's checks hold, nothing panics, and what cannot be read changes nothing.
+//! Property tests with arbitrary input: random requests that mix the classic and consumer protocols, random
+//! record bytes, and corrupt snapshots.
+//!
+//! For any input, the invariants that `TestBroker` checks must hold and nothing may panic. A record that
+//! cannot be decoded must leave the state unchanged.
 
 use super::*;
 use crate::coordinator::CoordinatorRecord;
 use chronik_wire::messages::consumer_protocol::{ConsumerProtocolSubscription, write_versioned};
 use proptest::prelude::*;
 
-/// Raw choices, from which a call is made.
+/// The random values from which one action is built: the kind of action, a member selector, a small number
+/// (generation, epoch, offset or timeout), and a byte that selects the remaining fields.
 type Choice = (u8, u8, i32, u8);
 
 struct RandomClients {
@@ -184,7 +188,8 @@ proptest! {
         for choice in choices {
             clients.run_action(choice);
         }
-        // Everybody goes silent: in the end nobody is left, and nobody waits.
+        // All clients stop. Once the timeouts have expired, no request is parked and no consumer group has
+        // members.
         clients.broker.advance(3_600_000);
         prop_assert!(clients.broker.outstanding.is_empty());
         for (_, group) in clients.broker.log.groups() {

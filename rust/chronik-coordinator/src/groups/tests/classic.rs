@@ -1,4 +1,4 @@
-//! Joining, syncing, living and leaving in a classic group.
+//! Tests for JoinGroup, SyncGroup, Heartbeat and LeaveGroup in classic groups.
 
 use super::*;
 
@@ -383,7 +383,7 @@ fn oversized_assignment_fails_sync_and_group_rebalances() {
     assert_eq!(next.generation_id, 2);
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,7 +1,8 @@
-//! Groups of the newer protocol: joining, reconciling, leaving, and every way to be refused.
+//! Tests for consumer groups (KIP-848): joining, reconciliation, leaving and request validation.
 
 use super::*;
 
+/// Returns a range of partitions of topic `t` as `(topic id, partition)` pairs.
 fn t_partitions(partitions: std::ops::Range<i32>) -> Vec<(u128, i32)> {
     partitions.map(|partition| (1, partition)).collect()
 }
@@ -69,7 +70,7 @@ fn commit_with_older_epoch_is_accepted_for_partition_owned_since_then() {
     a.owned = t_partitions(0..2);
     broker.consumer_heartbeat(a.heartbeat());
     b.send_heartbeat(&mut broker);
-    // The answer that told a of epoch 2 is on its way.
+    // The response that advances `a` to epoch 2 is still in flight, so `a` commits with epoch 1.
     let commit_by = |member: &str, epoch: i32, partition: i32| OffsetCommitRequest {
         member_id: member.to_owned(),
         generation_id_or_member_epoch: epoch,

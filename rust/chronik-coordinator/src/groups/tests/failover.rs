@@ -1,4 +1,4 @@
-//! Another leader takes over with what the log says.
+//! Tests for coordinator failover, in which a new leader rebuilds the groups from the committed state.
 
 use super::*;
 
@@ -105,7 +105,7 @@ fn truncated_snapshot_or_corrupt_header_is_rejected() {
     assert!(GroupsState::restore(&corrupt.into()).is_err());
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

@@ -1,4 +1,5 @@
-//! From one protocol to the other and back, with everything that was there.
+//! Tests for the migration of a group between the classic protocol and the consumer protocol (KIP-848).
+//! Members, assignments and offsets must be preserved in both directions.
 
 use super::*;
 use chronik_wire::messages::consumer_protocol::{
@@ -13,7 +14,7 @@ fn to_topic_partitions(list: &[i32]) -> Vec<TopicPartition> {
     }
 }
 
-/// A classic consumer of `t` that has these partitions.
+/// Builds the JoinGroup request of a classic consumer that subscribes to `t` and owns the partitions `owned`.
 fn classic_join(owned: &[i32]) -> JoinGroupRequest {
     let subscription = ConsumerProtocolSubscription {
         topics: vec!["t".into()],
@@ -32,7 +33,7 @@ fn decode_partitions(bytes: &Bytes) -> Vec<i32> {
     assignment.assigned_partitions.into_iter().flat_map(|list| list.partitions).collect()
 }
 
-/// A settled classic group of one consumer with all of `t`.
+/// Creates a stable classic group whose only member owns all partitions of `t`.
 fn create_classic_group(broker: &mut TestBroker) -> JoinGroupResponse {
     let (_, request_id) = broker.send_first_join(classic_join(&[]));
     let joined = broker.take_join_reply(request_id);
@@ -50,7 +51,8 @@ fn create_classic_group(broker: &mut TestBroker) -> JoinGroupResponse {
     joined
 }
 
-/// The classic member joins again with what it has, and fetches what it gets.
+/// Rejoins and syncs a classic member of a consumer group. Returns the member's generation and its new
+/// assignment.
 fn rejoin(broker: &mut TestBroker, member_id: &str, owned: &[i32]) -> (i32, Vec<i32>) {
     let joined = broker.join(JoinGroupRequest { member_id: member_id.to_owned(), ..classic_join(owned) });
     assert_eq!(joined.error_code, ErrorCode::NONE);

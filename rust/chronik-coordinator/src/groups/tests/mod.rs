@@ -1,5 +1,8 @@
-//! Groups as scripts: a test broker that commits what the machine writes, delivers what it answers, and compares after
-//! every input what the log adds up to with what the leader believes.
+//! Tests for the group coordinator, and the `TestBroker` harness that they share.
+//!
+//! The harness commits every batch that the state machine writes and collects its replies. After every input
+//! it checks that replaying the log yields the leader's state, that this state survives a snapshot round
+//! trip, and that no request gets two replies.
 
 mod admin;
 mod arbitrary_input;
@@ -39,20 +42,21 @@ use crate::coordinator::{Coordinator, CoordinatorState, Inputs, OpenTransaction,
 
 pub(super) const GROUP: &str = "g";
 
-/// Commits and delivers for one machine.
+/// Drives one group coordinator on a manual clock. Batches are committed and replies delivered immediately.
 pub(super) struct TestBroker {
     pub(super) machine: Groups,
-    /// What the log says.
+    /// The state obtained by replaying the committed records, as a follower would have it.
     pub(super) log: GroupsState,
     pub(super) config: GroupsConfig,
     pub(super) now_ms: i64,
     calls: u64,
     outstanding: BTreeSet<RequestId>,
     replies: BTreeMap<RequestId, GroupReply>,
-    /// Batches appended so far.
+    /// The number of batches appended so far.
     pub(super) batches: usize,
 }
 
+/// Builds a metadata image from `(topic name, topic id, partition count)` tuples.
 pub(super) fn topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage> {
     let assignment = Assignment::initial(vec![NodeId(1)], &BTreeMap::new());
     let mut image = MetaImage::default();
@@ -67,6 +71,8 @@ pub(super) fn topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage> {
     Arc::new(image)
 }
 
+/// Builds a configuration with the given static broker settings and two topics: `t` (id 1, 4 partitions) and
+/// `u` (id 2, 2 partitions).
 pub(super) fn config(static_configs: &[(&str, &str)]) -> GroupsConfig {
     let mut all: BTreeMap<String, String> =
         [("group.initial.rebalance.delay.ms", "0"), ("group.min.session.timeout.ms", "1")]
@@ -106,7 +112,7 @@ impl TestBroker {
         Inputs { now_ms: self.now_ms, wall_ms: self.wall_ms(), random }
     }
 
-    /// Commits and delivers.
+    /// Commits the output's batches, checks the invariants and stores the replies.
     fn apply_output(&mut self, output: Output<GroupReply>) {
         for batch in &output.batches {
             assert!(!batch.records.is_empty(), "the coordinator wrote an empty batch");
@@ -131,7 +137,7 @@ impl TestBroker {
         }
     }
 
-    /// Sends a request that may have to wait.
+    /// Sends a request that the coordinator may park. Use `take_reply` to get its reply.
     pub(super) fn send(&mut self, call: GroupCall, version: i16) -> RequestId {
         let inputs = self.inputs();
         let request_id = RequestId(self.calls);
@@ -147,18 +153,18 @@ impl TestBroker {
         request_id
     }
 
-    /// Sends a request that is answered at once.
+    /// Sends a request that must get an immediate reply, and returns the reply.
     pub(super) fn call(&mut self, call: GroupCall, version: i16) -> GroupReply {
         let request_id = self.send(call, version);
         self.take_reply(request_id).expect("an immediate reply")
     }
 
-    /// The answer to a request, if it has come.
+    /// Removes and returns the reply to a request; `None` if there is no reply yet.
     pub(super) fn take_reply(&mut self, request_id: RequestId) -> Option<GroupReply> {
         self.replies.remove(&request_id)
     }
 
-    /// Lets time pass, stopping at every deadline.
+    /// Advances the clock, and runs the coordinator's timers at each deadline on the way.
     pub(super) fn advance(&mut self, by_ms: i64) {
         let until_ms = self.now_ms + by_ms;
         while let Some(due_ms) = self.machine.next_deadline_ms().filter(|due_ms| *due_ms <= until_ms) {
@@ -170,7 +176,8 @@ impl TestBroker {
         self.now_ms = until_ms;
     }
 
-    /// Another leader takes over with nothing but the log; whoever waits never hears of it.
+    /// Replaces the coordinator with a new leader that starts from a snapshot of the log. Parked requests
+    /// never get a reply.
     pub(super) fn fail_over(&mut self) {
         let inputs = self.inputs();
         let restored = GroupsState::restore(&self.log.snapshot()).expect("restores");
@@ -202,7 +209,7 @@ impl TestBroker {
         }
     }
 
-    /// The offset of `t`-`partition`, with the partition's error.
+    /// Fetches the committed offset and the error code for a partition of topic `t`.
     pub(super) fn fetch(&mut self, partition: i32, require_stable: bool) -> (i64, ErrorCode) {
         let fetched = self.fetch_partition(GROUP, "t", partition, require_stable);
         (fetched.committed_offset, fetched.error_code)
@@ -232,7 +239,7 @@ impl TestBroker {
     }
 }
 
-/// A commit of `t`-`partition` by nobody in particular.
+/// Builds an OffsetCommit request for a partition of topic `t`, without a member id or generation.
 pub(super) fn commit_request(partition: i32, offset: i64) -> OffsetCommitRequest {
     OffsetCommitRequest {
         group_id: GROUP.to_owned(),
@@ -298,7 +305,8 @@ impl TestBroker {
         self.take_join_reply(request_id)
     }
 
-    /// A client's first join: it gets an id and comes again with it.
+    /// Joins without a member id, expects MEMBER_ID_REQUIRED (KIP-394), and joins again with the assigned id.
+    /// Returns that id and the request id of the second join.
     pub(super) fn send_first_join(&mut self, join: JoinGroupRequest) -> (Arc<str>, RequestId) {
         let first_response = self.join(join.clone());
         assert_eq!(first_response.error_code, ErrorCode::MEMBER_ID_REQUIRED);
@@ -358,7 +366,7 @@ impl TestBroker {
         }
     }
 
-    /// A settled group of one member, alone with everything.
+    /// Creates a stable classic group with one member, and returns that member's join response.
     pub(super) fn create_single_member_group(&mut self) -> JoinGroupResponse {
         let (_, request_id) = self.send_first_join(join_request());
         let joined = self.take_join_reply(request_id);
@@ -367,7 +375,8 @@ impl TestBroker {
         joined
     }
 
-    /// A settled group of two members: the leader and a follower.
+    /// Creates a stable classic group at generation 2, and returns the join responses of its leader and its
+    /// follower.
     pub(super) fn create_two_member_group(&mut self) -> (JoinGroupResponse, JoinGroupResponse) {
         let first = self.create_single_member_group();
         let (_, second) = self.send_first_join(join_request());
@@ -415,7 +424,7 @@ pub(super) fn sync_request(joined: &JoinGroupResponse, assignments: &[(&str, &st
     }
 }
 
-/// A client of the newer protocol, with what it has.
+/// A client of the consumer protocol (KIP-848), with its member epoch and the partitions that it owns.
 #[derive(Debug, Clone)]
 pub(super) struct Consumer {
     pub(super) id: String,
@@ -424,7 +433,7 @@ pub(super) struct Consumer {
     pub(super) base_request: ConsumerGroupHeartbeatRequest,
 }
 
-/// A client that wants these topics and has not joined.
+/// Creates a client that subscribes to `topics` and has not joined yet.
 pub(super) fn consumer(id: &str, topics: &[&str]) -> Consumer {
     let base_request = ConsumerGroupHeartbeatRequest {
         group_id: GROUP.to_owned(),
@@ -436,7 +445,7 @@ pub(super) fn consumer(id: &str, topics: &[&str]) -> Consumer {
 }
 
 impl Consumer {
-    /// The heartbeat that says everything.
+    /// Builds a full heartbeat, which includes the subscription and the owned partitions.
     pub(super) fn heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
         let mut lists: BTreeMap<u128, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in &self.owned {
@@ -454,7 +463,7 @@ impl Consumer {
         }
     }
 
-    /// Heartbeats, and does what the answer says: gives up and takes partitions.
+    /// Sends a full heartbeat and, on success, adopts the epoch and the assignment from the response.
     pub(super) fn send_heartbeat(&mut self, broker: &mut TestBroker) -> ErrorCode {
         let response = broker.consumer_heartbeat(self.heartbeat());
         if response.error_code == ErrorCode::NONE {
@@ -492,7 +501,7 @@ impl TestBroker {
         }
     }
 
-    /// Lets clients heartbeat until nothing changes any more.
+    /// Sends heartbeats from all clients until their epochs and assignments stop changing.
     pub(super) fn converge(&mut self, clients: &mut [&mut Consumer]) {
         for _ in 0..20 {
             let before: Vec<_> = clients.iter().map(|client| (client.epoch, client.owned.clone())).collect();
@@ -511,7 +520,7 @@ impl TestBroker {
     }
 }
 
-/// The scenario holds, and fails with its bug planted.
+/// Asserts that `scenario` passes normally and panics when `mutant` is enabled.
 #[cfg(feature = "mutants")]
 pub(super) fn assert_kills_mutant(mutant: chronik_mutants::Mutant, scenario: fn()) {
     scenario();

@@ -1,11 +1,12 @@
-//! Committing, reading, deleting and expiring offsets.
+//! Tests for committing, fetching, deleting and expiring offsets.
 
 use super::*;
 use chronik_wire::messages::offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 
 const DAY_MS: i64 = 24 * 3_600_000;
 
-/// The wire form of a consumer's subscription.
+/// Builds a JoinGroup request whose metadata is a version 0 consumer subscription to `topic`. The topic name
+/// must be one byte long.
 fn join_subscribed_to(topic: &str) -> JoinGroupRequest {
     let metadata = format!("\0\0\0\0\0\x01\0\x01{topic}\u{0}\0\0\0");
     JoinGroupRequest { protocols: vec![protocol("range", &metadata)], ..join_request() }
@@ -210,7 +211,8 @@ fn later_commit_overrides_transactional_offset_regardless_of_marker_order() {
     broker.write_marker(7, 0, true);
     assert_eq!(broker.fetch(0, true), (6, ErrorCode::NONE));
 
-    // A follower may see the marker before the commit, the leader after it: both must end alike.
+    // A follower may apply the marker before the later record, and the leader after it. Both must reach the
+    // same state.
     let record = |offset: i64| record::GroupRecord::Offset {
         group: GROUP.into(),
         topic: "t".into(),
@@ -383,7 +385,8 @@ fn recreated_topic_does_not_inherit_offsets() {
     assert_eq!(response.committed_offset, 8, "our metadata may lag behind the client's");
 }
 
-/// The offset of the first partition, and whether it is in doubt.
+/// Fetches offsets. Returns the offset of the first partition in the response, and whether the coordinator
+/// needs current metadata to confirm it.
 fn fetch_first_offset(
     broker: &mut TestBroker,
     topics: Option<Vec<OffsetFetchRequestTopics>>,
@@ -415,7 +418,7 @@ fn offset_with_unknown_topic_id_needs_current_metadata() {
     assert_eq!(fetch_first_offset(&mut broker, None, true), (None, false));
 }
 
-/// With its bug planted each of these scenarios fails.
+/// Checks that each scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
 fn the_scenarios_above_kill_their_bugs() {

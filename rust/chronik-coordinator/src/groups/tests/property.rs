@@ -1,6 +1,13 @@
-//! Random clients against small models: no partition has two owners in one generation or at one time, nobody commits
-//! from a generation that was replaced, offsets are those that were committed last, and, as the test broker checks
-//! after every input, the log says what the leader believes and every request is answered once.
+//! Property tests that run random clients of the classic and consumer protocols against small models.
+//!
+//! They check that:
+//!
+//! - no partition has two owners in one generation (classic) or at the same time (consumer);
+//! - no commit from a superseded generation is accepted;
+//! - a fetch returns the offset that was committed last.
+//!
+//! In addition, `TestBroker` checks after every input that the log matches the leader's state and that no
+//! request gets two replies.
 
 use super::*;
 use proptest::prelude::*;
@@ -8,16 +15,17 @@ use proptest::prelude::*;
 const CLIENTS: usize = 4;
 const PARTITIONS: i32 = 4;
 
-/// What happens next. Numbers choose a client, a partition or a producer.
+/// A random event in a classic group. The `usize` is a client index, the `i32` a partition, and the `i64` a
+/// producer id or, for `Wait`, milliseconds.
 #[derive(Debug, Clone)]
 enum ClassicEvent {
     Join(usize),
     Sync(usize),
-    /// All clients but one join and sync; that one is asleep, if there is one of that number.
+    /// All clients except the one with this index join and sync. An index of `CLIENTS` excludes none.
     Rebalance(usize),
     Heartbeat(usize),
     Leave(usize),
-    /// The client starts anew; a static one keeps its name.
+    /// The client restarts and loses its member id. A static member keeps its instance id.
     Restart(usize),
     Disconnect(usize),
     Commit(usize, i32),
@@ -49,7 +57,7 @@ fn classic_events() -> impl Strategy<Value = Vec<ClassicEvent>> {
     proptest::collection::vec(event, 1..120)
 }
 
-/// Where a classic client stands.
+/// The state of a classic client. The `i32` is its generation.
 #[derive(Debug, Clone)]
 enum Phase {
     Unjoined,
@@ -66,17 +74,18 @@ struct Client {
     phase: Phase,
 }
 
-/// What must be so.
+/// The expected state, against which the coordinator's replies are checked.
 #[derive(Debug, Default)]
 struct Model {
-    /// Who was given a partition in a generation.
+    /// The client that owns each `(generation, partition)`.
     owners: BTreeMap<(i32, i32), usize>,
-    /// The newest generation in which anybody was given anything.
+    /// The latest generation in which a client has synced successfully.
     stable_generation: i32,
     offsets: BTreeMap<i32, i64>,
-    /// Offsets of open transactions, each with the number of its commit.
+    /// The offsets of open transactions, by producer and partition, each with the sequence number of its
+    /// commit.
     pending_offsets: BTreeMap<i64, BTreeMap<i32, (i64, u64)>>,
-    /// The number of the commit that decided each partition's offset.
+    /// For each partition, the sequence number of the commit that set its offset.
     commit_sequences: BTreeMap<i32, u64>,
     commits: u64,
 }
@@ -93,7 +102,7 @@ impl ClassicSimulation {
         let broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", delay_ms)]));
         let client = |index: usize| Client {
             member_id: String::new(),
-            // The last one is static.
+            // The last client is a static member.
             instance_id: (index == CLIENTS - 1).then(|| "s".to_owned()),
             phase: Phase::Unjoined,
         };
@@ -148,7 +157,8 @@ impl ClassicSimulation {
         for step in [ClassicSimulation::join, ClassicSimulation::sync] {
             participants().for_each(|client| step(self, client));
             (0..CLIENTS).for_each(|client| self.poll(client));
-            // Whoever does not join is waited for, but not for ever.
+            // Let the rebalance timeout expire, so that the coordinator stops waiting for members that do not
+            // join.
             if participants().any(|client| matches!(self.clients[client].phase, Phase::Joining(_))) {
                 self.broker.advance(5_000);
                 (0..CLIENTS).for_each(|client| self.poll(client));
@@ -175,7 +185,7 @@ impl ClassicSimulation {
         self.clients[client].phase = Phase::Joining(self.broker.send_join(request));
     }
 
-    /// Looks whether an answer has come.
+    /// Handles the reply to the client's pending JoinGroup or SyncGroup request, if it has arrived.
     fn poll(&mut self, client: usize) {
         match self.clients[client].phase {
             Phase::Joining(request_id) => match self.broker.take_reply(request_id) {
@@ -325,14 +335,15 @@ impl ClassicSimulation {
     }
 }
 
-/// What happens to clients of the newer protocol.
+/// A random event in a consumer group (KIP-848). The first number is a client index, or for `ChangeTopics` an
+/// index into `TOPIC_SETS`.
 #[derive(Debug, Clone)]
 enum ConsumerEvent {
     Heartbeat(usize),
-    /// The coordinator hears, the client does not.
+    /// The coordinator handles the client's heartbeat, but the response is lost.
     ResponseLost(usize),
     Leave(usize),
-    /// The client forgets everything and comes back with its id.
+    /// The client loses its epoch and assignment, and later rejoins with the same member id.
     Restart(usize),
     Subscribe(usize, usize),
     ChangeTopics(usize),
@@ -404,7 +415,7 @@ impl ConsumerSimulation {
         self.assert_exclusive_ownership();
     }
 
-    /// Nobody has what another has, neither in the clients' minds nor in the coordinator's.
+    /// Asserts that no partition has two owners, in the clients' view or in the coordinator's state.
     fn assert_exclusive_ownership(&self) {
         let mut owners: BTreeMap<(u128, i32), &str> = BTreeMap::new();
         for client in &self.clients {

@@ -1,10 +1,12 @@
-//! Share groups: joining, states before assignments, leaving, and every way to be refused.
+//! Tests for share groups (KIP-932): joining, initializing share-partition state before assignment, leaving,
+//! administration and request validation.
 
 use chronik_wire::messages::group_records::ShareTopicPartitions;
 
 use super::*;
 
-/// What a heartbeat led to.
+/// A heartbeat's response, and the share-partition state that the coordinator wants initialized first, if
+/// any.
 type ShareHeartbeatResult = (ShareGroupHeartbeatResponse, Option<ShareInitRequest>);
 
 fn heartbeat(id: &str, epoch: i32, topics: Option<&[&str]>) -> ShareGroupHeartbeatRequest {
@@ -62,7 +64,7 @@ impl TestBroker {
         }
     }
 
-    /// Joins, and has the states begun that this takes.
+    /// Joins the group and, if the coordinator requests state initialization, reports it as successful.
     fn share_join(&mut self, id: &str, topics: &[&str]) -> ShareGroupHeartbeatResponse {
         let (response, initialize) = self.share_heartbeat(heartbeat(id, 0, Some(topics)));
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");

@@ -1,4 +1,4 @@
-//! The limit on the size of the state.
+//! Tests for the limit on the size of the group coordinator's state.
 
 use chronik_wire::messages::offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 
@@ -13,7 +13,8 @@ fn commit_with_metadata(partition: i32, bytes: usize) -> OffsetCommitRequest {
     request
 }
 
-/// Three offsets of 1,000 bytes; a fourth does not fit.
+/// Returns a broker with three offsets that have 1,000 bytes of metadata each, so that a fourth exceeds
+/// `LIMIT`.
 fn nearly_full_broker() -> TestBroker {
     let mut broker = TestBroker::with_config(GroupsConfig { state_bytes_max: LIMIT, ..config(&[]) });
     for partition in 0..3 {

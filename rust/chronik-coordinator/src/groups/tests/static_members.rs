@@ -1,4 +1,5 @@
-//! Static members: a client that says who it is comes back without anybody noticing.
+//! Tests for static membership in classic groups (KIP-345): a client with a `group.instance.id` can restart
+//! without causing a rebalance.
 
 use super::*;
 
@@ -6,7 +7,7 @@ fn static_join(instance: &str) -> JoinGroupRequest {
     JoinGroupRequest { group_instance_id: Some(instance.to_owned()), ..join_request() }
 }
 
-/// A settled group of two static members.
+/// Creates a stable group of the static members `a` (the leader) and `b`, and returns their join responses.
 fn create_static_group(broker: &mut TestBroker) -> (JoinGroupResponse, JoinGroupResponse) {
     let first = broker.join(static_join("a"));
     let request_id = broker.send_sync(&first, &[]);

@@ -1,4 +1,5 @@
-//! Streams groups: internal topics before tasks, handing tasks over, leaving, and every way to be refused.
+//! Tests for streams groups (KIP-1071): creating internal topics before tasks are assigned, moving tasks
+//! between members, leaving and request validation.
 
 use chronik_wire::messages::streams_common::{
     CopartitionGroup, Endpoint, KeyValue, Subtopology, TaskIds, TopicInfo, Topology,
@@ -7,7 +8,7 @@ use chronik_wire::messages::streams_group_heartbeat::status;
 
 use super::*;
 
-/// Tasks as `(subtopology, partition)`.
+/// Tasks as `(subtopology id, partition)` pairs.
 pub(super) type TaskList = Vec<(String, i32)>;
 
 pub(super) fn internal_topic(name: &str, partitions: i32) -> TopicInfo {
@@ -15,8 +16,8 @@ pub(super) fn internal_topic(name: &str, partitions: i32) -> TopicInfo {
     TopicInfo { name: name.into(), partitions, replication_factor: 0, topic_configs }
 }
 
-/// An application that reads `t` (4 partitions) and, where it has written it anew, `r`; what it counts there is kept in
-/// `c`.
+/// Returns a stateful topology. Subtopology `0` reads `t` (4 partitions) and writes the repartition topic
+/// `r`. Subtopology `1` reads `r` and has the changelog topic `c`.
 pub(super) fn stateful_topology() -> Topology {
     let first = Subtopology {
         subtopology_id: "0".into(),
@@ -33,7 +34,7 @@ pub(super) fn stateful_topology() -> Topology {
     Topology { epoch: 0, subtopologies: vec![first, second] }
 }
 
-/// An application that reads some topics and keeps nothing.
+/// Returns a stateless topology with one subtopology that reads `topics`.
 fn stateless_topology(topics: &[&str]) -> Topology {
     let source_topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
     let subtopology = Subtopology { subtopology_id: "0".into(), source_topics, ..Default::default() };
@@ -87,7 +88,8 @@ fn status_codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
     response.status.iter().flatten().map(|status| status.status_code).collect()
 }
 
-/// The settings of a test cluster, but for these, with the topics of `counting` there.
+/// Builds a configuration without assignment delays and with the given static broker settings. If
+/// `with_internal_topics` is true, the internal topics of `stateful_topology` already exist.
 pub(super) fn streams_config(static_configs: &[(&str, &str)], with_internal_topics: bool) -> GroupsConfig {
     let mut all = vec![
         ("group.streams.initial.rebalance.delay.ms", "0"),
@@ -115,7 +117,8 @@ impl TestBroker {
         }
     }
 
-    /// A heartbeat that is served. Where topics are not as they should be it is brought again, and nothing was written.
+    /// Sends a heartbeat that must succeed. If the coordinator asks for topics to be created, checks that it
+    /// wrote nothing and repeats the heartbeat, as the handler does, but without creating any topic.
     pub(super) fn streams_heartbeat(
         &mut self,
         request: StreamsGroupHeartbeatRequest,
@@ -158,7 +161,7 @@ fn tasks_are_assigned_only_after_internal_topics_exist() {
         (0, None),
         "nothing is written before topic creation is attempted"
     );
-    // They cannot be created: the member is told, and has no tasks.
+    // Topic creation fails. The member receives the error in its status and gets no tasks.
     let (response, topics_to_create) =
         broker.call_streams_heartbeat(join_heartbeat("a", stateful_topology()), Some("c: no room"));
     assert_eq!((status_codes(&response), topics_to_create), (vec![status::MISSING_INTERNAL_TOPICS], None));
@@ -166,7 +169,7 @@ fn tasks_are_assigned_only_after_internal_topics_exist() {
     assert_eq!(detail, "Internal topics are missing: c, r; creation errors: c: no room");
     assert_eq!((response.member_epoch, flatten_tasks(response.active_tasks.as_ref())), (2, vec![]));
     assert_eq!(broker.describe_streams().group_state, "NotReady");
-    // Now they are there, and the next heartbeat finds them.
+    // The topics now exist, and the next heartbeat detects them.
     broker.configure(streams_config(&[], true));
     let response = broker.streams_heartbeat(heartbeat("a", 2));
     assert_eq!((status_codes(&response), response.member_epoch), (vec![], 3));
@@ -210,7 +213,7 @@ fn missing_or_mispartitioned_source_topics_are_reported_in_status() {
         (status_codes(&response), flatten_tasks(response.active_tasks.as_ref())),
         (vec![], tasks("0", 0..6))
     );
-    // One is deleted: its readers stop, and go on when it is back.
+    // A source topic is deleted, so the member is left without tasks.
     new_config.topics = topics(&[("t", 1, 4)]);
     broker.configure(new_config);
     let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
@@ -418,7 +421,8 @@ fn invalid_heartbeats_are_rejected() {
         Request { member_epoch: -3, ..good() },
         Request { member_epoch: 1, ..good() },
         subtopology(&|subtopology| subtopology.source_topic_regex = vec!["x.*".into()]),
-        // More than a record can hold, and small parts that take more memory than a replica gives one.
+        // A topology that is too large for one record, and so many small tags that a replica would exceed its
+        // memory limit for decoding a record.
         subtopology(&|subtopology| {
             subtopology.state_changelog_topics[0].name = "x".repeat(limits::RECORD_BYTES_MAX)
         }),
@@ -517,7 +521,8 @@ fn commit_is_validated_against_assignment_epoch_of_task() {
     assert_eq!(broker.commit_with_version(commit("a", 3), 9), ErrorCode::STALE_MEMBER_EPOCH);
     assert_eq!(broker.commit_with_version(commit("b", 2), 9), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.commit_with_version(commit("", -1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
-    // Another joins and leaves: the epoch rises, and the member may commit what it has had all along.
+    // Another member joins and leaves, which bumps the epoch. `a` can still commit with its old epoch for a
+    // task that it has owned throughout.
     broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
     broker.streams_heartbeat(heartbeat("b", -1));
     broker.streams_heartbeat(heartbeat("a", 2));

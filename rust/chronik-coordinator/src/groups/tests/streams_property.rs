@@ -1,4 +1,5 @@
-//! Streams groups under any order of events: no task is processed twice, and in the end every task is processed once.
+//! Property test for streams groups under random sequences of events. No task may be active on two members at
+//! the same time, and eventually every task is active on exactly one member.
 
 use chronik_wire::messages::streams_common::TaskIds;
 use proptest::prelude::*;
@@ -6,15 +7,15 @@ use proptest::prelude::*;
 use super::streams::{TaskList, flatten_tasks, heartbeat, join_heartbeat, stateful_topology, streams_config};
 use super::*;
 
-/// What happens next, to the member of that number.
+/// A random event. The number identifies the member.
 #[derive(Debug, Clone, Copy)]
 enum Event {
     Join(u8),
     Heartbeat(u8),
-    /// The answer to a heartbeat gets lost.
+    /// The member sends a heartbeat, but the response is lost.
     ResponseLost(u8),
     Leave(u8),
-    /// The member is silent until it is out.
+    /// The member stops sending heartbeats until its session expires.
     Crash(u8),
     FailOver,
 }
@@ -31,8 +32,8 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// A member as Kafka Streams plays it: it gives up what it is no longer told to have, and says so with its next
-/// heartbeat.
+/// A member that behaves like Kafka Streams: it drops the tasks that are no longer in its assignment, and
+/// reports this in its next heartbeat.
 #[derive(Debug, Default, Clone)]
 struct Client {
     epoch: i32,
@@ -46,7 +47,7 @@ struct StreamsSimulation {
 }
 
 impl StreamsSimulation {
-    /// Two threads run in each process.
+    /// Returns the member's process id. Each process runs two members, which represent stream threads.
     fn process_id(member: u8) -> Option<String> {
         Some(format!("process {}", member / 2))
     }
@@ -87,7 +88,7 @@ impl StreamsSimulation {
                 client.active = response.active_tasks.unwrap_or_else(|| client.active.clone());
                 client.standby = response.standby_tasks.unwrap_or_else(|| client.standby.clone());
             }
-            // It gives up everything and joins again.
+            // The member was fenced or removed, so it drops all tasks and rejoins.
             ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => self.join(member),
             ErrorCode::GROUP_ID_NOT_FOUND => drop(self.clients.remove(&member)),
             other => panic!("{other:?}: {response:?}"),
@@ -145,7 +146,7 @@ proptest! {
                 }
                 Event::Crash(member) => {
                     simulation.clients.remove(&member);
-                    // Three heartbeats within a session of 45 s.
+                    // Let the 45 s session expire, while the other members send a heartbeat every 15 s.
                     for _ in 0..4 {
                         simulation.broker.advance(15_000);
                         for other in 0..4 {

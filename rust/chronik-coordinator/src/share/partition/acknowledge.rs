@@ -1,7 +1,7 @@
-//! What a member says of records it has, and what becomes of those it says nothing of.
+//! Handles acknowledgements, and releases records whose lock has expired or whose member has left.
 //!
-//! One call is taken as a whole or not at all. It counts once it is written down; until then the records are neither
-//! with the member nor to be had.
+//! The acknowledgements of one call are applied all together or not at all. They take effect when the
+//! coordinator has persisted them; until then the records can be neither acknowledged again nor acquired.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::Offset;
@@ -11,23 +11,23 @@ use super::window::{AcquisitionLock, InFlightWindow, Persisted, RecordRun, Recor
 use crate::share::delivery::DeliveryState;
 use crate::share::limits;
 
-/// What a member says of one record.
+/// A member's acknowledgement of one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AcknowledgeType {
-    /// There is no such record.
+    /// The offset has no record.
     Gap,
-    /// Done with it.
+    /// The record was processed successfully.
     Accept,
-    /// Somebody else may have it.
+    /// The record was not processed and may be delivered again.
     Release,
-    /// Nobody should have it.
+    /// The record cannot be processed and must not be delivered again.
     Reject,
-    /// Needs more time for it.
+    /// The member is still processing the record and renews its lock.
     Renew,
 }
 
 impl AcknowledgeType {
-    /// The type of Kafka's number.
+    /// Parses Kafka's numeric code.
     pub fn from_number(number: i8) -> Option<AcknowledgeType> {
         match number {
             0 => Some(AcknowledgeType::Gap),
@@ -40,27 +40,28 @@ impl AcknowledgeType {
     }
 }
 
-/// What a member says of neighbours.
+/// The acknowledgements of a range of consecutive offsets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acknowledgement {
-    /// The first of them.
+    /// The first offset.
     pub first: Offset,
-    /// The last of them.
+    /// The last offset, inclusive.
     pub last: Offset,
-    /// One for each, or one for all.
+    /// One type per offset, or a single type for the whole range.
     pub types: Vec<AcknowledgeType>,
 }
 
-/// How a call was taken.
+/// When a valid set of acknowledgements takes effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AcknowledgeOutcome {
-    /// Nothing has to be written down for it.
+    /// Immediately; nothing needs to be persisted.
     Done,
-    /// It counts with the write of this number.
+    /// When the state write with this number succeeds.
     AwaitingWrite(u64),
 }
 
-/// Takes what a member says. What has to be written down for it counts with write number `number`.
+/// Validates and applies a member's acknowledgements. Those that must be persisted become part of the write
+/// `write_number`.
 pub(super) fn acknowledge(
     window: &mut InFlightWindow,
     write_number: u64,
@@ -93,7 +94,8 @@ pub(super) fn acknowledge(
     Ok(if needs_write { AcknowledgeOutcome::AwaitingWrite(write_number) } else { AcknowledgeOutcome::Done })
 }
 
-/// Whether a member may say that.
+/// Checks that the ranges are well-formed, ascending and held by `member`, and that they cannot exceed the
+/// limit on runs. Offsets below the start of the window are ignored.
 fn validate(
     window: &InFlightWindow,
     member: &str,
@@ -128,7 +130,7 @@ fn validate(
     Ok(())
 }
 
-/// When the first member has held records for too long, on the broker clock.
+/// Returns the earliest expiry of an acquisition lock, on the broker clock.
 pub(super) fn next_deadline_ms(window: &InFlightWindow) -> Option<i64> {
     let locks = window.runs().filter_map(|(_, run)| match &run.state {
         RecordState::Acquired(lock) => Some(lock.expires_ms),
@@ -137,7 +139,7 @@ pub(super) fn next_deadline_ms(window: &InFlightWindow) -> Option<i64> {
     locks.min()
 }
 
-/// Takes back what those members have whose locks are meant. Says whether there was anything.
+/// Releases the records whose lock matches `should_release`. Returns whether there were any.
 pub(super) fn release_locks(
     window: &mut InFlightWindow,
     rules: &DeliveryRules,
@@ -159,7 +161,7 @@ pub(super) fn release_locks(
 }
 
 impl Acknowledgement {
-    /// Neighbours of which the same is said: first, exclusive end, what.
+    /// Splits the range into spans of one type each, as `(first offset, exclusive end, type)`.
     fn spans(&self) -> Vec<(i64, i64, AcknowledgeType)> {
         if let [only] = self.types[..] {
             return vec![(self.first.0, self.last.0 + 1, only)];
@@ -176,7 +178,7 @@ impl Acknowledgement {
 }
 
 impl DeliveryRules {
-    /// What becomes of a record; `None` if it stays with its member.
+    /// Returns the state that an acknowledgement leads to, or `None` if the member keeps the record.
     fn target_state(&self, kind: AcknowledgeType, delivery_count: i16) -> Option<DeliveryState> {
         match kind {
             AcknowledgeType::Accept => Some(DeliveryState::Acknowledged),
@@ -186,7 +188,7 @@ impl DeliveryRules {
         }
     }
 
-    /// What becomes of a record that nobody is done with.
+    /// Returns the state of a released record: available, or archived if it has reached the delivery limit.
     fn state_after_release(&self, delivery_count: i16) -> DeliveryState {
         if delivery_count >= self.delivery_count_max {
             DeliveryState::Archived

@@ -1,8 +1,8 @@
-//! Who gets what: records that nobody has, up to what a fetch wants and the rules allow.
+//! Acquires available records for a fetch, within the limits of the request and of the group.
 //!
-//! Whole batches of the log stay together, since a batch travels as it is stored, unless the member wants to be strict.
-//! Records that were delivered often already are handed out in ever smaller portions, so that one that no consumer can
-//! digest does not use up the deliveries of its neighbours.
+//! A log batch is sent as it is stored, so it is acquired as a whole unless the member uses
+//! [`AcquireMode::RecordLimit`]. Records with a high delivery count are redelivered in smaller and smaller
+//! groups, so that a poison record does not use up the delivery attempts of the records next to it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,58 +13,60 @@ use super::DeliveryRules;
 use super::window::{AcquisitionLock, InFlightWindow, Persisted, RecordRun, RecordState};
 use crate::share::limits;
 
-/// How strictly a fetch is held to the number of records it wants.
+/// How strictly the record limit of a fetch is enforced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AcquireMode {
-    /// The last batch of the log is taken whole.
+    /// The last log batch is acquired as a whole, even if that exceeds the limit.
     BatchOptimized,
-    /// Not one record more.
+    /// The limit is never exceeded.
     RecordLimit,
 }
 
-/// What a member wants to have.
+/// The parameters of a member's fetch.
 #[derive(Debug, Clone)]
 pub struct AcquireRequest {
-    /// Who.
+    /// The member ID.
     pub member: Arc<str>,
-    /// How many records.
+    /// The maximum number of records to acquire; see `mode`.
     pub records_max: i64,
-    /// From how many records on a range of acquired records ends with a batch of the log.
+    /// The preferred number of records in an [`AcquiredRange`]. A range that has reached this size ends at
+    /// the next log batch boundary.
     pub batch_size: i64,
-    /// How strictly.
+    /// How strictly `records_max` is enforced.
     pub mode: AcquireMode,
 }
 
-/// A batch of the log that was read.
+/// The offsets of one batch that was read from the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogBatchRange {
-    /// Its first offset.
+    /// The first offset.
     pub first: Offset,
-    /// Its last offset.
+    /// The last offset, inclusive.
     pub last: Offset,
-    /// Whether there is anything in it for a consumer: not if it is a marker, or of an aborted transaction.
+    /// Whether the batch may be delivered. False for transaction markers and for batches of aborted
+    /// transactions.
     pub deliverable: bool,
 }
 
-/// Records that a member has from now on.
+/// A range of records that a member has acquired.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AcquiredRange {
-    /// The first of them.
+    /// The first offset.
     pub first: Offset,
-    /// The last of them.
+    /// The last offset, inclusive.
     pub last: Offset,
-    /// How often each has been delivered, this time included.
+    /// The delivery count of each record, including this delivery.
     pub delivery_count: i16,
 }
 
-/// Where a fetch would have to read, if there is anything to be had.
+/// Returns the offset at which the next fetch should read, or `None` if nothing can be acquired.
 pub(super) fn next_fetch_offset(window: &InFlightWindow, rules: &DeliveryRules) -> Option<Offset> {
     let available = window.runs().find(|(_, run)| run.state == RecordState::Available);
     let new = (in_flight_capacity(window, rules) > 0).then_some(window.end());
     available.map(|(range, _)| range.start).or(new).map(Offset)
 }
 
-/// How many more records may be under way.
+/// Returns how many new records may be put in flight. The result is zero or negative if there is no capacity.
 fn in_flight_capacity(window: &InFlightWindow, rules: &DeliveryRules) -> i64 {
     if window.run_count() >= limits::RUNS_BEFORE_NEW_RECORDS_MAX {
         return 0;
@@ -72,7 +74,8 @@ fn in_flight_capacity(window: &InFlightWindow, rules: &DeliveryRules) -> i64 {
     rules.in_flight_records_max.saturating_sub(window.incomplete_records())
 }
 
-/// The member was never given what it acquired.
+/// Reverts an acquisition whose records never reached the member, including the increment of the delivery
+/// count.
 pub(super) fn undo_acquire(window: &mut InFlightWindow, member: &str, ranges: &[AcquiredRange]) {
     for range in ranges {
         window.update(range.first.0..range.last.0.saturating_add(1), |run| match &run.state {
@@ -86,20 +89,19 @@ pub(super) fn undo_acquire(window: &mut InFlightWindow, member: &str, ranges: &[
     }
 }
 
-/// A fetch that acquires records.
+/// The progress of one fetch that is acquiring records.
 pub(super) struct Acquisition<'a> {
     window: &'a mut InFlightWindow,
     rules: &'a DeliveryRules,
     request: &'a AcquireRequest,
     lock: AcquisitionLock,
-    /// How many more records it wants.
+    /// The number of records still to acquire; negative if a whole batch exceeded the limit.
     remaining: i64,
-    /// What it has got so far.
+    /// The ranges acquired so far.
     ranges: Vec<AcquiredRange>,
 }
 
 impl<'a> Acquisition<'a> {
-    /// Has nothing yet.
     pub(super) fn new(
         window: &'a mut InFlightWindow,
         rules: &'a DeliveryRules,
@@ -111,13 +113,14 @@ impl<'a> Acquisition<'a> {
         Acquisition { window, rules, request, lock, remaining: request.records_max, ranges: Vec::new() }
     }
 
-    /// Takes what may be had of batches that were read from offset `from` on.
+    /// Acquires records from `batches`, which were read starting at offset `from`. Gaps and undeliverable
+    /// batches are archived.
     pub(super) fn acquire_batches(mut self, from: Offset, batches: &[LogBatchRange]) -> Vec<AcquiredRange> {
         let mut offset = from.0.max(self.window.start());
         for batch in batches {
             let next = batch.last.0.saturating_add(1);
             let records = batch.first.0.max(offset)..next;
-            // Beyond the end there may only be what follows it without a gap.
+            // The window must stay contiguous, so stop if the read began beyond its end.
             if offset > self.window.end() || self.remaining <= 0 {
                 break;
             }
@@ -136,7 +139,7 @@ impl<'a> Acquisition<'a> {
         self.ranges
     }
 
-    /// There is nothing at these offsets that anybody could be given.
+    /// Archives offsets that have no deliverable record. Offsets that a member holds are left unchanged.
     fn archive(&mut self, offsets: Range<i64>) {
         self.window
             .update(offsets.clone(), |run| (run.state == RecordState::Available).then_some(RecordRun::GAP));
@@ -145,7 +148,7 @@ impl<'a> Acquisition<'a> {
         }
     }
 
-    /// Takes what may be had of a batch. Says whether to go on behind it.
+    /// Acquires the available records of one batch. Returns whether to continue with the next batch.
     fn acquire_batch(&mut self, records: Range<i64>) -> bool {
         let in_window = records.start..records.end.min(self.window.end());
         let available: Vec<(Range<i64>, i16)> = self
@@ -181,7 +184,7 @@ impl<'a> Acquisition<'a> {
         self.remaining > 0 && self.window.end() >= records.end
     }
 
-    /// How many of `available` records it takes.
+    /// Returns how many of `available` records the acquire mode allows this fetch to take.
     fn limit_length(&self, available: i64) -> i64 {
         match self.request.mode {
             AcquireMode::BatchOptimized => available,
@@ -215,9 +218,11 @@ impl<'a> Acquisition<'a> {
 }
 
 impl DeliveryRules {
-    /// How many of `length` neighbours are delivered together, and nothing with them, because they have been delivered
-    /// so often; `None` while there is no cause for that. From half of the deliveries on every one halves the portion,
-    /// and the last attempt is a record's own.
+    /// Returns how many of `length` consecutive records with this delivery count may be delivered in a fetch
+    /// of their own, or `None` if they are not throttled.
+    ///
+    /// Throttling starts at half of the delivery limit, but not below a count of 2, and each further delivery
+    /// halves the number again. If the limit is above 2, the last attempt delivers a single record.
     fn throttled_length(&self, delivery_count: i16, length: i64) -> Option<i64> {
         let throttle_from = (self.delivery_count_max + 1) / 2;
         let throttle_from = throttle_from.max(2);

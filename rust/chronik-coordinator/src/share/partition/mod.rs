@@ -1,11 +1,18 @@
-//! One share-partition at the leader of its partition: from which record on consumers are served, what was handed out
-//! to whom until when, and what the coordinator does not know yet.
+//! One share-partition on the partition leader: its start offset, the acquisition locks of its records, and
+//! the changes that the share coordinator has not persisted yet.
 //!
-//! The states of a record: free, held by a member (`acquire`), settled by what the member says or given back by time
-//! (`acknowledge`), written down (`write`), behind the start and forgotten. Calls come with the rules in force and with
-//! the broker clock.
+//! The life of a record:
 //!
-//! What must not happen here: reading a clock, waiting, knowing how records look or how a write is carried.
+//! 1. It is available until a member's fetch acquires and locks it (`acquire`).
+//! 2. The member acknowledges it (`acknowledge`). If the lock expires or the member leaves first, the record
+//!    becomes available again, or is archived if it has reached the delivery limit.
+//! 3. The new state is persisted (`write`), and only then does an acknowledgement take effect. If the write
+//!    fails, the member holds the record again.
+//! 4. When the record and all records before it are complete (acknowledged or archived), the start offset
+//!    moves past it and it is dropped from memory.
+//!
+//! The caller passes in the current [`DeliveryRules`] and the broker clock. This module must not read a
+//! clock, block, parse records or send writes.
 
 mod acknowledge;
 mod acquire;
@@ -25,18 +32,19 @@ pub use self::write::StateWrite;
 use self::write::WriteTracker;
 use super::delivery::{self, StateBatch};
 
-/// The rules of a group, as they are configured now.
+/// The current delivery configuration of a share group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DeliveryRules {
-    /// `share.record.lock.duration.ms`: how long a member may keep records.
+    /// `share.record.lock.duration.ms`: how long an acquisition lock lasts.
     pub lock_duration_ms: i64,
-    /// `share.delivery.count.limit`: how often a record is delivered before it is given up.
+    /// `share.delivery.count.limit`: the number of deliveries after which a released record is archived.
     pub delivery_count_max: i16,
-    /// `share.partition.max.record.locks`: records of one partition that are not done.
+    /// `share.partition.max.record.locks`: the number of incomplete records at which a share-partition stops
+    /// acquiring new ones.
     pub in_flight_records_max: i64,
 }
 
-/// The deliveries of one partition to one group.
+/// The delivery state of one partition for one share group.
 #[derive(Debug, Clone)]
 pub struct SharePartition {
     window: InFlightWindow,
@@ -44,8 +52,8 @@ pub struct SharePartition {
 }
 
 impl SharePartition {
-    /// Takes over where the coordinator's state ends. Records it says nothing of between others were handed out and
-    /// came to no end; nobody has them now.
+    /// Restores a share-partition from the coordinator's persisted state. Offsets before or between the
+    /// batches have no persisted outcome, so they become available with a delivery count of 0.
     pub fn load(start: Offset, batches: &[StateBatch]) -> SharePartition {
         let mut window = InFlightWindow::new(start.0);
         for batch in delivery::merge_batches(&[], batches, start) {
@@ -58,47 +66,48 @@ impl SharePartition {
         SharePartition { window, writes: WriteTracker::new(start.0) }
     }
 
-    /// The first record that is not done.
+    /// Returns the start offset: the first record that is not complete.
     pub fn start(&self) -> Offset {
         Offset(self.window.start())
     }
 
-    /// The record after the last that was handed out.
+    /// Returns the exclusive end of the tracked offsets. New records are acquired from here on.
     pub fn end(&self) -> Offset {
         Offset(self.window.end())
     }
 
-    /// Records that were handed out and are not done, those that may be had again included.
+    /// Returns the number of incomplete records between start and end, including those available for
+    /// redelivery.
     pub fn in_flight_records(&self) -> i64 {
         self.window.incomplete_records()
     }
 
-    /// How many different things are remembered: the measure of memory.
+    /// Returns the number of runs (ranges of records in the same state), which determines the memory use.
     pub fn run_count(&self) -> usize {
         self.window.run_count()
     }
 
-    /// Whether a member has any record.
+    /// Whether any record is locked by a member or has an acknowledgement that is not yet persisted.
     pub fn has_acquired_records(&self) -> bool {
         self.window
             .runs()
             .any(|(_, run)| matches!(run.state, RecordState::Acquired(_) | RecordState::Acknowledging { .. }))
     }
 
-    /// The log begins at `log_start` now: what was before it is gone, whoever had it.
+    /// Drops all records below `log_start`, including those that members hold.
     pub fn on_log_start(&mut self, log_start: Offset) {
         self.window.advance_start(log_start.0);
         self.window.drop_complete_prefix();
     }
 
-    /// Where a fetch would have to read; `None` if there is nothing to be had: every record under way is with somebody,
-    /// and there are as many as the rules allow.
+    /// Returns the offset at which the next fetch should read. Returns `None` if no record is available for
+    /// redelivery and there is no capacity for new records.
     pub fn next_fetch_offset(&self, rules: &DeliveryRules) -> Option<Offset> {
         acquire::next_fetch_offset(&self.window, rules)
     }
 
-    /// Hands out what was read from offset `from` on, in the order of the log. What lies between the batches was
-    /// compacted away.
+    /// Acquires records from `batches`, which were read in log order starting at offset `from`. Gaps between
+    /// the batches were removed by compaction and are archived.
     pub fn acquire(
         &mut self,
         request: &AcquireRequest,
@@ -110,16 +119,20 @@ impl SharePartition {
         Acquisition::new(&mut self.window, rules, request, now_ms).acquire_batches(from, batches)
     }
 
-    /// The member was never given what it acquired: it may be had by others, and this time does not count.
+    /// Reverts an acquisition whose records never reached the member. They become available again, and the
+    /// delivery is not counted.
     pub fn undo_acquire(&mut self, member: &str, ranges: &[AcquiredRange]) {
         acquire::undo_acquire(&mut self.window, member, ranges);
     }
 
-    /// Takes what a member says. The calls' ranges must be in order.
+    /// Applies a member's acknowledgements, whose ranges must be in ascending order.
     ///
     /// # Errors
-    /// INVALID_RECORD_STATE: the member does not have one of the records, or has spoken of it already. INVALID_REQUEST:
-    /// records that were never handed out, or another number of types than of records. Nothing has changed.
+    /// - `INVALID_RECORD_STATE`: the member does not hold one of the records, or has already acknowledged it.
+    /// - `INVALID_REQUEST`: a range is empty or extends beyond the end offset, the number of types does not
+    ///   match the range, or the limit on runs would be exceeded.
+    ///
+    /// On error, nothing has changed.
     pub fn acknowledge(
         &mut self,
         member: &str,
@@ -137,38 +150,39 @@ impl SharePartition {
         )
     }
 
-    /// The member has gone: what it has may be had again. Says whether it had anything.
+    /// Releases all records of a member that has left. Returns whether it held any.
     pub fn release(&mut self, member: &str, rules: &DeliveryRules) -> bool {
         acknowledge::release_locks(&mut self.window, rules, |lock| *lock.member == *member)
     }
 
-    /// Time has passed: takes back what members have held for too long. Says whether there was anything.
+    /// Releases the records whose lock has expired at `now_ms`. Returns whether there were any.
     pub fn expire_locks(&mut self, rules: &DeliveryRules, now_ms: i64) -> bool {
         acknowledge::release_locks(&mut self.window, rules, |lock| lock.expires_ms <= now_ms)
     }
 
-    /// When [`SharePartition::expire_locks`] has something to do next, on the broker clock.
+    /// Returns when [`SharePartition::expire_locks`] should be called next, on the broker clock.
     pub fn next_deadline_ms(&self) -> Option<i64> {
         acknowledge::next_deadline_ms(&self.window)
     }
 
-    /// What is to be written now; `None` if there is nothing, or a write is under way.
+    /// Starts the next state write. Returns `None` if there are no changes or a write is already in flight.
     pub fn take_write(&mut self) -> Option<StateWrite> {
         self.writes.take(&mut self.window)
     }
 
-    /// The write under way is done, or could not be done. What was to count with it counts, or is with its members
-    /// again; their time goes on. Says whether there may be more to be had than before.
+    /// Completes the in-flight write. If it succeeded, its acknowledgements take effect; otherwise the
+    /// records return to their members with the original lock deadlines. Returns whether more records may now
+    /// be acquirable.
     pub fn on_write_complete(&mut self, succeeded: bool) -> bool {
         self.writes.on_write_complete(&mut self.window, succeeded)
     }
 
-    /// The number of the write under way.
+    /// Returns the number of the in-flight write, if there is one.
     pub fn in_flight_write(&self) -> Option<u64> {
         self.writes.in_flight_number()
     }
 
-    /// Whether there is anything the coordinator does not know and no write under way tells it.
+    /// Whether there are changes that are neither persisted nor part of the in-flight write.
     pub fn has_unwritten_changes(&self) -> bool {
         self.writes.has_unwritten_changes(&self.window)
     }

@@ -1,4 +1,5 @@
-//! Deliveries: one rule after the other, and at random against a table of records.
+//! Tests of [`SharePartition`]: one test per delivery rule, and random event sequences checked against a
+//! per-record model.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,7 +42,7 @@ fn batch(first: i64, last: i64, state: DeliveryState, delivery_count: i16) -> St
 }
 
 impl SharePartition {
-    /// Acquires from a log of batches of ten records.
+    /// Acquires records from a log in which every batch has ten records.
     fn fetch(&mut self, member: &str, records_max: i64, now_ms: i64) -> Vec<AcquiredRange> {
         let Some(from) = self.next_fetch_offset(&RULES) else { return Vec::new() };
         let first = from.0 / 10 * 10;
@@ -59,7 +60,7 @@ impl SharePartition {
         self.acknowledge(member, &[acknowledgement], &RULES, now_ms)
     }
 
-    /// Writes what there is to write.
+    /// Starts the next write and completes it successfully.
     fn flush(&mut self) -> StateWrite {
         let write = self.take_write().expect("something to write");
         self.on_write_complete(true);
@@ -77,7 +78,7 @@ fn members_acquire_disjoint_records_in_whole_batches_unless_limited() {
     assert_eq!(share.acquire(&strict, Offset(30), &log, &RULES, 0), [acquired(30, 32, 1)]);
     assert_eq!(share.acquire(&strict, Offset(33), &log, &RULES, 0), [acquired(33, 35, 1)]);
     assert_eq!((share.start(), share.end(), share.in_flight_records()), (Offset(0), Offset(36), 36));
-    // Handing out is not written down.
+    // Acquisitions are not persisted.
     assert_eq!(share.take_write(), None);
 }
 
@@ -101,7 +102,7 @@ fn accepted_records_advance_the_start_offset_once_persisted() {
     let write = share.take_write().expect("the acknowledgement");
     assert_eq!(write, StateWrite { number: 1, start: Offset(5), complete_count: 0, batches: vec![] });
     assert_eq!(share.start(), Offset(0), "unchanged until the write succeeds");
-    // Said again, or of a record of somebody else, it is refused; what gathers meanwhile has the next number.
+    // A duplicate acknowledgement and one from another member are rejected. A valid one joins the next write.
     let again = share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0);
     assert_eq!(again, Err(ErrorCode::INVALID_RECORD_STATE));
     let by_other_member = share.ack("two", ack_range(5, 5, AcknowledgeType::Accept), 0);
@@ -116,7 +117,7 @@ fn accepted_records_advance_the_start_offset_once_persisted() {
     let write = share.flush();
     let rejected = batch(7, 8, DeliveryState::Archived, 1);
     assert_eq!(write, StateWrite { number: 2, start: Offset(5), complete_count: 2, batches: vec![rejected] });
-    // Of what lies before the start nothing is to be said any more, and nobody minds if it is.
+    // Acknowledgements below the start offset are ignored without an error.
     assert_eq!(share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0), Ok(AcknowledgeOutcome::Done));
     assert_eq!(
         share.ack("one", ack_range(9, 10, AcknowledgeType::Accept), 0),
@@ -138,7 +139,7 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
     assert_eq!((write.complete_count, &write.batches[..]), (8, &batches[..]));
     let log = [log_batch(0, 9)];
     for count in 2..=5_i16 {
-        // From the third delivery on they come one by one.
+        // From the fourth delivery on, the records are delivered one at a time.
         for range in if count <= 3 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
             let from = share.next_fetch_offset(&RULES).expect("a record is available");
             let got = share.acquire(&request("two", 100), from, &log, &RULES, 0);
@@ -176,7 +177,7 @@ fn failed_write_returns_records_to_their_member() {
     share.fetch("one", 10, 0);
     share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("the member holds the records");
     share.take_write().expect("the acknowledgement");
-    // Its time runs on, and has no effect while the write is under way.
+    // The lock deadline passes, but the lock cannot expire while the write is in flight.
     assert!(!share.expire_locks(&RULES, 30_000));
     share.on_write_complete(false);
     assert_eq!((share.start(), share.take_write()), (Offset(0), None));
@@ -217,7 +218,7 @@ fn undeliverable_batches_and_compaction_gaps_are_archived() {
     assert_eq!(share.start(), Offset(5));
     let write = share.flush();
     assert_eq!((write.start, write.complete_count), (Offset(5), 10));
-    // Compacted after they were handed out: whoever has them says so, or the next one who reads finds it out.
+    // Records that are compacted after their delivery are archived when the next fetch finds the gap.
     share.release("one", &RULES);
     share.acquire(&request("two", 100), Offset(5), &[log_batch(22, 24)], &RULES, 0);
     assert_eq!((share.start(), share.end()), (Offset(22), Offset(25)));
@@ -277,7 +278,7 @@ fn run_count_grows_with_state_changes_and_is_bounded() {
         last: Offset(first + count - 1),
         types: (first..first + count).map(kind).collect(),
     };
-    // The first stays with its member, so that nothing is left behind.
+    // Offset 0 stays acquired, so that the start offset cannot advance and drop runs.
     let too_many = share.acknowledge("one", &[alternating_acks(1, limits::RUNS_MAX as i64)], &rules, 0);
     assert_eq!(too_many, Err(ErrorCode::INVALID_REQUEST));
     share.acknowledge("one", &[alternating_acks(1, runs - 3)], &rules, 0).expect("within the run limit");
@@ -293,7 +294,7 @@ fn run_count_grows_with_state_changes_and_is_bounded() {
     assert_eq!(share.run_count(), 1);
 }
 
-/// What happens next. Numbers choose a member, a place or a kind.
+/// A random event. `member` and `kind` are indexes into `MEMBERS` and `KINDS`.
 #[derive(Debug, Clone)]
 enum Event {
     Fetch {
@@ -310,7 +311,7 @@ enum Event {
     },
     Write,
     Written(bool),
-    /// It is written, but nobody hears of it.
+    /// The coordinator persists the write, but the leader sees a failure.
     WriteResponseLost,
     Leave(usize),
     Wait(i64),
@@ -337,7 +338,8 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
     proptest::collection::vec(event, 1..150)
 }
 
-/// A log of batches; those that are not deliverable are markers or aborted, what is between was compacted away.
+/// Generates a log. Undeliverable batches represent markers and aborted transactions, and gaps represent
+/// compaction.
 fn log() -> impl Strategy<Value = Vec<LogBatchRange>> {
     let batch = (0_i64..3, 1_i64..7, prop_oneof![5 => Just(true), 1 => Just(false)]);
     proptest::collection::vec(batch, 1..20).prop_map(|batches| {
@@ -362,21 +364,21 @@ const KINDS: [AcknowledgeType; 5] = [
 const TIGHT_RULES: DeliveryRules =
     DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 3, in_flight_records_max: 20 };
 
-/// What a table of records says: who has each, and which are done for sure.
+/// The expected state of each record, by offset.
 #[derive(Debug, Default)]
 struct Model {
     locks: BTreeMap<i64, (usize, i64)>,
     delivery_counts: BTreeMap<i64, i16>,
-    /// Settled, with the number of the write and whether for good.
+    /// Acknowledgements that await their write, as `(write number, is final, member, lock expiry)`.
     acknowledging: BTreeMap<i64, (u64, bool, usize, i64)>,
-    /// A member was told that it is done.
+    /// Offsets whose final acknowledgement was confirmed to the member.
     confirmed: std::collections::BTreeSet<i64>,
 }
 
 struct Simulation {
     log: Vec<LogBatchRange>,
     share: SharePartition,
-    /// The coordinator's state.
+    /// The coordinator's start offset and state batches.
     persisted: (Offset, Vec<StateBatch>),
     in_flight_write: Option<StateWrite>,
     model: Model,
@@ -527,7 +529,7 @@ impl Simulation {
         self.model.locks.retain(|_, (_, until_ms)| *until_ms > now_ms);
     }
 
-    /// The table and the runs say the same of everybody who has something.
+    /// Checks the invariants of the window, and that its locks match the model.
     fn check_invariants(&self) {
         let mut locks = BTreeMap::new();
         let mut previous: Option<(i64, super::window::RecordRun)> = None;
@@ -560,7 +562,7 @@ impl Simulation {
             first.is_none_or(|(_, run)| !matches!(run.state, RecordState::Complete(_))),
             "the first run is incomplete"
         );
-        // Whatever a member was told is done is so in the coordinator's state.
+        // Every acknowledgement that was confirmed to a member is in the coordinator's state.
         for offset in &self.model.confirmed {
             let done = *offset < self.persisted.0.0
                 || self.persisted.1.iter().any(|state_batch| {
@@ -575,8 +577,9 @@ impl Simulation {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
-    /// No record is with two members at a time, nobody is given what a member was told is done, whatever is written or
-    /// lost; and in the end every record is delivered and done.
+    /// No record is held by two members simultaneously, and no record is redelivered after its final
+    /// acknowledgement was confirmed, even with failed writes and crashes. Every record is eventually
+    /// completed.
     #[test]
     fn share_partition_matches_a_per_record_model(log in log(), events in events()) {
         let share = SharePartition::load(Offset(0), &[]);

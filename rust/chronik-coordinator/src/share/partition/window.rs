@@ -1,7 +1,9 @@
-//! The records under way, as runs of neighbours to which the same has happened.
+//! The in-flight records of a share-partition, run-length encoded. A run is a range of consecutive offsets in
+//! the same state.
 //!
-//! Owns that the runs cover the window without gap or overlap and that equal neighbours are one run, so that memory
-//! goes with what differs and not with how many records there are. Knows no rule of delivery.
+//! The runs cover the window without gaps or overlaps, and equal adjacent runs are merged, so memory use
+//! depends on the number of state changes and not on the number of records. This module contains no delivery
+//! rules.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,37 +11,39 @@ use std::sync::Arc;
 
 use crate::share::delivery::DeliveryState;
 
-/// A member's hold on records, until it is done with them or the time is over.
+/// A member's exclusive claim on records, which lasts until it acknowledges them or the lock expires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct AcquisitionLock {
     pub(super) member: Arc<str>,
-    /// On the broker clock.
+    /// The expiry time, on the broker clock.
     pub(super) expires_ms: i64,
 }
 
-/// What is so of a record now.
+/// The in-memory state of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RecordState {
-    /// Nobody has it.
+    /// Any member may acquire the record.
     Available,
-    /// A member has it.
+    /// A member holds the lock.
     Acquired(AcquisitionLock),
-    /// Its member has said what is to become of it, which counts once write number `write` is done.
+    /// The member has acknowledged the record. It moves to `target` when the write numbered `write` succeeds;
+    /// the lock is kept in case the write fails.
     Acknowledging { lock: AcquisitionLock, target: DeliveryState, write: u64 },
-    /// Never to be delivered again.
+    /// Acknowledged or archived; never delivered again.
     Complete(DeliveryState),
 }
 
-/// Whether the coordinator knows. Means nothing while a member has the record: that is not written down.
+/// Whether the coordinator has persisted a run's state. Meaningless while a member holds the records, because
+/// acquisitions are not persisted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Persisted {
     No,
-    /// Write number so and so says it.
+    /// The state is part of the in-flight write with this number.
     Writing(u64),
     Yes,
 }
 
-/// Neighbours to which the same has happened.
+/// The state shared by a range of consecutive records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct RecordRun {
     pub(super) state: RecordState,
@@ -48,18 +52,18 @@ pub(super) struct RecordRun {
 }
 
 impl RecordRun {
-    /// Records that were never delivered, of which there is nothing to tell.
+    /// Records that have never been delivered, for which nothing needs to be persisted.
     pub(super) const NEW: RecordRun =
         RecordRun { state: RecordState::Available, delivery_count: 0, persisted: Persisted::Yes };
 
-    /// Records that are no more, or never were; the coordinator is to know.
+    /// Offsets without a deliverable record. They are archived, which must still be persisted.
     pub(super) const GAP: RecordRun = RecordRun {
         state: RecordState::Complete(DeliveryState::Archived),
         delivery_count: 0,
         persisted: Persisted::No,
     };
 
-    /// Whether the records are done, or will be with write number `write`.
+    /// Whether the records are complete, or will be when the write numbered `write` has succeeded.
     pub(super) fn is_complete_after_write(&self, write: u64) -> bool {
         match &self.state {
             RecordState::Complete(_) => true,
@@ -71,17 +75,17 @@ impl RecordRun {
     }
 }
 
-/// The runs from `start` to `end`, which is exclusive.
+/// The runs from `start` to the exclusive `end`.
 #[derive(Debug, Clone)]
 pub(super) struct InFlightWindow {
     start: i64,
     end: i64,
-    /// By first offset, with the exclusive end.
+    /// Keyed by first offset. The value is the exclusive end and the state.
     runs: BTreeMap<i64, (i64, RecordRun)>,
 }
 
 impl InFlightWindow {
-    /// An empty window.
+    /// Creates an empty window at `start`.
     pub(super) fn new(start: i64) -> InFlightWindow {
         InFlightWindow { start, end: start, runs: BTreeMap::new() }
     }
@@ -94,27 +98,26 @@ impl InFlightWindow {
         self.end
     }
 
-    /// How many runs there are.
     pub(super) fn run_count(&self) -> usize {
         self.runs.len()
     }
 
-    /// All runs in order.
+    /// Iterates over all runs in offset order.
     pub(super) fn runs(&self) -> impl Iterator<Item = (Range<i64>, &RecordRun)> {
         self.runs.iter().map(|(first, (end, run))| (*first..*end, run))
     }
 
-    /// The runs of records that are not done.
+    /// Iterates over the runs that are not complete.
     pub(super) fn incomplete_runs(&self) -> impl Iterator<Item = (Range<i64>, &RecordRun)> {
         self.runs().filter(|(_, run)| !matches!(run.state, RecordState::Complete(_)))
     }
 
-    /// How many records are not done.
+    /// Counts the records that are not complete.
     pub(super) fn incomplete_records(&self) -> i64 {
         self.incomplete_runs().map(|(range, _)| range.end - range.start).sum()
     }
 
-    /// The runs that have something in `range`, cut to it.
+    /// Iterates over the runs that overlap `range`, clipped to it.
     pub(super) fn runs_in(&self, range: Range<i64>) -> impl Iterator<Item = (Range<i64>, &RecordRun)> {
         let before = self.runs.range(..range.start).next_back().filter(|(_, (end, _))| *end > range.start);
         let from = before.map_or(range.start, |(first, _)| *first);
@@ -122,7 +125,8 @@ impl InFlightWindow {
         overlapping.map(move |(first, (end, run))| ((*first).max(range.start)..(*end).min(range.end), run))
     }
 
-    /// Changes the runs in `range`, or leaves those alone for which there is nothing new.
+    /// Replaces each run within `range` with the result of `update`, or keeps it if that is `None`. Runs are
+    /// split at the bounds of `range` and merged again afterwards.
     pub(super) fn update(
         &mut self,
         range: Range<i64>,
@@ -142,7 +146,7 @@ impl InFlightWindow {
         self.merge_around(range);
     }
 
-    /// Adds a run at the end.
+    /// Extends the window to `end` with `run`. Does nothing if the window already reaches `end`.
     pub(super) fn extend(&mut self, end: i64, run: RecordRun) {
         if end > self.end {
             let first = std::mem::replace(&mut self.end, end);
@@ -151,7 +155,8 @@ impl InFlightWindow {
         }
     }
 
-    /// Forgets everything below `start`. A window that lies below it altogether begins there anew.
+    /// Drops everything below `start`. A window that lies entirely below it becomes an empty window at
+    /// `start`.
     pub(super) fn advance_start(&mut self, start: i64) {
         if start <= self.start {
             return;
@@ -162,7 +167,7 @@ impl InFlightWindow {
         self.end = self.end.max(start);
     }
 
-    /// Leaves behind what is done.
+    /// Advances the start to the first record that is not complete.
     pub(super) fn drop_complete_prefix(&mut self) {
         let start = self.incomplete_runs().next().map_or(self.end, |(range, _)| range.start);
         self.advance_start(start);

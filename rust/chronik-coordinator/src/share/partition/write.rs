@@ -1,49 +1,49 @@
-//! What the coordinator is told: everything it does not know yet, one write at a time.
+//! Builds the state writes that a share-partition sends to its coordinator.
 //!
-//! While a write is under way what happens next gathers for the one after it, so that many calls cost one record of the
-//! coordinator's log. The writes are numbered; a call counts when the write with its number does.
+//! Only one write is in flight at a time. Changes made in the meantime are collected for the next one, so
+//! that many acknowledgements cost a single record in the coordinator's log. Writes are numbered, and an
+//! acknowledgement takes effect when the write with its number succeeds.
 
 use chronik_wire::types::Offset;
 
 use super::window::{InFlightWindow, Persisted, RecordRun, RecordState};
 use crate::share::delivery::{DeliveryState, StateBatch};
 
-/// One write.
+/// The changes to send to the share coordinator in one write.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StateWrite {
-    /// Its number.
+    /// The sequence number of the write, starting at 1.
     pub number: u64,
-    /// The first record that is not done once this is written.
+    /// The start offset after this write: the first record that is not complete.
     pub start: Offset,
-    /// How many records from there on are done.
+    /// The number of complete records at or after `start`.
     pub complete_count: i64,
-    /// What is new of records from there on.
+    /// The changed delivery states at or after `start`.
     pub batches: Vec<StateBatch>,
 }
 
-/// What the coordinator knows and is being told.
+/// Tracks the persisted start offset and the in-flight write.
 #[derive(Debug, Clone)]
 pub(super) struct WriteTracker {
-    /// The start that the coordinator knows.
+    /// The start offset that the coordinator has persisted.
     persisted_start: i64,
-    /// The number that the next write will have.
+    /// The number of the next write.
     next: u64,
-    /// The write under way, and the start it tells.
+    /// The number and start offset of the in-flight write.
     in_flight: Option<(u64, i64)>,
 }
 
 impl WriteTracker {
-    /// Begins with a start that the coordinator knows.
     pub(super) fn new(persisted_start: i64) -> WriteTracker {
         WriteTracker { persisted_start, next: 1, in_flight: None }
     }
 
-    /// The number that the next write will have.
+    /// Returns the number that the next write will have.
     pub(super) fn next_number(&self) -> u64 {
         self.next
     }
 
-    /// What is to be written now; `None` if there is nothing, or a write is under way.
+    /// Starts the next write. Returns `None` if there are no changes or a write is already in flight.
     pub(super) fn take(&mut self, window: &mut InFlightWindow) -> Option<StateWrite> {
         if self.in_flight.is_some() || !self.has_unwritten_changes(window) {
             return None;
@@ -71,8 +71,9 @@ impl WriteTracker {
         Some(StateWrite { number, start: Offset(start), complete_count, batches })
     }
 
-    /// The write under way is done, or could not be done. What was to count with it counts, or is with its members
-    /// again; their time goes on. Says whether there may be more to be had than before.
+    /// Completes the in-flight write. If it succeeded, its acknowledgements take effect; otherwise the
+    /// records return to their members with the original lock deadlines. Returns whether more records may now
+    /// be acquirable.
     pub(super) fn on_write_complete(&mut self, window: &mut InFlightWindow, succeeded: bool) -> bool {
         let Some((number, start)) = self.in_flight.take() else { return false };
         let mut released_any = false;
@@ -101,12 +102,12 @@ impl WriteTracker {
         released_any || succeeded
     }
 
-    /// The number of the write under way.
+    /// Returns the number of the in-flight write, if there is one.
     pub(super) fn in_flight_number(&self) -> Option<u64> {
         self.in_flight.map(|(number, _)| number)
     }
 
-    /// Whether there is anything the coordinator does not know and no write under way tells it.
+    /// Whether there are changes that are neither persisted nor part of the in-flight write.
     pub(super) fn has_unwritten_changes(&self, window: &InFlightWindow) -> bool {
         let number = self.next;
         let sent_start = self.in_flight.map_or(self.persisted_start, |(_, start)| start);
@@ -120,14 +121,15 @@ impl WriteTracker {
 }
 
 impl RecordState {
-    /// What is so of a record in that state that nobody has.
+    /// Converts a persisted state to the state of a record that no member holds.
     pub(super) fn from_delivery_state(state: DeliveryState) -> RecordState {
         if state.is_final() { RecordState::Complete(state) } else { RecordState::Available }
     }
 }
 
 impl RecordRun {
-    /// The state to be told, unless the coordinator knows it or there is none yet.
+    /// Returns the state to include in the next write. Returns `None` if the state is already persisted or
+    /// being written, or if a member holds the records.
     fn state_to_persist(&self) -> Option<DeliveryState> {
         match (&self.state, self.persisted) {
             (RecordState::Acknowledging { target, .. }, _) => Some(*target),

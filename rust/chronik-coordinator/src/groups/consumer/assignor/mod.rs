@@ -1,5 +1,5 @@
-//! Server-side assignors: who shall have which partitions. Pure functions of subscriptions, topics and former targets,
-//! blind to racks, as Kafka's are by default.
+//! The server-side assignors of consumer groups. Each is a pure function from subscriptions, partition counts
+//! and previous targets to a new target assignment. Like Kafka's default assignors, they ignore racks.
 
 mod range;
 mod uniform;
@@ -11,30 +11,30 @@ use chronik_wire::types::TopicId;
 
 use crate::groups::partitions::Partitions;
 
-/// What an assignor goes by.
+/// The subscriptions and topic metadata from which an assignor computes the target assignment.
 #[derive(Debug, Default)]
 pub(crate) struct AssignorInput {
-    /// The members, by id.
+    /// The members' subscriptions, by member id.
     pub(crate) members: BTreeMap<Arc<str>, MemberSubscription>,
-    /// How many partitions each topic has that anybody wants.
+    /// The partition count of every topic that a member subscribes to.
     pub(crate) partition_counts: BTreeMap<TopicId, i32>,
 }
 
-/// What one member wants, and what it had.
+/// One member's subscription and previous target assignment.
 #[derive(Debug, Default)]
 pub(crate) struct MemberSubscription {
-    /// Its static id.
+    /// The instance id of a static member.
     pub(crate) instance_id: Option<String>,
-    /// The topics it wants.
+    /// The subscribed topics that exist.
     pub(crate) topics: BTreeSet<TopicId>,
-    /// Its former target.
     pub(crate) previous_target: Partitions,
 }
 
-/// What each member shall have. Every partition that somebody wants has exactly one owner.
+/// The target assignment, by member id. Every partition of a subscribed topic is assigned to exactly one
+/// member.
 pub(crate) type Targets = BTreeMap<Arc<str>, Partitions>;
 
-/// The assignor of that name; `None` if there is no such assignor.
+/// Returns the assignor with this name, or `None` if there is none.
 pub(crate) fn by_name(name: &str) -> Option<fn(&AssignorInput) -> Targets> {
     match name {
         "range" => Some(range::assign),
@@ -44,7 +44,7 @@ pub(crate) fn by_name(name: &str) -> Option<fn(&AssignorInput) -> Targets> {
 }
 
 impl AssignorInput {
-    /// The members that want a topic, by id.
+    /// Returns the ids of the members that subscribe to `topic`, in sorted order.
     fn subscribers(&self, topic: TopicId) -> impl Iterator<Item = &Arc<str>> {
         self.members
             .iter()
@@ -52,21 +52,22 @@ impl AssignorInput {
             .map(|(id, _)| id)
     }
 
-    /// Whether all members want the same topics.
+    /// Whether all members subscribe to the same topics.
     fn is_homogeneous(&self) -> bool {
         let mut members = self.members.values();
         let first = members.next();
         members.all(|subscription| Some(&subscription.topics) == first.map(|first| &first.topics))
     }
 
-    /// All partitions of all topics, in order.
+    /// Returns all partitions of all topics, in order.
     fn partitions(&self) -> impl Iterator<Item = (TopicId, i32)> + '_ {
         self.partition_counts
             .iter()
             .flat_map(|(topic, count)| (0..*count).map(move |partition| (*topic, partition)))
     }
 
-    /// A former partition that the member may keep: it wants the topic and the topic has the partition.
+    /// Whether a member may keep a partition of its previous target: it still subscribes to the topic, and
+    /// the partition exists.
     fn may_keep(&self, subscription: &MemberSubscription, topic: TopicId, partition: i32) -> bool {
         let count = self.partition_counts.get(&topic).copied().unwrap_or(0);
         subscription.topics.contains(&topic) && (0..count).contains(&partition)
@@ -78,7 +79,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A member's id, the topics it wants and the partitions it had.
+    /// A member id, its subscribed topics and its previous target.
     type MemberRow<'a> = (&'a str, &'a [u128], &'a [(u128, i32)]);
 
     pub(super) fn build_input(members: &[MemberRow<'_>], counts: &[(u128, i32)]) -> AssignorInput {
@@ -129,7 +130,7 @@ mod tests {
         )
     }
 
-    /// Every partition somebody wants has one owner, who wants it.
+    /// Asserts that every partition of a subscribed topic is assigned to exactly one of its subscribers.
     fn assert_valid_assignment(input: &AssignorInput, targets: &Targets) {
         let mut owners: BTreeMap<(TopicId, i32), usize> = BTreeMap::new();
         assert_eq!(targets.keys().collect::<Vec<_>>(), input.members.keys().collect::<Vec<_>>());

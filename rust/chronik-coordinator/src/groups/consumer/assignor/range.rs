@@ -1,16 +1,15 @@
-//! `range`: each topic's partitions in as many runs as it has subscribers, of lengths that differ by one at most.
-//! Topics with as many partitions and the same subscribers are cut alike, so that equal keys of both meet at one
-//! member.
+//! The `range` assignor, which splits each topic into one contiguous range of partitions per subscriber. The
+//! sizes of the ranges differ by at most one. Topics with the same partition count and subscribers are split
+//! identically (co-partitioned), so records with the same key go to the same member.
 
 use std::sync::Arc;
 
 use super::{AssignorInput, MemberSubscription, Targets};
 use crate::groups::partitions::Partitions;
 
-/// Assigns by ranges.
 pub(super) fn assign(input: &AssignorInput) -> Targets {
     let mut targets: Targets = input.members.keys().map(|id| (id.clone(), Partitions::default())).collect();
-    // Static members come first, in the order of the names they keep over restarts.
+    // Static members come first, sorted by instance id, so that their ranges survive restarts.
     let mut ordered: Vec<(&Arc<str>, &MemberSubscription)> = input.members.iter().collect();
     ordered.sort_by_key(|(id, subscription)| {
         (subscription.instance_id.is_none(), subscription.instance_id.as_deref(), *id)

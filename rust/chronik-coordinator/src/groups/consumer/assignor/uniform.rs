@@ -1,5 +1,6 @@
-//! `uniform`: members get equally many partitions, as far as their subscriptions allow, and keep what they had as far
-//! as that allows.
+//! The `uniform` assignor, which gives all members the same number of partitions as far as their
+//! subscriptions allow. It is sticky: members keep their previous partitions unless that would leave the
+//! group unbalanced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,11 +10,10 @@ use chronik_wire::types::TopicId;
 use super::{AssignorInput, Targets};
 use crate::groups::partitions::Partitions;
 
-/// Rounds over all topics in search of something to move. Each move evens two members out, so that a handful will do;
-/// what is left after so many is balanced well enough.
+/// The maximum number of balancing passes over all topics. Every move reduces the imbalance, so a few passes
+/// normally suffice. Any imbalance that remains at this limit is accepted.
 const ROUNDS_MAX: usize = 64;
 
-/// Assigns evenly.
 pub(super) fn assign(input: &AssignorInput) -> Targets {
     let mut targets = retain_previous_targets(input);
     if input.is_homogeneous() {
@@ -25,7 +25,8 @@ pub(super) fn assign(input: &AssignorInput) -> Targets {
     targets
 }
 
-/// What each member may keep of its former target. A partition that two had is the first one's.
+/// Returns the part of its previous target that each member may keep. If two members had the same partition,
+/// the one with the lower id keeps it.
 fn retain_previous_targets(input: &AssignorInput) -> Targets {
     let mut taken = BTreeSet::new();
     let mut targets = Targets::new();
@@ -38,9 +39,12 @@ fn retain_previous_targets(input: &AssignorInput) -> Targets {
     targets
 }
 
-/// Members that all want the same: each in turn gives up what it has above its share, then each in turn is filled up to
-/// it. Where the division leaves partitions over, those who already have one more keep it, and else the last get it. So
-/// does Apache Kafka, whose assignments tests may expect.
+/// Completes the assignment of a group whose members all subscribe to the same topics. First each member
+/// gives up the partitions above its quota, then the members are filled up to their quotas in id order.
+///
+/// If the partitions do not divide evenly, members that already have an extra partition keep it, and the
+/// remaining extras go to the last members. This matches Apache Kafka, whose exact assignments users' tests
+/// may expect.
 fn assign_homogeneous(input: &AssignorInput, targets: &mut Targets) {
     let Some(topics) = input.members.values().next().map(|subscription| &subscription.topics) else { return };
     let subscribed: Vec<_> = input.partitions().filter(|(topic, _)| topics.contains(topic)).collect();
@@ -70,7 +74,8 @@ fn assign_homogeneous(input: &AssignorInput, targets: &mut Targets) {
     }
 }
 
-/// Gives every partition that nobody has to the subscriber with the fewest, rare topics first.
+/// Assigns each unowned partition to the subscriber with the fewest partitions, starting with the topics that
+/// have the fewest subscribers.
 fn assign_unowned(input: &AssignorInput, targets: &mut Targets) {
     let mut taken: BTreeSet<(TopicId, i32)> = BTreeSet::new();
     for target in targets.values() {
@@ -96,7 +101,7 @@ fn assign_unowned(input: &AssignorInput, targets: &mut Targets) {
     }
 }
 
-/// Moves partitions from members with many to subscribers with few, until nothing can be gained.
+/// Moves partitions from members with many to subscribers with few, until no move improves the balance.
 fn balance(input: &AssignorInput, targets: &mut Targets) {
     for _ in 0..ROUNDS_MAX {
         let mut moved = false;
@@ -130,7 +135,7 @@ fn move_one_partition(input: &AssignorInput, targets: &mut Targets, topic: Topic
     true
 }
 
-/// The subscribers of a topic by how many partitions they have.
+/// Returns the subscribers of `topic`, ordered by the total number of partitions assigned to them.
 fn subscribers_by_load(
     input: &AssignorInput,
     targets: &Targets,
