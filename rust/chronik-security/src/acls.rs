@@ -1,7 +1,8 @@
-//! The cluster's access control entries, arranged so that a question touches only those that can answer it.
+//! An index of the cluster's ACLs, so that an authorization check reads only the ACLs that match the resource
+//! and the principal.
 //!
-//! The rules are those of Kafka's StandardAuthorizer: an entry that denies wins over any that allows, and what no entry
-//! allows is refused. Where a resource has no entry at all, the caller decides.
+//! The rules are those of Kafka's StandardAuthorizer: a DENY ACL takes precedence over every ALLOW ACL, and
+//! an operation that no ACL allows is denied. If a resource has no ACLs at all, the caller decides.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -14,23 +15,23 @@ use crate::USER;
 use crate::operation::{Operation, ResourceType};
 use crate::principal::LegacyPrincipal;
 
-/// Kafka's number for "every operation" in an entry.
+/// Kafka's code for the operation ALL in an ACL.
 const ALL_OPERATIONS: u8 = 2;
-/// Kafka's number for an entry that denies.
+/// Kafka's code for the permission type DENY.
 const DENY: u8 = 2;
 
-/// Whoever wants something.
+/// The identity of a client, which is matched against the principal and host of ACLs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AclRequester<'a> {
     /// The user, as `User:name`.
     pub principal: &'a str,
-    /// What release 0.1 called it, if that differs.
+    /// The form that release 0.1 gave to the principal, if that differs.
     pub legacy: Option<&'a LegacyPrincipal>,
-    /// The address it calls from.
+    /// The client's IP address.
     pub host: IpAddr,
 }
 
-/// An entry as far as it decides.
+/// An ACL with its host parsed for matching.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AclRule {
     acl: Acl,
@@ -58,16 +59,16 @@ impl fmt::Display for AclRule {
     }
 }
 
-/// What the entries say.
+/// The result of evaluating the ACLs for one operation on one resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AclDecision<'a> {
-    /// This entry allows it, and none denies it.
+    /// This ACL allows the operation, and none denies it.
     Allowed(&'a AclRule),
-    /// This entry denies it.
+    /// This ACL denies the operation.
     Denied(&'a AclRule),
-    /// The resource has entries, and none allows it.
+    /// The resource has ACLs, but none allows the operation.
     NotAllowed,
-    /// The resource has no entry.
+    /// No ACL matches the resource.
     NoAclFound,
 }
 
@@ -81,20 +82,21 @@ impl fmt::Display for AclDecision<'_> {
     }
 }
 
-/// The entries of one pattern, by principal.
+/// The ACLs of one resource pattern, by principal.
 type RulesByPrincipal = HashMap<String, Vec<AclRule>>;
 
-/// The entries about one type of resource.
+/// The ACLs of one resource type, by literal name and by prefix.
 #[derive(Debug, Default)]
 struct ResourceTypeIndex {
     literal: HashMap<String, RulesByPrincipal>,
     prefixed: HashMap<String, RulesByPrincipal>,
-    /// How long prefixes are, in bytes.
+    /// The distinct lengths of the keys of `prefixed`, in bytes. A lookup tries only prefixes of these
+    /// lengths.
     prefix_lengths: BTreeSet<usize>,
 }
 
 impl ResourceTypeIndex {
-    /// The entries of every pattern that covers a name.
+    /// Returns the ACLs of every literal, wildcard or prefixed pattern that matches a resource name.
     fn matching_patterns<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a RulesByPrincipal> {
         let literal = [name, WILDCARD].into_iter().filter_map(|name| self.literal.get(name));
         literal.chain(self.matching_prefixes(name))
@@ -106,7 +108,7 @@ impl ResourceTypeIndex {
     }
 }
 
-/// All entries of a cluster at one moment.
+/// An immutable index of all ACLs of a cluster.
 #[derive(Debug, Default)]
 pub struct AclIndex {
     by_resource_type: HashMap<u8, ResourceTypeIndex>,
@@ -114,7 +116,7 @@ pub struct AclIndex {
 }
 
 impl AclIndex {
-    /// Arranges entries.
+    /// Builds the index.
     pub fn new<'a>(entries: impl IntoIterator<Item = &'a Acl>) -> AclIndex {
         let mut acls = AclIndex::default();
         for acl in entries {
@@ -137,7 +139,7 @@ impl AclIndex {
         self.principals.contains(principal)
     }
 
-    /// What the entries say of one wish.
+    /// Evaluates the ACLs for one operation on one resource.
     pub fn authorize<'a>(
         &'a self,
         requester: AclRequester<'_>,
@@ -165,7 +167,8 @@ impl AclIndex {
         }
     }
 
-    /// Whether there is a name for which the operation is allowed; `None` if no entry is about that type of resource.
+    /// Whether the operation is allowed on at least one resource of this type; `None` if the type has no
+    /// ACLs.
     pub fn allows_any_resource(
         &self,
         requester: AclRequester<'_>,
@@ -177,7 +180,7 @@ impl AclIndex {
             applicable_rules(by_principal, requester)
                 .any(|rule| matches_operation(rule, operation) && (rule.acl.permission == DENY) == deny)
         };
-        // What is denied for a pattern is denied for every narrower one.
+        // An ALLOW ACL has no effect if a DENY ACL has the same pattern or a broader one.
         let is_denied = |name: &str, is_literal: bool| {
             let by_wildcard = index.literal.get(WILDCARD).is_some_and(|rules| has_rule(rules, true));
             let by_literal_name =
@@ -191,7 +194,8 @@ impl AclIndex {
     }
 }
 
-/// The entries for an asker, and those for everybody, that count where it calls from.
+/// Returns the ACLs that match the requester's host and its principal, the wildcard principal or its legacy
+/// name. ALLOW ACLs of the legacy name are included only if `LegacyPrincipal::grants` is set.
 fn applicable_rules<'a>(
     by_principal: &'a RulesByPrincipal,
     requester: AclRequester<'_>,
@@ -209,7 +213,8 @@ fn applicable_rules<'a>(
     named.into_iter().chain(wildcard).flatten().chain(legacy).filter(matches_host)
 }
 
-/// Whether an entry is about an operation. Only what allows implies more than it says.
+/// Whether an ACL applies to an operation. Only ALLOW ACLs extend to implied operations, such as Describe for
+/// Read.
 fn matches_operation(rule: &AclRule, operation: Operation) -> bool {
     let acl_operation = rule.acl.operation;
     acl_operation == ALL_OPERATIONS
@@ -340,7 +345,6 @@ mod tests {
     }
 
     proptest! {
-        /// The arranged entries say what a walk over all of them says.
         #[test]
         fn index_agrees_with_a_linear_scan_of_all_acls(
             entries in prop::collection::vec(

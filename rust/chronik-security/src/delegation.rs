@@ -1,7 +1,7 @@
-//! Delegation tokens (KIP-48): a user hands a worker a secret that expires, instead of its password.
+//! Delegation tokens (KIP-48), which let a user give a worker an expiring secret instead of a password.
 //!
-//! A token's secret is the HMAC of its id by a key that all nodes share; its bearer logs in by SCRAM, with the id for a
-//! name and the HMAC in base64 for a password.
+//! A token's secret is the HMAC of its id under a key that all nodes share. The holder authenticates with
+//! SCRAM, using the id as the user name and the base64-encoded HMAC as the password.
 
 use std::collections::BTreeMap;
 
@@ -14,22 +14,23 @@ use crate::random::SecretRandom;
 use crate::sasl::Mechanism;
 use crate::sasl::scram::{ITERATIONS, credential_from_password};
 
-/// The key of a cluster's tokens. With another key all of them are void.
+/// The cluster's `delegation.token.secret.key`. Changing it invalidates all existing tokens.
 pub struct DelegationKey(hmac::Key);
 
 impl DelegationKey {
-    /// The key that a node was started with; `None` where there are no tokens.
+    /// Reads the key from a node's static configuration; `None` if it is unset or empty, which disables
+    /// delegation tokens.
     pub fn from_config(config: &BTreeMap<String, String>) -> Option<DelegationKey> {
         let text = config.get("delegation.token.secret.key").filter(|text| !text.is_empty())?;
         Some(DelegationKey(hmac::Key::new(hmac::HMAC_SHA512, text.as_bytes())))
     }
 
-    /// The secret of the token with this id.
+    /// Returns the HMAC of the token with this id, which is the token's secret.
     pub fn hmac(&self, id: &str) -> Vec<u8> {
         hmac::sign(&self.0, id.as_bytes()).as_ref().to_vec()
     }
 
-    /// What logins by the token with this id are checked against.
+    /// Derives the SCRAM credentials of the token with this id, one for each SCRAM mechanism.
     pub fn credentials(&self, id: &str) -> BTreeMap<ScramMechanism, ScramCredential> {
         let password = STANDARD.encode(self.hmac(id));
         let credential = |mechanism: Mechanism| {
@@ -39,20 +40,21 @@ impl DelegationKey {
         Mechanism::ALL.into_iter().filter_map(credential).collect()
     }
 
-    /// Whether a token was made with this key.
+    /// Whether a token was issued with this key.
     pub fn has_issued(&self, id: &str, token: &DelegationToken) -> bool {
         hmac_digest(&self.hmac(id)) == token.hmac_digest
     }
 }
 
-/// What is kept of a token's secret.
+/// Returns the SHA-256 digest of a token's HMAC. The metadata stores this digest instead of the secret
+/// itself.
 pub fn hmac_digest(hmac: &[u8]) -> Vec<u8> {
     digest::digest(&digest::SHA256, hmac).as_ref().to_vec()
 }
 
-/// A random number as the id of a token.
+/// Encodes a random value as a token id.
 pub fn token_id(random: SecretRandom) -> String {
-    // Without the first bit no id begins with a dash, which tools would take for a flag.
+    // Clear the top bit so that no id begins with a dash, which command-line tools would parse as a flag.
     URL_SAFE_NO_PAD.encode((u128::from_be_bytes(random.into_bytes()) >> 1).to_be_bytes())
 }
 

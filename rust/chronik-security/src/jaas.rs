@@ -1,7 +1,8 @@
-//! The users of PLAIN, from the JAAS entry in `sasl.jaas.config`.
+//! Parses the SASL/PLAIN users from the JAAS entry in `sasl.jaas.config`.
 //!
-//! Kafka splits the text with Java's `StreamTokenizer`, whose rules therefore apply here, including the surprising ones:
-//! a single `/` starts a comment, a line break ends a quoted string, and an unquoted value cannot begin with a digit.
+//! Kafka splits the text with Java's `StreamTokenizer`, whose rules therefore apply here, including the
+//! surprising ones: a single `/` starts a comment, a line break ends a quoted string, and an unquoted value
+//! cannot begin with a digit.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -13,7 +14,7 @@ use crate::secret::Secret;
 const USER_OPTION: &str = "user_";
 const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
-/// The users in a text such as
+/// Returns the users and passwords in a JAAS entry such as
 /// `org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";`.
 ///
 /// # Errors
@@ -114,7 +115,7 @@ impl Tokens<'_> {
         text
     }
 
-    /// The character that the sequence after a backslash stands for.
+    /// Reads the escape sequence after a backslash, and returns the character that it denotes.
     fn read_escape(&mut self) -> Option<char> {
         Some(match self.0.next()? {
             'a' => '\x07',

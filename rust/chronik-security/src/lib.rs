@@ -1,9 +1,10 @@
-//! Who a client is, and what it may do.
+//! Client authentication and authorization: SASL mechanisms, tokens, certificate principals and ACLs.
 //!
-//! A login is a conversation of tokens ([`SaslExchange`]); what it is checked against is lent by [`Credentials`]. What a
-//! user may do stands in the cluster's access control entries, made ready for questions by [`AclIndex`].
+//! A [`SaslExchange`] authenticates a client against the [`Credentials`] that the caller provides. An
+//! [`AclIndex`] evaluates the cluster's ACLs to decide what the client may do.
 //!
-//! Must not: open a socket or a file, read a clock, draw a random number. Secrets come in and are never printed.
+//! This crate must not open sockets or files, read a clock, or print secrets. The time and nonces are
+//! arguments; only [`PasswordCache`] and [`TokenIssuer`] use the system's random number generator.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
@@ -42,7 +43,7 @@ pub use token::{
     UNSECURED_TOKENS, ValidatedToken,
 };
 
-/// The type in front of the name of every user, as in `User:alice`.
+/// The principal type that prefixes every user name, as in `User:alice`.
 pub const USER: &str = "User:";
-/// Whoever has not been asked for a name.
+/// The principal that all unauthenticated clients share.
 pub const ANONYMOUS: &str = "User:ANONYMOUS";

@@ -1,12 +1,14 @@
-//! The bounds of this crate.
+//! The limits that this crate enforces.
 
-/// Characters of a client's text that an error or a log line shows.
+/// The maximum number of characters of client-supplied text in an error or a log line.
 pub(crate) const PRINTED_CHARS_MAX: usize = 512;
-/// Backtracking steps that one search by a mapping rule may take.
+/// The maximum number of backtracking steps in one regular expression search of a principal mapping rule.
 pub(crate) const RULE_BACKTRACK_MAX: usize = 1_000_000;
-/// Nesting depth of character classes in a mapping rule.
+/// The maximum nesting depth of character classes in a principal mapping rule.
 pub(crate) const RULE_CLASS_DEPTH_MAX: usize = 16;
-/// Credentials among which the decoy for an unknown SCRAM user chooses its model.
+/// The maximum number of existing credentials that are candidates for the decoy of an unknown SCRAM user to
+/// imitate.
 pub(crate) const DECOY_TEMPLATES_MAX: usize = 16;
-/// Keys in one JSON Web Key Set. A token without a key id is verified against each of them.
+/// The maximum number of keys in a JSON Web Key Set. A token without a key id is verified against each of
+/// them.
 pub(crate) const KEYS_MAX: usize = 1_000;

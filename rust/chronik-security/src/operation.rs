@@ -1,40 +1,40 @@
-//! What can be done to what, with Kafka's numbers.
+//! ACL operations and resource types. The discriminants are Kafka's codes.
 
-/// The name of the cluster as a resource.
+/// The resource name of the cluster in ACLs.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
 
-/// Something that a client may be allowed to do.
+/// An operation that an ACL allows or denies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Operation {
-    /// Reads records; takes part in a group.
+    /// Consume from a topic, or be a member of a group.
     Read = 3,
-    /// Writes records; uses a transactional id.
+    /// Produce to a topic, or use a transactional id.
     Write = 4,
-    /// Creates topics.
+    /// Create topics.
     Create = 5,
-    /// Deletes topics, records or groups.
+    /// Delete topics, records or groups.
     Delete = 6,
-    /// Changes a resource.
+    /// Change a resource, for example by adding partitions to a topic or ACLs to the cluster.
     Alter = 7,
-    /// Sees that a resource is there, and what it looks like.
+    /// See that a resource exists, and read its metadata.
     Describe = 8,
-    /// Acts as one of the brokers.
+    /// Send inter-broker requests.
     ClusterAction = 9,
-    /// Sees configuration.
+    /// Read the configs of a resource.
     DescribeConfigs = 10,
-    /// Changes configuration.
+    /// Change the configs of a resource.
     AlterConfigs = 11,
-    /// Writes records with a producer id.
+    /// Obtain a producer id for idempotent writes.
     IdempotentWrite = 12,
-    /// Creates delegation tokens for a user.
+    /// Create delegation tokens on behalf of a user.
     CreateTokens = 13,
-    /// Sees a user's delegation tokens.
+    /// List a user's delegation tokens.
     DescribeTokens = 14,
 }
 
 impl Operation {
-    /// Every operation, by rising number.
+    /// Every operation, in ascending order of code.
     pub const ALL: [Operation; 12] = [
         Operation::Read,
         Operation::Write,
@@ -50,7 +50,7 @@ impl Operation {
         Operation::DescribeTokens,
     ];
 
-    /// Whether who is allowed the operation of that number is allowed this one as well.
+    /// Whether an ACL that allows the operation with the code `allowed` also allows this operation.
     pub(crate) fn is_implied_by(self, allowed: u8) -> bool {
         let implying: &[Operation] = match self {
             Operation::Describe => &[Operation::Read, Operation::Write, Operation::Delete, Operation::Alter],
@@ -61,7 +61,7 @@ impl Operation {
     }
 }
 
-/// A kind of resource that access control entries are about.
+/// The type of resource that an ACL applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum ResourceType {
@@ -69,7 +69,7 @@ pub enum ResourceType {
     Topic = 2,
     /// A group, by name.
     Group = 3,
-    /// The cluster, which is called [`CLUSTER_NAME`].
+    /// The cluster, whose resource name is [`CLUSTER_NAME`].
     Cluster = 4,
     /// A transactional id.
     TransactionalId = 5,
@@ -80,7 +80,7 @@ pub enum ResourceType {
 }
 
 impl ResourceType {
-    /// The operations that make sense for it.
+    /// Returns the operations that apply to resources of this type.
     pub fn operations(self) -> &'static [Operation] {
         use Operation::*;
         match self {

@@ -1,4 +1,4 @@
-//! Text from a client, made safe for a log line.
+//! Makes client-supplied text safe to include in a log line.
 
 use std::fmt::{self, Write};
 

@@ -1,4 +1,4 @@
-//! What a listener asks of its clients, as Kafka's configuration says it.
+//! The security protocol and SASL settings of a listener, read from Kafka's configuration keys.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,17 +8,17 @@ use crate::sasl::Mechanism;
 use crate::secret::Secret;
 use crate::token::{KeySourceOpener, TokenRules};
 
-/// How a listener talks.
+/// The security protocol of a listener.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum SecurityProtocol {
-    /// In the clear, with anybody.
+    /// No encryption and no authentication.
     #[default]
     Plaintext,
-    /// Encrypted.
+    /// TLS without SASL.
     Ssl,
-    /// In the clear, after a login.
+    /// SASL authentication without encryption.
     SaslPlaintext,
-    /// Encrypted, after a login.
+    /// SASL authentication over TLS.
     SaslSsl,
 }
 
@@ -30,17 +30,17 @@ impl SecurityProtocol {
         ("SASL_SSL", SecurityProtocol::SaslSsl),
     ];
 
-    /// The protocol of that name.
+    /// Parses a protocol name such as `SASL_SSL`.
     pub fn from_name(name: &str) -> Option<SecurityProtocol> {
         SecurityProtocol::NAMES.iter().find(|(known, _)| *known == name).map(|(_, protocol)| *protocol)
     }
 
-    /// Whether bytes are encrypted.
+    /// Whether connections use TLS.
     pub fn has_tls(self) -> bool {
         matches!(self, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl)
     }
 
-    /// Whether clients log in.
+    /// Whether clients must authenticate with SASL.
     pub fn has_sasl(self) -> bool {
         matches!(self, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
     }
@@ -53,7 +53,8 @@ impl fmt::Display for SecurityProtocol {
     }
 }
 
-/// The value of a key for one listener: its own before the one for all.
+/// Returns the value of a key for a listener: the listener's override if it has one, or else the broker-wide
+/// value.
 pub fn resolve_listener_option<'a>(
     config: &'a BTreeMap<String, String>,
     listener: &str,
@@ -62,7 +63,8 @@ pub fn resolve_listener_option<'a>(
     get_listener_override(config, listener, key).or_else(|| config.get(key).map(String::as_str))
 }
 
-/// The value of a key for one mechanism of a listener: the mechanism's own before the listener's.
+/// Returns the value of a key for one SASL mechanism of a listener. `listener.name.LISTENER.MECHANISM.KEY`
+/// takes precedence over the listener's override and the broker-wide value.
 pub fn resolve_mechanism_option<'a>(
     config: &'a BTreeMap<String, String>,
     listener: &str,
@@ -74,7 +76,7 @@ pub fn resolve_mechanism_option<'a>(
         .or_else(|| resolve_listener_option(config, listener, key))
 }
 
-/// A value that is set for one listener.
+/// Returns the value of `listener.name.LISTENER.KEY`, without falling back to the broker-wide value.
 pub fn get_listener_override<'a>(
     config: &'a BTreeMap<String, String>,
     listener: &str,
@@ -83,26 +85,29 @@ pub fn get_listener_override<'a>(
     config.get(&format!("listener.name.{}.{key}", listener.to_lowercase())).map(String::as_str)
 }
 
-/// How clients of a listener log in.
+/// The SASL settings of a listener.
 #[derive(Debug, Clone)]
 pub struct SaslSettings {
-    /// The mechanisms that may be used.
+    /// The mechanisms in `sasl.enabled.mechanisms`.
     pub mechanisms: Vec<Mechanism>,
-    /// Users that PLAIN knows beside those with credentials in the cluster.
+    /// The PLAIN users from `sasl.jaas.config`. PLAIN also accepts users that have SCRAM credentials in the
+    /// cluster.
     pub plain_users: BTreeMap<String, Secret>,
-    /// By what tokens are judged, where they are taken.
+    /// The rules for validating OAUTHBEARER tokens; `None` if that mechanism is not enabled.
     pub token_rules: Option<TokenRules>,
-    /// How long a login counts, in milliseconds; without an entry or with 0 for as long as the connection lives.
+    /// `connections.max.reauth.ms` for each mechanism: the session lifetime in milliseconds. A missing entry
+    /// or 0 sets no limit.
     pub reauthentication_ms: BTreeMap<Mechanism, u64>,
-    /// How long a refused client waits for the refusal, in milliseconds.
+    /// `connection.failed.authentication.delay.ms`: how long the response to a failed authentication is
+    /// delayed.
     pub failure_delay_ms: u64,
 }
 
 impl SaslSettings {
-    /// The settings of a listener.
+    /// Reads the SASL settings of a listener from the broker configuration.
     ///
     /// # Errors
-    /// What is wrong with them, and how to mend it.
+    /// A setting is missing or invalid. The message explains how to fix it.
     pub fn from_config(
         config: &BTreeMap<String, String>,
         listener: &str,

@@ -10,7 +10,7 @@ use ring::rand::Random;
 pub struct SecretRandom([u8; 16]);
 
 impl SecretRandom {
-    /// A predictable value, for the simulator and for tests, which must be repeatable.
+    /// Creates a predictable value, for the simulator and for tests, which must be repeatable.
     pub fn predictable_for_tests(value: u128) -> SecretRandom {
         SecretRandom(value.to_be_bytes())
     }

@@ -1,25 +1,25 @@
-//! A text that must not be seen.
+//! A string type that keeps passwords and keys out of logs.
 
 use std::fmt;
 
 use subtle::ConstantTimeEq;
 
-/// A password or a key. Printing it shows that there is one, not which.
+/// A password or a key. Its `Debug` output hides the value.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Hides a text from now on.
+    /// Wraps a password or a key.
     pub fn new(text: impl Into<String>) -> Secret {
         Secret(text.into())
     }
 
-    /// The text, for whoever has to use it.
+    /// Returns the plaintext value.
     pub fn reveal(&self) -> &str {
         &self.0
     }
 
-    /// Whether this is the same text. Takes as long for a nearly right one as for any other of its length.
+    /// Whether the secret equals `text`. The comparison takes constant time for texts of the same length.
     pub fn matches(&self, text: &str) -> bool {
         bool::from(self.0.as_bytes().ct_eq(text.as_bytes()))
     }

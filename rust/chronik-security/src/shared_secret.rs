@@ -1,10 +1,11 @@
-//! A secret that several know, and proofs that one knows it.
+//! Challenge-response authentication with a shared secret, which the nodes of a cluster use to authenticate
+//! each other.
 
 use ring::hmac;
 
 use crate::secret::Secret;
 
-/// A text that is the same for all who belong together.
+/// A secret that all nodes of a cluster are configured with.
 #[derive(Debug, Clone)]
 pub struct SharedSecret(Secret);
 
@@ -12,7 +13,7 @@ impl SharedSecret {
     /// Length of a proof in bytes.
     pub const PROOF_BYTES: usize = 32;
 
-    /// A secret; one that can be guessed protects nothing.
+    /// Wraps a secret, which must be hard to guess.
     pub fn new(text: impl Into<String>) -> SharedSecret {
         SharedSecret(Secret::new(text))
     }
@@ -21,12 +22,13 @@ impl SharedSecret {
         hmac::Key::new(hmac::HMAC_SHA256, self.0.reveal().as_bytes())
     }
 
-    /// What only somebody who knows the secret can say of `challenge`, in that role.
+    /// Returns the HMAC of `role` and `challenge`, which proves knowledge of the secret. Including the role
+    /// prevents one side's proof from being replayed as the other side's.
     pub fn compute_proof(&self, role: &str, challenge: &[u8]) -> Vec<u8> {
         hmac::sign(&self.key(), &[role.as_bytes(), challenge].concat()).as_ref().to_vec()
     }
 
-    /// Whether a proof is right.
+    /// Whether `proof` is valid for this role and challenge.
     pub fn verify_proof(&self, role: &str, challenge: &[u8], proof: &[u8]) -> bool {
         hmac::verify(&self.key(), &[role.as_bytes(), challenge].concat(), proof).is_ok()
     }

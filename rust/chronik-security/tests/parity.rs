@@ -1,5 +1,5 @@
-//! Identities are the same as in Apache Kafka. `tests/tools/parity/identities` generates the cases and records the results
-//! of Kafka's classes, in which `null` means that the input is rejected.
+//! Checks that chronik derives the same identities as Apache Kafka. `tests/tools/parity/identities` generates
+//! the cases and records the results of Kafka's classes, in which `null` means that the input is rejected.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::net::IpAddr;
@@ -75,7 +75,7 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
         }) {
             continue;
         }
-        // Nor does it tell a BMPString from another string that begins with NUL.
+        // Java's text also does not distinguish a BMPString from another string that begins with NUL.
         if before.to_string().contains(r"=\00") {
             continue;
         }

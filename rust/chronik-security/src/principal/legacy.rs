@@ -16,27 +16,28 @@ use super::name::{
 };
 use crate::USER;
 
-/// What release 0.1 called a principal whose name has changed.
+/// The name that release 0.1 used for a principal whose format has since changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LegacyPrincipal {
-    /// As `User:name`. Its deny ACLs always apply.
+    /// The legacy principal, as `User:name`. DENY ACLs for this name always apply to the client.
     pub name: String,
-    /// Whether the client also gets what is granted to that name.
+    /// Whether the client also gets the permissions granted to this name.
     pub grants: bool,
 }
 
 impl LegacyPrincipal {
-    /// The legacy form of `principal`, if it differs.
+    /// Returns the legacy form of `principal`, if it differs.
     ///
-    /// A complete distinguished name denotes the same subject in both forms. Any other name does so only if it was mapped
-    /// from a certificate: the SASL user `a\#b` is not `a#b`.
+    /// A complete distinguished name denotes the same subject in both forms. Any other name does so only if
+    /// it was mapped from a certificate: the SASL user `a\#b` is not `a#b`.
     pub fn from_principal(principal: &str, is_from_certificate: bool) -> Option<LegacyPrincipal> {
         let user = principal.strip_prefix(USER).filter(|user| user.contains(['=', '\\']))?;
         let (legacy, grants) = match legacy_distinguished_name(user) {
             Some(legacy) => (legacy, true),
             None => {
                 let legacy = legacy_mapped_name(user);
-                // The common name `CN=admin` must not pass for the subject `CN=admin`.
+                // A certificate whose common name is `CN=admin` must not get the permissions of the subject
+                // `CN=admin`.
                 let grants = is_from_certificate && attribute_type(legacy.split('=').next()?).is_none();
                 (legacy, grants)
             }
@@ -46,7 +47,7 @@ impl LegacyPrincipal {
 }
 
 impl DistinguishedName {
-    /// The text that release 0.1 made of this name.
+    /// Formats this name as release 0.1 did.
     pub fn to_legacy_string(&self) -> String {
         self.format(|attribute| match attribute.legacy_parts() {
             Some((keyword, text)) => format!("{keyword}={}", legacy_escaped(text)),
@@ -54,8 +55,8 @@ impl DistinguishedName {
         })
     }
 
-    /// The text for a mapping rule whose `pattern` contains a legacy keyword of this name, such as `EMAIL=`; `None` for
-    /// other rules. It has the legacy keywords, but today's escapes.
+    /// Formats this name with legacy keywords but current escaping, for a mapping rule whose `pattern`
+    /// contains one of the name's legacy keywords, such as `EMAIL=`. Returns `None` for other rules.
     pub(super) fn format_for_legacy_pattern(&self, pattern: &str) -> Option<String> {
         let pattern = pattern.to_ascii_uppercase();
         let renamed = self.0.iter().flatten().filter(|attribute| attribute.keyword().is_none());
@@ -77,7 +78,8 @@ impl DistinguishedName {
 }
 
 impl Attribute {
-    /// The keyword and the text; `None` if release 0.1 printed the attribute as `OID=#hex`.
+    /// Returns the legacy keyword and the value's text; `None` if release 0.1 printed the attribute as
+    /// `OID=#hex`.
     fn legacy_parts(&self) -> Option<(String, &str)> {
         let text = self.text().filter(|text| match self.tag {
             PRINTABLE_STRING => PrintableStringRef::new(text).is_ok(),
@@ -106,7 +108,8 @@ impl Attribute {
     }
 }
 
-/// `None` unless `user` is exactly the text of a distinguished name, or that text after a rule with `/L` or `/U`.
+/// Returns the legacy form of `user`; `None` unless `user` is exactly a formatted distinguished name,
+/// possibly converted to lower or upper case by a rule with `/L` or `/U`.
 fn legacy_distinguished_name(user: &str) -> Option<String> {
     let name = DistinguishedName::parse(user)?;
     let conversions: [fn(&str) -> String; 3] = [str::to_owned, str::to_lowercase, str::to_uppercase];
@@ -127,7 +130,7 @@ fn legacy_mapped_name(user: &str) -> String {
     legacy
 }
 
-/// The attribute type that a keyword or a dotted OID stands for.
+/// Returns the attribute type that a keyword or a dotted OID denotes.
 fn attribute_type(text: &str) -> Option<ObjectIdentifier> {
     DB.by_name(text).copied().or_else(|| ObjectIdentifier::new(text).ok())
 }

@@ -1,5 +1,6 @@
-//! From a client certificate to a principal, as in Kafka: the subject is formatted as Java does (`name`), and then mapped
-//! by `ssl.principal.mapping.rules` (`rules`, `pattern`). `legacy` keeps the names of release 0.1 working.
+//! Derives a principal from a client certificate, as Kafka does: the subject is formatted as in Java
+//! (`name`), and then mapped by `ssl.principal.mapping.rules` (`rules`, `pattern`). `legacy` keeps the names
+//! of release 0.1 working.
 
 mod legacy;
 mod name;

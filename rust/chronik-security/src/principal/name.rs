@@ -13,7 +13,7 @@ pub(super) const TELETEX_STRING: u8 = 0x14;
 pub(super) const IA5_STRING: u8 = 0x16;
 const GENERAL_STRING: u8 = 0x1b;
 pub(super) const BMP_STRING: u8 = 0x1e;
-/// The types that Java prints as text.
+/// The ASN.1 string types that Java prints as text.
 const TEXT_TAGS: [u8; 6] =
     [UTF8_STRING, PRINTABLE_STRING, TELETEX_STRING, IA5_STRING, GENERAL_STRING, BMP_STRING];
 
@@ -30,21 +30,22 @@ pub(super) const KEYWORDS: [(&str, &str); 9] = [
     ("UID", "0.9.2342.19200300.100.1.1"),
 ];
 
-/// An X.500 name: its relative distinguished names in the order of the text, which reverses that of the encoding.
+/// An X.500 name, as a list of relative distinguished names. They are in the order of the text form, which is
+/// the reverse of the DER order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DistinguishedName(pub(super) Vec<Vec<Attribute>>);
 
 /// One `type=value` of a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Attribute {
-    /// In dotted decimal form.
+    /// The attribute type, in dotted decimal form.
     pub(super) oid: String,
     pub(super) tag: u8,
     pub(super) value: Vec<u8>,
 }
 
 impl DistinguishedName {
-    /// The subject of a DER certificate; `None` if the encoding is invalid.
+    /// Returns the subject of a DER certificate; `None` if the encoding is invalid.
     pub fn from_certificate(certificate: &[u8]) -> Option<DistinguishedName> {
         let mut fields = Der(certificate).enter(SEQUENCE)?.enter(SEQUENCE)?;
         // The serial number, signature algorithm, issuer and validity precede the subject (RFC 5280, section 4.1).
@@ -54,7 +55,7 @@ impl DistinguishedName {
         DistinguishedName::from_der(fields.0)
     }
 
-    /// The name at the front of `der`; `None` if the encoding is invalid.
+    /// Parses the name at the start of `der`; `None` if the encoding is invalid.
     pub fn from_der(der: &[u8]) -> Option<DistinguishedName> {
         let mut rdns = Der(der).enter(SEQUENCE)?.read_all(|name| {
             let attributes = name.enter(SET)?.read_all(|rdn| {
@@ -87,13 +88,16 @@ impl Attribute {
         KEYWORDS.iter().find(|(_, oid)| *oid == self.oid).map(|(keyword, _)| *keyword)
     }
 
-    /// Java 17 decodes every string type as UTF-8 and replaces invalid bytes, which gives "Müller" and "Möller" in a
-    /// TeletexString the same name. Such values have no text here, so they remain distinct.
+    /// Returns the value as text; `None` unless it has a string type and is valid UTF-8.
+    ///
+    /// Java 17 decodes every string type as UTF-8 and replaces invalid bytes, which gives "Müller" and
+    /// "Möller" in a TeletexString the same name. Here such values are printed in hexadecimal, so they remain
+    /// distinct.
     pub(super) fn text(&self) -> Option<&str> {
         std::str::from_utf8(&self.value).ok().filter(|_| TEXT_TAGS.contains(&self.tag))
     }
 
-    /// The value as `#` and its DER encoding in hexadecimal.
+    /// Formats the value as `#` followed by its DER encoding in hexadecimal.
     pub(super) fn hex(&self) -> String {
         let mut header = vec![self.tag];
         let length: Vec<u8> =
@@ -115,7 +119,8 @@ impl fmt::Display for Attribute {
     }
 }
 
-/// An attribute's text with Java's escapes. Escaping `=` keeps a value from passing for an attribute in a mapping rule.
+/// Displays an attribute's text with Java's escapes. Escaping `=` prevents a mapping rule from mistaking part
+/// of a value for an attribute.
 pub(super) struct Escaped<'a>(pub(super) &'a str);
 
 impl fmt::Display for Escaped<'_> {
@@ -134,12 +139,12 @@ impl fmt::Display for Escaped<'_> {
     }
 }
 
-/// Unread DER elements. The `der` crate does not fit here: it rejects some string types and large OIDs, and it sorts the
-/// attributes of a set, whose order Java keeps.
+/// A reader of DER elements. The `der` crate is unsuitable here: it rejects some string types and large OIDs,
+/// and it sorts the attributes of a set, whose order Java keeps.
 pub(super) struct Der<'a>(pub(super) &'a [u8]);
 
 impl<'a> Der<'a> {
-    /// The tag and the content of the next element.
+    /// Reads the next element, and returns its tag and content.
     pub(super) fn next_element(&mut self) -> Option<(u8, &'a [u8])> {
         let (&[tag, first], rest) = self.0.split_first_chunk()?;
         let (length, rest) = match first {
@@ -164,7 +169,7 @@ impl<'a> Der<'a> {
     }
 }
 
-/// An object identifier in dotted decimal form (X.690, section 8.19). An arc can be a 128-bit UUID.
+/// Formats an object identifier in dotted decimal form (X.690, section 8.19). An arc can be a 128-bit UUID.
 fn format_oid(encoded: &[u8]) -> Option<String> {
     encoded.last().filter(|last| **last < 0x80)?;
     let mut arcs = encoded.split_inclusive(|byte| *byte < 0x80).map(|arc| {

@@ -35,7 +35,7 @@ const CLASSES: [(&[&str], &str, &str); 21] = [
 ];
 const LINE_TERMINATORS: &str = r"\n\r\x{85}\x{2028}\x{2029}";
 
-/// Returns the translated pattern, or the reason why there is none.
+/// Returns the translated pattern, or the reason why it cannot be translated.
 pub(super) fn translate(pattern: &str) -> Result<String, String> {
     let pattern = expand_quoting(pattern);
     Translator { chars: pattern.chars().peekable(), flags: String::new(), outer_flags: Vec::new() }.run()
@@ -114,7 +114,7 @@ impl Translator<'_> {
         self.chars.next_if_eq(&c).is_some()
     }
 
-    /// The next character, after the white space and comments that the flag `x` ignores.
+    /// Returns the next character, skipping white space and comments if the flag `x` is on.
     fn next_significant(&mut self) -> Option<char> {
         loop {
             match self.chars.next()? {
@@ -294,7 +294,8 @@ impl Translator<'_> {
             return Err(format!("character classes are nested more than {RULE_CLASS_DEPTH_MAX} deep"));
         }
         if depth > 0 && self.chars.peek() == Some(&':') {
-            // Java would take `[[:alpha:]]` for the characters `:alph`, and release 0.1 for letters.
+            // Java would read `[[:alpha:]]` as the characters `:alph`, whereas release 0.1 read it as any
+            // letter.
             return Err(r"write POSIX classes as \p{Alpha} instead of [:alpha:]".to_owned());
         }
         let negation = if self.eat('^') { "^" } else { "" };
@@ -322,7 +323,8 @@ impl Translator<'_> {
         }
     }
 
-    /// The last character of the range that begins with `first`; `first` itself if no range follows.
+    /// Returns the last character of the range that begins with `first`, or `first` itself if no range
+    /// follows.
     fn range_end(&mut self, first: char) -> Result<char, String> {
         let mut ahead = self.chars.clone();
         if ahead.next() != Some('-') || matches!(ahead.next(), None | Some('[' | ']')) {
@@ -338,7 +340,8 @@ impl Translator<'_> {
         }
     }
 
-    /// The members of a class for a range. With the flag `i`, they include the other case of its ASCII letters.
+    /// Returns the class members for a range. With the flag `i`, they include the other case of its ASCII
+    /// letters.
     fn range(&self, first: char, last: char) -> String {
         let mut members = format!("{}-{}", hex_escape(first), hex_escape(last));
         if self.has_flag('i') {

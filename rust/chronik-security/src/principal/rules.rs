@@ -14,7 +14,7 @@ const DEFAULT: &str = "DEFAULT";
 #[derive(Debug, Default)]
 pub struct PrincipalRules(Vec<Rule>);
 
-/// Why a distinguished name has no principal.
+/// Why a distinguished name cannot be mapped to a principal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MappingError {
     /// No rule matches the name.
@@ -33,7 +33,7 @@ pub enum MappingError {
 
 #[derive(Debug)]
 enum Rule {
-    /// The name itself.
+    /// `DEFAULT`, which uses the distinguished name unchanged.
     Default,
     Replace(Box<Replacement>),
 }
@@ -43,9 +43,10 @@ enum Rule {
 struct Replacement {
     /// The pattern as configured.
     source: String,
-    /// Decides whether the rule applies.
+    /// The pattern anchored at both ends, which decides whether the rule applies.
     full_match: Regex,
-    /// Kafka then calls `replaceAll`, which can match less than the whole name, or several times.
+    /// The unanchored pattern, used for the replacement. Kafka calls `replaceAll`, which can match less than
+    /// the whole name, or several times.
     search: Regex,
     parts: Vec<Part>,
     convert_case: fn(&str) -> String,
@@ -58,7 +59,7 @@ enum Part {
 }
 
 impl PrincipalRules {
-    /// Reads rules such as `RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.
+    /// Parses rules such as `RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.
     ///
     /// # Errors
     /// A rule is invalid.
@@ -86,23 +87,25 @@ impl PrincipalRules {
         }
     }
 
-    /// The principal of a certificate's subject. Rules that were written for release 0.1 still apply.
+    /// Maps a certificate's subject to a principal. Rules that were written for release 0.1 still apply.
     ///
     /// # Errors
-    /// The rules yield none.
+    /// No rule matches, or a rule exceeds the backtracking limit.
     pub fn principal(&self, subject: &DistinguishedName) -> Result<String, MappingError> {
         self.apply(&subject.to_string(), |pattern| subject.format_for_legacy_pattern(pattern))
     }
 
-    /// The principal that Kafka derives from the text of a name.
+    /// Maps a formatted distinguished name to a principal exactly as Kafka does, without support for legacy
+    /// keywords.
     ///
     /// # Errors
-    /// The rules yield none.
+    /// No rule matches, or a rule exceeds the backtracking limit.
     pub fn map(&self, name: &str) -> Result<String, MappingError> {
         self.apply(name, |_| None)
     }
 
-    /// `legacy` returns another text of the name to try first with a pattern.
+    /// Applies the first matching rule. Given a rule's pattern, `legacy` may return another form of the name,
+    /// which is tried first.
     fn apply(&self, name: &str, legacy: impl Fn(&str) -> Option<String>) -> Result<String, MappingError> {
         for rule in &self.0 {
             let Rule::Replace(rule) = rule else { return Ok(format!("{USER}{name}")) };
@@ -117,7 +120,7 @@ impl PrincipalRules {
 }
 
 impl Replacement {
-    /// Reads what follows `RULE:`, and returns the rest of the text.
+    /// Parses the rule that follows `RULE:`, and returns it with the rest of the text.
     fn parse(text: &str) -> Result<(Replacement, &str), String> {
         let (source, rest) =
             split_at_slash(text).ok_or("a RULE has no replacement; expected RULE:pattern/replacement/")?;
@@ -176,7 +179,7 @@ impl Replacement {
     }
 }
 
-/// Parses a replacement in Java's syntax; `None` if a `$` refers to nothing.
+/// Parses a replacement in Java's syntax; `None` if a `$` refers to no group or the text ends in a backslash.
 fn parse_replacement(replacement: &str, pattern: &Regex) -> Option<Vec<Part>> {
     let groups = pattern.captures_len();
     let (mut parts, mut chars) = (Vec::new(), replacement.chars().peekable());
@@ -208,7 +211,7 @@ fn parse_replacement(replacement: &str, pattern: &Regex) -> Option<Vec<Part>> {
     Some(parts)
 }
 
-/// The text before the next unescaped slash, and the text after it.
+/// Splits the text at the first unescaped slash.
 fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     text.split_once(|c| {

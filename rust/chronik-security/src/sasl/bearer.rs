@@ -1,17 +1,18 @@
-//! OAUTHBEARER (RFC 7628): the client shows a token that says who it is.
+//! SASL/OAUTHBEARER (RFC 7628): the client authenticates by presenting a bearer token.
 
 use super::{AuthenticationError, Credentials, SaslStep};
 
-/// What stands between the parts of a message.
+/// Separates the fields of a client message.
 const SEPARATOR: char = '\u{1}';
-/// What a client is told whose token does not count. It answers that it has heard, and only then it is refused.
+/// The error challenge for an invalid token. The client acknowledges it, and only then does authentication
+/// fail.
 const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
 
-/// One login by a token.
+/// The broker's side of one OAUTHBEARER exchange.
 #[derive(Debug, Default)]
 pub(super) struct BearerExchange {
     rejection_reason: Option<String>,
-    /// Until when the token counts, by the wall clock.
+    /// When the accepted token expires, in wall-clock time.
     pub(super) expires_at_ms: Option<i64>,
 }
 
@@ -48,7 +49,7 @@ impl BearerExchange {
     }
 }
 
-/// The authorization id, mostly empty, and the token of `n,a=ID,^Aauth=Bearer TOKEN^A^A`.
+/// Parses `n,a=ID,^Aauth=Bearer TOKEN^A^A` into the authorization id, which is usually empty, and the token.
 fn parse_first_message(message: &[u8]) -> Option<(String, &str)> {
     let (header, pairs) = std::str::from_utf8(message).ok()?.split_once(SEPARATOR)?;
     let pairs = pairs.strip_suffix(SEPARATOR)?.strip_suffix(SEPARATOR)?;
@@ -57,7 +58,7 @@ fn parse_first_message(message: &[u8]) -> Option<(String, &str)> {
         if authorization_id.is_empty() { authorization_id } else { authorization_id.strip_prefix("a=")? };
     let token = pairs.split(SEPARATOR).find_map(|pair| pair.strip_prefix("auth="))?;
     let (scheme, token) = token.split_once(' ')?;
-    // A name has its commas and equals signs in another form.
+    // Commas and equals signs are escaped in the authorization id.
     let authorization_id = authorization_id.replace("=2C", ",").replace("=3D", "=");
     scheme.eq_ignore_ascii_case("bearer").then_some((authorization_id, token.trim()))
 }

@@ -1,4 +1,4 @@
-//! The conversation by which a client proves who it is.
+//! The broker's side of SASL authentication, for the mechanisms PLAIN, SCRAM and OAUTHBEARER.
 
 mod bearer;
 mod password_cache;
@@ -12,25 +12,25 @@ use bearer::BearerExchange;
 use chronik_metadata::{DelegationToken, ScramCredential};
 use scram::ScramExchange;
 
-/// A way to log in.
+/// A SASL mechanism.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Mechanism {
-    /// User and password in one message (RFC 4616).
+    /// PLAIN: the user name and password in one message (RFC 4616).
     Plain,
-    /// A proof of the password by SHA-256 (RFC 7677).
+    /// SCRAM with SHA-256 (RFC 7677).
     ScramSha256,
-    /// A proof of the password by SHA-512.
+    /// SCRAM with SHA-512.
     ScramSha512,
-    /// A signed token that says who its bearer is (RFC 7628).
+    /// OAUTHBEARER: a signed token that names the user (RFC 7628).
     OauthBearer,
 }
 
 impl Mechanism {
-    /// Those there are.
+    /// Every supported mechanism.
     pub const ALL: [Mechanism; 4] =
         [Mechanism::Plain, Mechanism::ScramSha256, Mechanism::ScramSha512, Mechanism::OauthBearer];
 
-    /// The name by which clients ask for it.
+    /// Returns the name used in SaslHandshake and in the configuration.
     pub fn name(self) -> &'static str {
         match self {
             Mechanism::Plain => "PLAIN",
@@ -40,12 +40,13 @@ impl Mechanism {
         }
     }
 
-    /// The mechanism of that name.
+    /// Parses a mechanism name such as `SCRAM-SHA-256`.
     pub fn from_name(name: &str) -> Option<Mechanism> {
         Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// Kafka's number of a SCRAM mechanism in requests about credentials.
+    /// Returns Kafka's code for a SCRAM mechanism, as used in AlterUserScramCredentials; `None` for other
+    /// mechanisms.
     pub fn scram_number(self) -> Option<i8> {
         match self {
             Mechanism::Plain | Mechanism::OauthBearer => None,
@@ -54,33 +55,34 @@ impl Mechanism {
         }
     }
 
-    /// The SCRAM mechanism of that number.
+    /// Returns the SCRAM mechanism with this Kafka code.
     pub fn from_scram_number(number: i8) -> Option<Mechanism> {
         Mechanism::ALL.into_iter().find(|mechanism| mechanism.scram_number() == Some(number))
     }
 }
 
-/// What logins are checked against.
+/// The credentials that clients are authenticated against.
 pub trait Credentials {
-    /// The password of a user that is known by one.
+    /// Returns the password of a PLAIN user from the listener's configuration.
     fn password(&self, user: &str) -> Option<&Secret>;
-    /// What is kept of a user's password for a SCRAM mechanism.
+    /// Returns a user's stored credential for a SCRAM mechanism.
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential>;
-    /// The delegation token of that id, expired or not.
+    /// Returns the delegation token with this id, even if it has expired.
     fn delegation_token(&self, _id: &str) -> Option<&DelegationToken> {
         None
     }
-    /// Passwords that were right before.
+    /// Returns the cache of verified passwords.
     fn password_cache(&self) -> &PasswordCache;
-    /// By what tokens are judged.
+    /// Returns the rules for validating OAUTHBEARER tokens; `None` if that mechanism is not enabled.
     fn token_rules(&self) -> Option<&TokenRules>;
-    /// The time by the clock on the wall, in milliseconds since 1970.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> i64;
-    /// The [`decoy_credential`](crate::decoy_credential) of a user that does not exist.
+    /// Returns the [`decoy_credential`](crate::decoy_credential) to use if the user does not exist.
     fn decoy_credential(&self, user: &str, mechanism: Mechanism) -> ScramCredential;
 }
 
-/// Why a client is not let in. The text is for the client; it does not say which part was wrong.
+/// Why authentication failed. The message is sent to the client, so it does not distinguish an unknown user
+/// from a wrong password.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AuthenticationError {
     /// The message is not valid for the mechanism. Holds the complete text that the client receives.
@@ -89,31 +91,32 @@ pub enum AuthenticationError {
     /// The user does not exist, or the password is wrong.
     #[error("Authentication failed: Invalid username or password")]
     InvalidCredentials,
-    /// The proof is wrong, or the user does not exist.
+    /// The SCRAM proof is wrong, or the user does not exist. Holds the name of the mechanism.
     #[error("Authentication failed during authentication due to invalid credentials with SASL mechanism {0}")]
     InvalidProof(&'static str),
-    /// The token does not count.
+    /// The OAUTHBEARER token is invalid. Holds the reason.
     #[error("Authentication failed: invalid token: {0}")]
     InvalidToken(String),
 }
 
-/// Where a login stands after a token.
+/// The result of processing one SASL token from the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SaslStep {
-    /// The client has to answer this.
+    /// The exchange continues: the broker sends this challenge, and the client must respond.
     Challenge(Vec<u8>),
-    /// The client is refused, and hears that when it has answered this.
+    /// Authentication has failed, but the broker first sends this challenge and reports the error after the
+    /// client responds (RFC 7628).
     ErrorChallenge(Vec<u8>, AuthenticationError),
-    /// The client is this user, and gets a last token.
+    /// Authentication has succeeded.
     Done {
-        /// The user's name.
+        /// The user name, without the `User:` prefix.
         user: String,
-        /// The token.
+        /// The broker's last token, which is empty except with SCRAM.
         final_message: Vec<u8>,
     },
 }
 
-/// One login.
+/// The broker's side of one SASL exchange.
 #[derive(Debug)]
 pub struct SaslExchange(MechanismState);
 
@@ -125,7 +128,8 @@ enum MechanismState {
 }
 
 impl SaslExchange {
-    /// A login by a mechanism. `nonce` is a text that nobody can foresee, without commas.
+    /// Starts an exchange. `nonce` is the server nonce for SCRAM; it must be unpredictable and contain no
+    /// commas.
     pub fn new(mechanism: Mechanism, nonce: String) -> SaslExchange {
         SaslExchange(match mechanism {
             Mechanism::Plain => MechanismState::Plain,
@@ -134,10 +138,10 @@ impl SaslExchange {
         })
     }
 
-    /// Takes the client's next token.
+    /// Processes the client's next token.
     ///
     /// # Errors
-    /// The client is not let in.
+    /// Authentication has failed.
     pub fn step(
         &mut self,
         token: &[u8],
@@ -150,7 +154,8 @@ impl SaslExchange {
         }
     }
 
-    /// When what the client has shown runs out, by the wall clock; `None` if it never does.
+    /// Returns the wall-clock time at which the client's bearer token or delegation token expires; `None` for
+    /// a password.
     pub fn expires_at_ms(&self) -> Option<i64> {
         match &self.0 {
             MechanismState::Plain => None,
@@ -159,7 +164,7 @@ impl SaslExchange {
         }
     }
 
-    /// Whether the client has shown a delegation token.
+    /// Whether the client has authenticated with a delegation token.
     pub fn used_delegation_token(&self) -> bool {
         matches!(&self.0, MechanismState::Scram(exchange) if exchange.token_expires_at_ms.is_some())
     }
@@ -170,7 +175,7 @@ pub(crate) mod tests {
     use super::*;
     use std::collections::BTreeMap;
 
-    /// Users with passwords, and some with SCRAM credentials.
+    /// In-memory credentials for tests, with the wall clock fixed at 0.
     #[derive(Default)]
     pub(crate) struct TestCredentials {
         pub(crate) passwords: BTreeMap<String, Secret>,

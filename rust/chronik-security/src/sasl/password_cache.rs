@@ -1,7 +1,8 @@
-//! Passwords that were right before.
+//! A cache of verified passwords.
 //!
-//! A SCRAM credential makes whoever tries a password hash it thousands of times. With PLAIN that is the broker, once for
-//! every connection; a client that comes back with the same password is recognized by one hash.
+//! Checking a password against a SCRAM credential takes thousands of hash iterations. With PLAIN, the broker
+//! would do that work for every connection. The cache verifies a client that reconnects with the same
+//! password with a single HMAC.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +12,13 @@ use ring::hmac;
 use ring::rand::SystemRandom;
 use subtle::ConstantTimeEq;
 
-/// Users that are remembered at once; beyond it all are forgotten.
+/// The maximum number of cached users. The cache is cleared when it is full.
 const USERS_MAX: usize = 1_000;
 
-/// What is known of right passwords: hashes under a key that no one else has, and that ends with the process.
+/// The last verified password of each user, stored as an HMAC under a random key that exists only in this
+/// process's memory.
 pub struct PasswordCache {
-    /// `None` if the system gave no random bytes; then nothing is remembered.
+    /// `None` if the system's random number generator failed, which disables the cache.
     key: Option<hmac::Key>,
     by_user: Mutex<BTreeMap<String, hmac::Tag>>,
 }
@@ -29,8 +31,8 @@ impl Default for PasswordCache {
 }
 
 impl PasswordCache {
-    /// Whether a password fits a credential; `verify_uncached` finds out the slow way. A credential that changes makes the old
-    /// password unknown.
+    /// Whether a password matches a credential. Calls `verify_uncached` on a cache miss. The HMAC covers the
+    /// credential, so changing the credential invalidates the cached password.
     pub(super) fn verify(
         &self,
         user: &str,

@@ -1,9 +1,10 @@
-//! PLAIN: user and password in one message. A user without a password of its own is checked against its SCRAM credentials.
+//! SASL/PLAIN (RFC 4616): the client sends its user name and password in one message. If the listener's
+//! configuration has no password for the user, the password is checked against the user's SCRAM credentials.
 
 use super::scram::verify_password;
 use super::{AuthenticationError, Credentials, Mechanism, SaslStep};
 
-/// Checks `[authorization id] NUL user NUL password`.
+/// Authenticates a message of the form `[authorization id] NUL user NUL password`.
 pub(super) fn authenticate(
     token: &[u8],
     credentials: &dyn Credentials,

@@ -1,4 +1,12 @@
-//! SCRAM (RFC 5802): client and broker prove to each other that they know the password, and neither says it.
+//! SASL/SCRAM (RFC 5802): the client and the broker authenticate each other without sending the password.
+//!
+//! 1. The client sends its user name and a nonce (client-first).
+//! 2. The broker responds with the extended nonce, the salt and the iteration count (server-first).
+//! 3. The client sends a proof that it knows the password (client-final).
+//! 4. The broker verifies the proof and responds with its own signature (server-final).
+//!
+//! An unknown user gets a decoy salt in step 2 and fails only in step 4, so the exchange does not reveal
+//! which users exist.
 
 use std::num::NonZeroU32;
 use std::ops::RangeInclusive;
@@ -12,14 +20,14 @@ use subtle::ConstantTimeEq;
 use super::{AuthenticationError, Credentials, Mechanism, SaslStep};
 use crate::{USER, limits};
 
-/// How often a password may be hashed, as in Kafka.
+/// The allowed iteration counts of a credential, as in Kafka.
 pub const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
-/// What every GS2 header of a client without channel binding begins with.
+/// The start of the GS2 header of a client that does not support channel binding.
 const NO_CHANNEL_BINDING: &str = "n,";
-/// The extension by which a client says that its name is the id of a delegation token.
+/// The SCRAM extension that marks the user name as the id of a delegation token.
 const TOKEN_AUTH_EXTENSION: &str = "tokenauth=true";
 
-/// What is kept of a password.
+/// Derives the stored SCRAM credential from a password.
 pub fn credential_from_password(
     mechanism: Mechanism,
     password: &str,
@@ -34,7 +42,7 @@ pub fn credential_from_password(
     )
 }
 
-/// What is kept of a password that the client has salted and hashed itself.
+/// Derives the stored SCRAM credential from a password that the client has already salted and hashed.
 pub fn credential_from_salted_password(
     mechanism: Mechanism,
     salted: &[u8],
@@ -51,10 +59,10 @@ pub fn credential_from_salted_password(
     }
 }
 
-/// The salt and iteration count to show for a user that does not exist; the keys are empty.
+/// Returns a fake credential, with a salt and iteration count but empty keys, for a user that does not exist.
 ///
-/// Tools differ in the salts that they choose, so the decoy imitates one of the first `existing` credentials of the
-/// mechanism. It is the same on every node and at every attempt.
+/// Tools differ in the salts that they choose, so the decoy imitates one of the first `existing` credentials
+/// of the mechanism. It is the same on every node and at every attempt.
 pub fn decoy_credential<'a>(
     existing: impl IntoIterator<Item = &'a ScramCredential>,
     user: &str,
@@ -92,13 +100,13 @@ pub fn decoy_credential<'a>(
     ScramCredential { salt, iterations, stored_key: Vec::new(), server_key: Vec::new() }
 }
 
-/// Whether this is what is kept of a password.
+/// Whether a password matches a stored credential.
 pub(super) fn verify_password(credential: &ScramCredential, mechanism: Mechanism, password: &str) -> bool {
     let derived = credential_from_password(mechanism, password, &credential.salt, credential.iterations);
     bool::from(derived.stored_key.ct_eq(&credential.stored_key))
 }
 
-/// A password as clients say it when they set one.
+/// Computes the salted password of RFC 5802, which is what clients send in AlterUserScramCredentials.
 pub fn salted_password(mechanism: Mechanism, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
     let hash = ScramAlgorithms::for_mechanism(mechanism);
     let mut salted = vec![0; hash.digest.output_len()];
@@ -107,7 +115,7 @@ pub fn salted_password(mechanism: Mechanism, password: &str, salt: &[u8], iterat
     salted
 }
 
-/// The functions of one SCRAM mechanism.
+/// The hash, HMAC and key derivation algorithms of one SCRAM mechanism.
 #[derive(Clone, Copy)]
 struct ScramAlgorithms {
     digest: &'static digest::Algorithm,
@@ -140,29 +148,31 @@ impl ScramAlgorithms {
     }
 }
 
-/// One login by SCRAM.
+/// The broker's side of one SCRAM exchange.
 #[derive(Debug)]
 pub(super) struct ScramExchange {
     mechanism: Mechanism,
     nonce: String,
     pending: Option<PendingChallenge>,
-    /// Until when the delegation token counts that the client has shown, by the wall clock.
+    /// If the client has authenticated with a delegation token, the wall-clock time at which the token
+    /// expires.
     pub(super) token_expires_at_ms: Option<i64>,
 }
 
-/// What the client's proof is checked against.
+/// The state that is kept between the challenge and the client's proof.
 #[derive(Debug)]
 struct PendingChallenge {
     /// The name of a user, or the id of a delegation token.
     name: String,
     is_token_auth: bool,
-    /// The client's first message without its header, and the broker's answer.
+    /// The client-first message without its GS2 header, followed by the server-first message. The proof signs
+    /// this text.
     first_messages: String,
-    /// The header and the nonce that the client has to repeat.
+    /// The encoded GS2 header and the nonce, with which the client-final message must begin.
     expected_prefix: String,
 }
 
-/// Whom a name stands for.
+/// The user and credential that a user name or delegation token id resolves to.
 struct Account {
     user: String,
     keys: ScramCredential,
@@ -188,7 +198,8 @@ impl ScramExchange {
         }
     }
 
-    /// `n,[a=...],n=user,r=nonce`: answered with a longer nonce, the salt and the number of iterations.
+    /// Processes the client-first message, `n,[a=...],n=user,r=nonce`. The challenge holds the extended
+    /// nonce, the salt and the iteration count.
     fn process_client_first(
         &mut self,
         first: &str,
@@ -249,7 +260,7 @@ impl ScramExchange {
         })
     }
 
-    /// `c=header,r=nonce,p=proof`: answered with the broker's own proof.
+    /// Verifies the client-final message, `c=header,r=nonce,p=proof`, and responds with the server signature.
     fn process_client_final(
         &mut self,
         last: &str,
@@ -264,7 +275,8 @@ impl ScramExchange {
         let proof = BASE64.decode(proof).map_err(|_| MALFORMED)?;
         let has_expected_prefix = without_proof == pending.expected_prefix
             || without_proof.strip_prefix(&pending.expected_prefix).is_some_and(|more| more.starts_with(','));
-        // Looked up again: a client may take its time between two messages, and lose its password meanwhile.
+        // Look up the account again, because the credential may have been changed or deleted since the first
+        // message.
         let account = self.find_account(&pending.name, pending.is_token_auth, credentials);
         let Account { user, keys, token_expires_at_ms } =
             account.filter(|_| has_expected_prefix).ok_or_else(invalid_proof)?;
@@ -291,7 +303,7 @@ impl ScramExchange {
     }
 }
 
-/// A name in which `=2C` stands for a comma and `=3D` for an equals sign; `None` if another follows such a sign.
+/// Decodes `=2C` to a comma and `=3D` to an equals sign; `None` if the name contains any other `=`.
 fn unescape_name(name: &str) -> Option<String> {
     let plain = name.replace("=2C", ",").replace("=3D", "=");
     let escapes = name.matches("=2C").count() + name.matches("=3D").count();
@@ -303,7 +315,6 @@ mod tests {
     use super::super::tests::TestCredentials;
     use super::*;
 
-    /// The example of RFC 7677.
     #[test]
     fn exchange_matches_the_example_in_rfc_7677() {
         let salt = BASE64.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();

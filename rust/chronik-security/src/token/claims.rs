@@ -5,7 +5,8 @@ use serde_json::{Map, Value};
 
 use crate::printable::Printable;
 
-/// A claim of the wrong type is an error instead of absent: ignoring `"nbf": "4000000000"` would skip a check.
+/// The claims of a token. A claim of the wrong type is an error instead of being treated as absent, because
+/// ignoring `"nbf": "4000000000"` would skip a check.
 #[derive(Deserialize)]
 pub(super) struct Claims(Map<String, Value>);
 
@@ -14,7 +15,8 @@ impl Claims {
         self.get(name, "a string", Value::as_str)
     }
 
-    /// Converts seconds since 1970, which may have a fraction, to milliseconds.
+    /// Returns a time claim in milliseconds. The claim holds seconds since the Unix epoch and may have a
+    /// fraction.
     pub(super) fn time_ms(&self, name: &str) -> Result<Option<i64>, String> {
         self.get(name, "a number", |seconds| {
             let integer_ms = seconds.as_i64().map(|seconds| seconds.saturating_mul(1_000));

@@ -1,4 +1,4 @@
-//! An issuer of tokens for tests, whose key lives in memory.
+//! A JWT issuer for tests, whose signing key exists only in memory.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
@@ -7,10 +7,10 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 
 const KEY_ID: &str = "chronik";
-/// Bytes of a coordinate on P-256.
+/// The length of a P-256 coordinate in bytes.
 const COORDINATE_BYTES: usize = 32;
 
-/// Signs tokens for whoever a test wants to be.
+/// Signs OAUTHBEARER tokens for any user that a test chooses.
 pub struct TokenIssuer {
     key: EcdsaKeyPair,
     random: SystemRandom,
@@ -18,7 +18,7 @@ pub struct TokenIssuer {
 }
 
 impl TokenIssuer {
-    /// An issuer with a key of its own; `None` if the system gives no random bytes.
+    /// Creates an issuer with a new key; `None` if the system's random number generator fails.
     pub fn new() -> Option<TokenIssuer> {
         let random = SystemRandom::new();
         let document = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).ok()?;
@@ -32,7 +32,7 @@ impl TokenIssuer {
         TokenIssuer { audience: Some(audience.to_owned()), ..self }
     }
 
-    /// Its JSON Web Key Set.
+    /// Returns the issuer's public key as a JSON Web Key Set.
     pub fn key_set(&self) -> String {
         let point = &self.key.public_key().as_ref()[1..];
         let (x, y) = point.split_at(COORDINATE_BYTES);
@@ -41,7 +41,8 @@ impl TokenIssuer {
             .to_string()
     }
 
-    /// A token for a user, by the wall clock; `None` if the system gives no random bytes.
+    /// Issues a token for a user, with wall-clock issue and expiry times; `None` if the system's random
+    /// number generator fails.
     pub fn issue_token(&self, user: &str, issued_at_ms: i64, expires_at_ms: i64) -> Option<String> {
         let seconds = |ms: i64| ms.div_euclid(1_000);
         let mut claims = json!({"sub": user, "iss": "chronik", "iat": seconds(issued_at_ms), "exp": seconds(expires_at_ms)});
@@ -51,7 +52,8 @@ impl TokenIssuer {
         self.sign(&json!({"alg": "ES256", "typ": "JWT", "kid": KEY_ID}), &claims)
     }
 
-    /// A token with any header and claims, signed with ES256; `None` if the system gives no random bytes.
+    /// Signs a token with any header and claims, using ES256; `None` if the system's random number generator
+    /// fails.
     pub fn sign(&self, header: &Value, claims: &Value) -> Option<String> {
         let signed = format!("{}.{}", BASE64.encode(header.to_string()), BASE64.encode(claims.to_string()));
         let signature = self.key.sign(&self.random, signed.as_bytes()).ok()?;

@@ -1,4 +1,4 @@
-//! The keys that tokens are signed with, as their issuer publishes them (JWKS, RFC 7517).
+//! The public keys that verify token signatures, parsed from an issuer's JSON Web Key Set (JWKS, RFC 7517).
 
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
@@ -15,24 +15,26 @@ use serde_json::Value;
 use crate::limits::KEYS_MAX;
 use crate::printable::Printable;
 
-/// The first byte of a point on a curve that has both coordinates.
+/// The first byte of an elliptic curve point in uncompressed form.
 const UNCOMPRESSED: u8 = 4;
-/// RFC 7518, section 3.3, sets the minimum, and `ring` the maximum.
+/// The allowed sizes of an RSA modulus. RFC 7518, section 3.3, sets the minimum, and `ring` the maximum.
 const RSA_BITS: RangeInclusive<usize> = 2_048..=8_192;
 /// The signature algorithms of RFC 7518 and RFC 8037 that `ring` implements. It lacks ES512.
 const ALGORITHMS: [&str; 10] =
     ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "Ed25519"];
 
-/// Where a listener's keys come from. It is asked at every login: a connection outlives the keys that it began with.
+/// The source of a listener's keys. It is queried at every authentication, because keys can be rotated while
+/// a connection is open.
 pub trait KeySource: Debug + Send + Sync {
-    /// The keys as they are known now. Does not wait for a network.
+    /// Returns the currently known keys, without waiting for the network.
     fn current(&self) -> KeySet;
 
-    /// A token came that none of them has signed; its issuer may have a new one.
+    /// Called when the current keys fail to verify a token's signature, which may mean that the issuer has a
+    /// new key.
     fn on_unknown_key(&self) {}
 }
 
-/// The keys of one issuer; by default none.
+/// The keys of one issuer. The default set is empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeySet(Arc<[KeyEntry]>);
 
@@ -44,10 +46,11 @@ struct KeyEntry {
 }
 
 impl KeySet {
-    /// Reads a JSON Web Key Set. It may contain no usable key: that is how an issuer withdraws its last one.
+    /// Parses a JSON Web Key Set. It may contain no usable key, because that is how an issuer withdraws its
+    /// last one.
     ///
     /// # Errors
-    /// The text is not a key set.
+    /// The text is not a key set, or has too many keys.
     pub fn parse(text: &str) -> Result<KeySet, String> {
         #[derive(Deserialize)]
         struct JwkSet {
@@ -67,7 +70,7 @@ impl KeySet {
         Ok(KeySet(set.keys.into_iter().map(entry).collect()))
     }
 
-    /// Checks that the set can verify any token at all.
+    /// Checks that the set has at least one key that can verify tokens.
     ///
     /// # Errors
     /// It has no usable key.
@@ -125,7 +128,7 @@ impl KeySource for KeySet {
     }
 }
 
-/// A key by which signatures are checked.
+/// A public key that verifies signatures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct SigningKey {
     /// The only algorithm that the issuer uses it with, if stated.
@@ -141,7 +144,7 @@ enum KeyMaterial {
     Ed25519(Vec<u8>),
 }
 
-/// A key as it is published; what it has depends on its type.
+/// A JSON Web Key as the issuer publishes it. Which parameters are present depends on the key type.
 #[derive(Deserialize)]
 struct Jwk {
     kty: String,
@@ -201,8 +204,8 @@ impl Jwk {
     }
 }
 
-/// A big-endian number without leading zeros. Contrary to RFC 7518, issuers publish numbers with base64 padding, in the
-/// standard alphabet, or with a sign byte; Kafka accepts all of these.
+/// Decodes a big-endian number and strips its leading zeros. Contrary to RFC 7518, issuers publish numbers
+/// with base64 padding, in the standard alphabet, or with a sign byte; Kafka accepts all of these.
 fn decode_integer(name: &str, text: Option<&str>) -> Result<Vec<u8>, String> {
     let text = text.map(|text| text.trim_end_matches('=').replace('+', "-").replace('/', "_"));
     let bytes = text.and_then(|text| BASE64.decode(text).ok());
@@ -217,7 +220,7 @@ fn decode_fixed_width(name: &str, text: Option<&str>, width: usize) -> Result<Ve
 }
 
 impl SigningKey {
-    /// Whether this key has made a signature, by an algorithm that goes with it.
+    /// Whether `algorithm` is allowed for this key and `signature` is a valid signature of `text`.
     fn verifies(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
         let verify = |parameters: &'static dyn VerificationAlgorithm, key: &[u8]| {
             UnparsedPublicKey::new(parameters, key).verify(text, signature).is_ok()

@@ -1,4 +1,5 @@
-//! Tokens that somebody else has signed (JWT, RFC 7519): whether one counts, who its bearer is, and until when.
+//! Validates the JSON Web Tokens (RFC 7519) of OAUTHBEARER clients, and extracts the user name and the expiry
+//! time.
 
 mod claims;
 mod issuer;
@@ -20,36 +21,36 @@ use crate::printable::Printable;
 use crate::protocol::resolve_mechanism_option;
 use crate::sasl::Mechanism;
 
-/// Where the keys are that tokens are signed with.
+/// The config key for the URL of the JWKS that verifies token signatures.
 pub const KEY_SET_URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
-/// Whether tokens without a signature are taken, by which anybody is whoever it likes.
+/// The config key that enables unsigned tokens, with which any client can authenticate as any user.
 pub const UNSECURED_TOKENS: &str = "chronik.sasl.oauthbearer.unsecured";
-/// The audiences that a listener accepts.
+/// The config key for the audiences that a listener accepts.
 pub const EXPECTED_AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
 const EXPECTED_ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const DEFAULT_SKEW_SECONDS: i64 = 30;
 
-/// Opens the key set behind an address.
+/// A function that opens the key source at a JWKS URL.
 pub type KeySourceOpener<'a> = &'a dyn Fn(&str) -> Result<Arc<dyn KeySource>, String>;
 
-/// By which keys and claims a listener judges tokens.
+/// The keys and expected claims with which a listener validates tokens.
 #[derive(Debug, Clone)]
 pub struct TokenRules {
     keys: Arc<dyn KeySource>,
     accepts_unsecured: bool,
     issuer: Option<String>,
     audiences: Vec<String>,
-    /// What the clocks of issuer and broker may differ by.
+    /// The allowed clock skew between the issuer and the broker.
     skew_ms: i64,
     user_claim: String,
 }
 
-/// A token that counts.
+/// The user and expiry time of a valid token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidatedToken {
-    /// The name of its subject.
+    /// The user name, from the `sub` claim or the claim that is configured instead.
     pub user: String,
-    /// By the wall clock.
+    /// The `exp` claim, in milliseconds since the Unix epoch.
     pub expires_at_ms: i64,
 }
 
@@ -61,10 +62,10 @@ struct Header {
 }
 
 impl TokenRules {
-    /// The rules of a listener.
+    /// Reads the rules of a listener from the broker configuration.
     ///
     /// # Errors
-    /// What is missing or wrong, and how to mend it.
+    /// No JWKS is configured and unsigned tokens are disabled, or the JWKS cannot be opened.
     pub(crate) fn from_config(
         config: &BTreeMap<String, String>,
         listener: &str,
@@ -104,15 +105,15 @@ impl TokenRules {
         })
     }
 
-    /// Whether tokens without a signature count.
+    /// Whether unsigned tokens are accepted.
     pub fn accepts_unsecured(&self) -> bool {
         self.accepts_unsecured
     }
 
-    /// Who bears a token at this moment of the wall clock.
+    /// Validates a token's signature and claims at the wall-clock time `now_ms`.
     ///
     /// # Errors
-    /// Why the token is invalid. The message can contain single claims, but never the token.
+    /// The token is invalid. The message can contain individual claims, but never the token.
     pub fn validate(&self, token: &str, now_ms: i64) -> Result<ValidatedToken, String> {
         let (signed, signature) = token.rsplit_once('.').ok_or("the token is not a signed JWT")?;
         let (header, claims) = signed.split_once('.').ok_or("the token is not a signed JWT")?;
@@ -134,14 +135,15 @@ impl TokenRules {
         let claims: Claims = decode_part(claims).ok_or("cannot decode the JWT claims")?;
         let expires_at_ms = self.check_times(&claims, now_ms, is_unsecured)?;
         self.check_issuer(&claims)?;
-        // Kafka ignores the audience of unsigned tokens, and whoever can create one can choose it.
+        // Kafka ignores the audience of unsigned tokens, which the client can choose freely. Check it only if
+        // one is configured.
         if !is_unsecured || !self.audiences.is_empty() {
             self.check_audience(&claims)?;
         }
         // Kafka checks the types of all registered claims, including those that it does not use.
         claims.text("jti")?;
         claims.text("sub")?;
-        // The characters that Java's `String.trim` removes.
+        // Trim the same characters as Java's `String.trim`.
         let user = claims.text(&self.user_claim)?.unwrap_or_default().trim_matches(|c| c <= ' ');
         if user.is_empty() {
             return Err(format!(
@@ -153,7 +155,7 @@ impl TokenRules {
         Ok(ValidatedToken { user: user.to_owned(), expires_at_ms })
     }
 
-    /// Returns when the token expires.
+    /// Checks the `exp`, `iat` and `nbf` claims, and returns the expiry time.
     fn check_times(&self, claims: &Claims, now_ms: i64, is_unsecured: bool) -> Result<i64, String> {
         let expires_at_ms = claims.time_ms("exp")?.ok_or("the token has no expiration time (exp claim)")?;
         let issued_at_ms = claims.time_ms("iat")?;
@@ -188,7 +190,8 @@ impl TokenRules {
         }
     }
 
-    /// A token that names audiences is valid only for them, even if none is configured (RFC 7519, section 4.1.3).
+    /// Checks the `aud` claim. A token that names audiences is valid only for them, so it is rejected if the
+    /// listener has no audience configured (RFC 7519, section 4.1.3).
     fn check_audience(&self, claims: &Claims) -> Result<(), String> {
         let expected = &self.audiences;
         match claims.audiences()? {
@@ -209,7 +212,7 @@ impl TokenRules {
     }
 }
 
-/// A part of a token.
+/// Decodes the header or the claims of a token from base64url-encoded JSON.
 fn decode_part<T: DeserializeOwned>(text: &str) -> Option<T> {
     serde_json::from_slice(&BASE64.decode(text).ok()?).ok()
 }
