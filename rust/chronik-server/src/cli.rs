@@ -1,4 +1,5 @@
-//! The command line. Values stay texts here: one set of parsers serves flags, environment and file alike.
+//! Parses the command line. Values remain strings here, so that the same parsers handle flags, environment
+//! variables and the configuration file.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -11,7 +12,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use crate::dump::DumpOptions;
 use crate::{compat, env};
 
-/// What stands between the values of a flag that is given several times: no argument can contain it.
+/// Separates the values of a repeated flag. A command-line argument cannot contain a NUL byte.
 pub(crate) const VALUE_SEPARATOR: &str = "\0";
 
 /// The output of `--version`. Scripts read its first line, so the levels have a line of their own.
@@ -123,35 +124,36 @@ struct Options {
     check: bool,
 }
 
-/// What the program is to do.
+/// The operation that the command line selects.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Run the node.
     Start,
-    /// Ask the running node whether it is ready.
+    /// Check whether the running node is ready.
     Health,
-    /// Take the node out of its cluster.
+    /// Remove the node from its cluster.
     Remove,
     /// Cancel the node's removal.
     CancelRemoval,
-    /// Show what a data directory holds.
+    /// Print the contents of a data directory.
     Dump(DumpOptions),
     /// Show the cluster level, after raising it if `raise` is set.
     Level { raise: bool },
 }
 
-/// What the command line asks for.
+/// A parsed command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Invocation {
-    /// The given flags by their names with dashes; repeated ones with [`VALUE_SEPARATOR`] in between.
+    /// The values of the given flags, keyed by name including the leading dashes. The values of a repeated
+    /// flag are joined with [`VALUE_SEPARATOR`].
     pub(crate) flags: BTreeMap<&'static str, String>,
-    /// What to do with the node.
     pub(crate) action: Action,
-    /// Only check and print the configuration.
+    /// Whether to only validate and print the configuration (`--check`).
     pub(crate) check: bool,
 }
 
-/// Parses the arguments, the program's name first. `Err` carries what to print, `--help` and `--version` included.
+/// Parses the arguments, of which the first is the program name. `Err` carries the text to print, including
+/// the output of `--help` and `--version`.
 pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Invocation, clap::Error> {
     let mut command = CommandLine::command().long_version(VERSION.as_str()).after_help(env::help());
     let args: Vec<_> = args.into_iter().collect();
@@ -179,7 +181,8 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
     Ok(Invocation { action, ..Invocation::from(parsed.options) })
 }
 
-/// Replaces clap's message, which repeats the argument: without quotes, a shell splits a secret into several.
+/// Replaces clap's message, which would print the unexpected argument. If a secret is not quoted, the shell
+/// splits it into several arguments, so that argument may be part of the secret.
 const UNEXPECTED_ARGUMENT_MESSAGE: &str = "unexpected argument, not shown because it may be part of a secret; check the \
      flags, and quote each setting as in --set 'name=value'";
 

@@ -1,7 +1,9 @@
-//! The bytes of a configuration file, as text.
+//! Detects the text encoding of a configuration file and decodes it.
 
-/// The text of a file as editors save one: UTF-8, or UTF-16 as Windows' do. Without a byte order mark the first
-/// character tells, which in TOML is one of ASCII.
+/// Decodes a file in UTF-8, or in UTF-16, which some Windows editors write.
+///
+/// Without a byte order mark, the encoding is detected from the first character, which in a TOML file is
+/// always ASCII.
 pub(crate) fn decode_config_file(bytes: Vec<u8>) -> Result<String, String> {
     let decode_utf16 = |unit: fn([u8; 2]) -> u16| {
         let units: Vec<u16> = bytes.as_chunks().0.iter().map(|pair| unit(*pair)).collect();

@@ -1,7 +1,8 @@
-//! The TOML file, flattened: which keys it sets, to what text, in which line.
+//! Reads the TOML configuration file into a flat map from each key to its text and line number.
 //!
-//! Knows the three shapes (flat, under `[cluster]`, with `[bind]` and `[advertise]`) only as names of keys: the part
-//! `cluster.` is dropped, so that they mix freely. What a value means is decided where all sources come together.
+//! Three layouts are accepted: top-level keys, keys under `[cluster]`, and the tables `[bind]` and
+//! `[advertise]`. The prefix `cluster.` is dropped from every key, so the layouts can be mixed. The values
+//! are parsed later, in `settings`, together with flags and environment variables.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use toml::de::{DeTable, DeValue};
 use crate::findings::Findings;
 use crate::{compat, misplaced};
 
-/// Keys with a meaning, tables written with dots.
+/// The supported keys. A key inside a table is written as `table.key`.
 const KEYS: &[&str] = &[
     "enabled",
     "node_id",
@@ -37,44 +38,46 @@ const KEYS: &[&str] = &[
     "bind.raft",
     "advertise.kafka",
 ];
-/// Those that may be a list as well.
+/// The keys whose value may also be a list.
 const LIST_KEYS: &[&str] = &["join", "http_hosts"];
 /// Keys of a `[[peers]]` table.
 const PEER_KEYS: &[&str] = &["id", "addr", "raft_port", "kafka", "raft", compat::IGNORED_PEER_KEY];
 
-/// A value as the user wrote it, and where.
+/// A value in the configuration file, and its location.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FileValue {
     /// The value without quotes.
     pub(crate) text: String,
-    /// File and line.
+    /// The location, as `file:line`.
     pub(crate) location: String,
 }
 
 /// One `[[peers]]` table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct PeerTable {
-    /// File and line of its head.
+    /// The location of the table header, as `file:line`.
     pub(crate) location: String,
-    /// Its known keys.
+    /// The values of the supported keys.
     pub(crate) values: BTreeMap<&'static str, FileValue>,
 }
 
-/// A file's known keys.
+/// The recognized contents of a configuration file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConfigFile {
-    /// Single values by their key.
+    /// The values of the keys in [`KEYS`]. A list is joined with commas.
     pub(crate) values: BTreeMap<&'static str, FileValue>,
-    /// Values whose key is one of ours in another spelling.
+    /// The values of keys in a variant spelling, such as `node-id` or `nodeId`, by their canonical key. An
+    /// entry in `values` takes precedence.
     pub(crate) variant_spellings: BTreeMap<&'static str, FileValue>,
     /// The members of the cluster.
     pub(crate) peers: Vec<PeerTable>,
-    /// `[config]`: Kafka broker configuration by its Kafka names.
+    /// The `[config]` table: broker settings under their Kafka names.
     pub(crate) kafka_config: BTreeMap<String, FileValue>,
 }
 
 impl ConfigFile {
-    /// Reads `text`, which users know as `name`. Syntax errors and repeated keys are mistakes, unknown keys warnings.
+    /// Parses `text`. `name` is the file name to use in messages. Syntax errors and duplicate keys are
+    /// recorded as errors, and unknown keys as warnings.
     pub(crate) fn read(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
         let (table, errors) = DeTable::parse_recoverable(text);
         let reader = TomlReader { name, text };
@@ -112,7 +115,8 @@ impl TomlReader<'_> {
         format!("{}:{}", self.name, before.matches('\n').count() + 1)
     }
 
-    /// What web pages and word processors put in the line at `offset`, and nobody sees.
+    /// Returns an explanation if the line at `offset` contains an invisible space or a typographic quote.
+    /// Such characters come from text that was pasted from a web page or a word processor.
     fn diagnose_pasted_character(&self, offset: usize) -> Option<&'static str> {
         let start = self.text.get(..offset)?.rfind('\n').map_or(0, |end| end + 1);
         let line = first_line(&self.text[start..]);
@@ -130,7 +134,8 @@ impl TomlReader<'_> {
     fn read_table(&self, prefix: &str, table: &DeTable<'_>, file: &mut ConfigFile, findings: &mut Findings) {
         for (key, value) in table {
             let full_key = format!("{prefix}{}", key.get_ref());
-            // The file is one level deep apart from `[config]`; deeper tables end as unknown keys.
+            // Apart from `[config]`, supported tables are one level deep. Deeper tables are reported as
+            // unknown keys.
             let location = self.location(key.span().start);
             match value.get_ref() {
                 _ if full_key == compat::IGNORED_TABLE => {}
@@ -180,7 +185,8 @@ impl TomlReader<'_> {
         }
     }
 
-    /// Kafka's names that a key is or has below it, and where they stand: TOML reads their dots as tables.
+    /// Returns the Kafka setting names, with their locations, that match a key or the keys nested under it.
+    /// TOML parses an unquoted name with dots as nested tables.
     fn find_kafka_settings(
         &self,
         name: String,
@@ -211,7 +217,9 @@ impl TomlReader<'_> {
             if !misplaced.is_empty() {
                 for (name, location) in misplaced {
                     let text = format!("{name} is a Kafka setting; move it to the [config] table");
-                    // `log` is a key of ours with another meaning. A file with the others has always started a node.
+                    // `log` is also one of the server's own keys, so `log.retention.hours` gives it an
+                    // invalid value, which is an error. Other misplaced names only cause a warning, so that
+                    // existing files still start a node.
                     if known.is_some() {
                         findings.error(location, text)
                     } else {
@@ -273,7 +281,8 @@ impl TomlReader<'_> {
         file.peers.push(peer_table);
     }
 
-    /// Kafka's names have dots, which TOML reads as tables unless the key is quoted: both spellings mean the same.
+    /// Reads the `[config]` table. TOML parses the dots in an unquoted Kafka name as nested tables, so the
+    /// quoted and the unquoted form are flattened to the same name.
     fn read_kafka_config(
         &self,
         prefix: &str,
@@ -306,13 +315,14 @@ impl TomlReader<'_> {
     }
 }
 
-/// A single value as text.
+/// Returns a string, boolean or number as text, or `None` for any other type.
 fn scalar_text(value: &DeValue<'_>) -> Option<String> {
     match value {
         DeValue::String(text) => Some(text.to_string()),
         DeValue::Boolean(boolean) => Some(boolean.to_string()),
         DeValue::Float(number) => Some(number.as_str().to_owned()),
-        // A number too large for 64 bits stays as it is, to be refused with its own text by whoever parses it.
+        // A number that does not fit in 64 bits is kept as written, so that the setting's parser can quote it
+        // in its error.
         DeValue::Integer(number) => Some(match i64::from_str_radix(number.as_str(), number.radix()) {
             Ok(parsed) => parsed.to_string(),
             Err(_) => number.as_str().to_owned(),
@@ -321,14 +331,15 @@ fn scalar_text(value: &DeValue<'_>) -> Option<String> {
     }
 }
 
-/// A list as Kafka writes it: joined by commas.
+/// Returns an array of scalars as a comma-separated list, which is Kafka's list format.
 fn list_text(value: &DeValue<'_>) -> Option<String> {
     let elements: Option<Vec<String>> =
         value.as_array()?.iter().map(|element| scalar_text(element.get_ref())).collect();
     elements.map(|elements| elements.join(","))
 }
 
-/// The known key that this one is but for case and what stands between its words: `node-id`, `nodeId`, `NODE_ID`.
+/// Returns the known key that equals `key` if case, underscores and dashes are ignored. For example,
+/// `node-id`, `nodeId` and `NODE_ID` all match `node_id`.
 fn find_key_in_any_spelling(key: &str, known: &[&'static str]) -> Option<&'static str> {
     let normalize = |key: &str| key.replace(['_', '-'], "").to_ascii_lowercase();
     known.iter().copied().find(|known| normalize(known) == normalize(key))

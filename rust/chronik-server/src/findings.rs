@@ -1,15 +1,17 @@
-//! What resolving the configuration found: mistakes that forbid a start, warnings, and notes.
+//! Collects the errors, warnings and notes that configuration validation produces.
 //!
-//! All of them are collected, never printed here: a user with three mistakes wants three lines, not three attempts.
+//! Validation continues after an error, so that the user sees all errors in one run. This module prints
+//! nothing.
 
 use std::fmt;
 
-/// One thing to tell the user: where it stands and what is wrong with it.
+/// One error, warning or note about the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// The flag, the variable, or the file with its line; empty if no single place is at fault.
+    /// The flag, the environment variable or the `file:line` that caused the finding. Empty if there is no
+    /// single cause.
     pub location: String,
-    /// One line: the value, what is allowed, the next step.
+    /// One line that states the offending value, what is expected, and the remedy.
     pub message: String,
 }
 
@@ -23,19 +25,19 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Everything found so far, in the order in which it was found.
+/// All findings so far. Each list is in the order of discovery.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Findings {
-    /// Each of them forbids a start.
+    /// Problems that prevent the node from starting.
     pub errors: Vec<Finding>,
-    /// The start goes on, but the user probably meant something else.
+    /// Likely misconfigurations that do not prevent the node from starting.
     pub warnings: Vec<Finding>,
     /// Settings that are accepted but have no effect.
     pub notes: Vec<Finding>,
 }
 
 impl Findings {
-    /// Records a mistake.
+    /// Records an error.
     pub(crate) fn error(&mut self, location: impl Into<String>, message: impl Into<String>) {
         self.errors.push(Finding { location: location.into(), message: message.into() });
     }

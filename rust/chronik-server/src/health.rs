@@ -1,12 +1,11 @@
-//! `chronik-server health`: asks the node that these settings describe, through its own Kafka listener, whether it is
-//! ready.
+//! `chronik-server health`: checks through its Kafka listener whether the configured node is ready.
 //!
-//! The question is Metadata without topics. Its answer passes the read gate of the metadata group, so that a node that
-//! lost its majority cannot pass for a healthy one, and it names this node and a controller exactly when the log says
-//! `is ready`. Everything together takes at most [`TIMEOUT`].
+//! The check sends a Metadata request for no topics. The response passes the read gate of the metadata group,
+//! so a node that has lost its quorum cannot appear healthy. The response lists this node and a controller
+//! exactly when the node logs `is ready`. The whole check takes at most [`TIMEOUT`].
 //!
-//! It asks through a listener that talks in the clear with anybody: the check has no login, and certificates that are
-//! about to expire must not make a node unhealthy.
+//! The check uses a `PLAINTEXT` listener, because it has no credentials and because certificate expiry must
+//! not make a node unhealthy.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -24,53 +23,54 @@ use thiserror::Error;
 
 use crate::settings::Settings;
 
-/// Longest time for the whole check. A node without a majority says so after 3.6 seconds.
+/// The timeout of the whole check. A node without a quorum responds after 3.6 seconds.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Any version does whose answer names the controller.
+/// Any version whose response includes the controller ID would work.
 const METADATA_VERSION: i16 = 9;
 const CLIENT_OPTIONS: ClientOptions = ClientOptions {
     client_id: "chronik-server health",
-    // Longer than `TIMEOUT`, so that a silent node is always reported as `HealthError::TimedOut`.
+    // Longer than `TIMEOUT`, so that an unresponsive node is always reported as `HealthError::TimedOut`.
     timeout: TIMEOUT.saturating_mul(2),
     frame_limits: FrameLimits::BEFORE_AUTHENTICATION,
 };
 
-/// Why a node is not ready, or cannot be asked.
+/// Why a node is not ready or cannot be checked.
 #[derive(Debug, Error)]
 pub(crate) enum HealthError {
     /// The thread that allows the request to time out could not be started.
     #[error("cannot create a timer: {0}")]
     System(#[source] io::Error),
-    /// Every listener wants to know who asks.
+    /// Every listener requires TLS or SASL.
     #[error(
         "every listener requires TLS or SASL, which the health check does not support; add a loopback \
          listener for it: HEALTH://127.0.0.1:9099 in listeners, HEALTH://localhost:9099 in \
          advertised.listeners, HEALTH:PLAINTEXT in listener.security.protocol.map"
     )]
     NoPlaintextListener,
-    /// A port that only the running node knows.
+    /// The configured port is 0, so only the running node knows the actual port.
     #[error(
         "the Kafka port is 0 (assigned by the operating system); specify the actual port with --kafka-port"
     )]
     UnknownPort,
-    /// Nobody accepts connections, or somebody ends them.
+    /// The connection failed, or the request on it did.
     #[error("cannot reach node {node} at {address}: {source}")]
     Unreachable { node: i32, address: HostPort, source: ClientError },
-    /// Nothing came back in time.
+    /// The node did not respond within [`TIMEOUT`].
     #[error("node {node} at {address} did not respond within {} seconds", TIMEOUT.as_secs())]
     TimedOut { node: i32, address: HostPort },
-    /// The node is up and has no majority to agree with.
+    /// The node is running but cannot reach a quorum of the metadata group.
     #[error(
         "node {0} is listening, but its cluster has no controller; check that a majority of the nodes is \
          running"
     )]
     NoController(i32),
-    /// Another node's listener, or a node that the others take for dead.
+    /// The response does not list this node: the listener belongs to another cluster, or the cluster
+    /// considers this node dead.
     #[error("{address} responded, but node {node} is not among the live nodes of that cluster")]
     NotListed { node: i32, address: HostPort },
 }
 
-/// Returns if the node is ready.
+/// Returns `Ok` if the node is ready.
 pub(crate) fn check(settings: &Settings) -> Result<(), HealthError> {
     let node = settings.node_id.value;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
@@ -105,11 +105,13 @@ pub(crate) fn send_request<R: Request<Response: Send> + Send + 'static>(
     }
 }
 
-/// The first listener that asks for nothing; the first of all is where the settings say, whatever Kafka's names do.
+/// Returns the bind address of the first `PLAINTEXT` listener.
+///
+/// The address of the node's first listener comes from the resolved settings, not from Kafka's `listeners`.
 fn plaintext_listener(settings: &Settings) -> Result<HostPort, HealthError> {
     let config =
         settings.kafka_config.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect();
-    // They were found valid with the rest of the settings.
+    // The listeners were already validated with the other settings.
     let listeners = chronik_node::kafka_listeners(&config).unwrap_or_default();
     match listeners.iter().position(|listener| listener.protocol == SecurityProtocol::Plaintext) {
         Some(0) => Ok(settings.kafka.value.clone()),
@@ -119,7 +121,7 @@ fn plaintext_listener(settings: &Settings) -> Result<HostPort, HealthError> {
     }
 }
 
-/// A listener on every interface is on loopback, too.
+/// Returns the address to connect to, which is loopback if the listener is bound to all interfaces.
 fn connect_address(listener: &HostPort) -> HostPort {
     let host = match listener.host.parse() {
         Ok(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.to_string(),

@@ -1,7 +1,8 @@
-//! One setting, several places that may set it: flag before environment before file before default.
+//! Looks up a setting in the configuration sources. In order of precedence, these are flags, environment
+//! variables, the configuration file and the default.
 //!
-//! A setting's text is parsed by one function wherever it comes from, and a text that does not parse is a mistake that
-//! names its place.
+//! The same function parses a setting's text regardless of its source. A parse error is reported together
+//! with that source.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,11 +19,11 @@ pub enum Source {
     Flag(&'static str),
     /// An environment variable.
     Environment(&'static str),
-    /// A file and its line.
+    /// The configuration file, with the location as `file:line`.
     File(String),
-    /// Nobody set it.
+    /// The setting was not specified.
     Default,
-    /// It follows from another setting.
+    /// The value is derived from another setting. The text explains how.
     Derived(String),
 }
 
@@ -39,47 +40,47 @@ impl fmt::Display for Source {
 /// A value and where it comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sourced<T> {
-    /// The value in force.
+    /// The effective value.
     pub value: T,
-    /// Its origin.
     pub source: Source,
 }
 
 impl<T> Sourced<T> {
-    /// A value nobody set.
+    /// Wraps a default value.
     pub(crate) fn default_value(value: T) -> Sourced<T> {
         Sourced { value, source: Source::Default }
     }
 
-    /// A value that follows from `from`.
+    /// Wraps a value that is derived from the setting that `from` describes.
     pub(crate) fn derived(value: T, from: impl Into<String>) -> Sourced<T> {
         Sourced { value, source: Source::Derived(from.into()) }
     }
 }
 
-/// One setting's names.
+/// The names of one setting in each configuration source.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Setting {
-    /// The flag, with its dashes.
+    /// The flag, including its leading dashes.
     pub(crate) flag: Option<&'static str>,
-    /// The environment variable.
     pub(crate) variable: Option<Variable>,
-    /// The key in the file.
+    /// The key in the configuration file.
     pub(crate) key: Option<&'static str>,
 }
 
-/// All places together.
+/// The configuration sources: flags, environment variables and the configuration file.
 pub(crate) struct Layers<'a> {
-    /// Flags by their names with dashes.
+    /// The flag values, keyed by name including the leading dashes.
     pub(crate) flags: &'a BTreeMap<&'static str, String>,
-    /// The environment.
     pub(crate) environment: &'a BTreeMap<String, String>,
-    /// The file, empty if there is none.
+    /// The configuration file. Empty if none was given.
     pub(crate) file: ConfigFile,
 }
 
 impl Layers<'_> {
-    /// The text in force. An empty variable counts as unset, which is how shells and compose files unset one.
+    /// Returns the text of a setting from the source with the highest precedence.
+    ///
+    /// An empty variable counts as unset, because shells and Compose files commonly unset a variable that
+    /// way. A Kubernetes service link also counts as unset.
     pub(crate) fn text(&self, setting: Setting) -> Option<Sourced<String>> {
         if let Some(flag) = setting.flag
             && let Some(text) = self.flags.get(flag)
@@ -98,7 +99,8 @@ impl Layers<'_> {
         Some(Sourced { value: entry.text.clone(), source: Source::File(entry.location.clone()) })
     }
 
-    /// A path, with the home directory for `~/`: in a file or behind `=` no shell puts it there.
+    /// Replaces a leading `~/` with the home directory. No shell expands it in a configuration file or in
+    /// `--flag=~/path`.
     pub(crate) fn expand_home(&self, path: &str) -> PathBuf {
         match (path.strip_prefix("~/"), self.environment.get("HOME")) {
             (Some(relative), Some(home)) => PathBuf::from(home).join(relative),
@@ -106,7 +108,8 @@ impl Layers<'_> {
         }
     }
 
-    /// The value in force, or `None` if nobody set it or what they set is a mistake, which is recorded.
+    /// Parses the effective value of a setting. Returns `None` if the setting is unset or invalid, and
+    /// records an error if it is invalid.
     pub(crate) fn value<T, E: fmt::Display>(
         &self,
         setting: Setting,
@@ -128,7 +131,7 @@ impl Layers<'_> {
     }
 }
 
-/// Parses a whole number within a range.
+/// Returns a parser for integers from `min` to `max`, inclusive.
 pub(crate) fn integer_parser(min: u64, max: u64) -> impl FnOnce(&str) -> Result<u64, String> {
     move |text| match text.parse::<u64>() {
         Ok(number) if (min..=max).contains(&number) => Ok(number),
@@ -141,7 +144,7 @@ pub(crate) fn parse_port(text: &str) -> Result<u16, String> {
     text.parse().map_err(|_| format!("\"{text}\" is not a valid port; expected a number from 0 to 65535"))
 }
 
-/// Parses a switch, in the spellings that environments use.
+/// Parses a boolean. Accepts `true`, `1`, `yes` and `on`, and their opposites, in any case.
 pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "1" | "yes" | "on" => Ok(true),

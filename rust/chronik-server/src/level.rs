@@ -1,7 +1,8 @@
 //! `chronik-server level`: prints the release and level of every node, and raises the cluster level.
 //!
-//! It connects to the Raft listeners, like `remove`, so it needs the cluster's secret or node certificate and no user.
-//! A single node without a Raft listener is reached through its Kafka listener, like in `health`.
+//! Like `remove`, it connects to the Raft listeners, so it needs the cluster's secret or a node certificate
+//! instead of user credentials. A single node without a Raft listener is reached through its Kafka listener,
+//! as in `health`.
 
 use std::error::Error;
 
@@ -24,7 +25,8 @@ const UPDATE_FEATURES_VERSION: i16 = 1;
 pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>> {
     let options = serve::node_options(settings);
     let mut addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();
-    // Only as a last resort: the default Raft address may belong to another cluster on this machine.
+    // Use this node's own Raft address only as a last resort, because the default address may belong to
+    // another cluster on this machine.
     if addresses.is_empty() {
         addresses.extend(options.raft_advertised.clone().or_else(|| options.raft.clone()));
     }
@@ -53,7 +55,7 @@ fn node_table(nodes: &[NodeRelease]) -> String {
     table::align_columns(&rows)
 }
 
-/// The cluster's level, and what the operator can do next.
+/// Describes the cluster level and what the operator can do next.
 fn summary(nodes: &[NodeRelease]) -> String {
     let reachable = || nodes.iter().filter_map(|node| node.levels.as_ref().ok());
     let Some(stored) = reachable().map(|(_, stored)| *stored).reduce(chronik_log::StoredLevels::merged)

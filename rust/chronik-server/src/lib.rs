@@ -1,9 +1,12 @@
-//! `chronik-server`: one node per process, configured by TOML, environment and flags.
+//! `chronik-server` runs one node per process, configured by a TOML file, environment variables and flags.
 //!
-//! In order: `cli` parses the arguments, `settings` resolves flags, environment (`env`) and file (`file`) into valid
-//! settings or a list of mistakes, `table` prints what came from where, `serve` runs the node until a signal, `health`
-//! asks a running one, `dump` shows a data directory, `level` shows and raises the cluster level. The program is a
-//! function, `run`, so that the Python package can offer the same command. Holds no broker logic.
+//! `cli` parses the arguments. `settings` resolves the flags, the environment (`env`) and the file (`file`)
+//! into valid settings or a list of errors, and `table` prints each setting with its source. `serve` then
+//! runs the node until it receives a signal. The other subcommands are in `health`, which checks a running
+//! node, `dump`, which prints a data directory, and `level`, which prints and raises the cluster level.
+//!
+//! The entry point is the library function `run`, so that the Python package can provide the same command.
+//! This crate contains no broker logic.
 
 #![warn(
     clippy::print_stdout,
@@ -44,20 +47,22 @@ use findings::Findings;
 pub use layers::{Source, Sourced};
 use settings::{ConfigInputs, Settings};
 
-/// The process ended in order.
+/// The command succeeded, or the node shut down cleanly.
 const EXIT_OK: i32 = 0;
-/// The node could not start, or not stop in order.
+/// The command failed, or the node could not start or shut down cleanly.
 const EXIT_FAILED: i32 = 1;
-/// The command line or the configuration is wrong; nothing was bound.
+/// The command line or the configuration is invalid. No port was bound.
 const EXIT_USAGE: i32 = 2;
 
-/// Runs the program with these arguments, its name first, and returns its exit code: 0 after an orderly stop, 1 if the
-/// node failed or is not healthy, 2 if the command line or the configuration is wrong.
+/// Runs the server with the given arguments, of which the first is the program name.
+///
+/// Returns the exit code: 0 on success or after a clean shutdown, 1 if the node failed or is not healthy, and
+/// 2 if the command line or the configuration is invalid.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     let invocation = match cli::parse(args) {
         Ok(invocation) => invocation,
         Err(error) => {
-            // Printing fails if the reader is gone, and then there is nobody left to tell.
+            // Printing fails if the output is closed, and then there is nowhere to report the failure.
             let _ = error.print();
             return if error.use_stderr() { EXIT_USAGE } else { EXIT_OK };
         }
@@ -67,7 +72,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     {
         return run_dump(options, &invocation.flags);
     }
-    // Whoever runs health checks knows two answers; Docker reserves the 2.
+    // A health check must exit with 0 or 1, because Docker reserves exit code 2.
     let config_error_code = if invocation.action == Action::Health { EXIT_FAILED } else { EXIT_USAGE };
     let Some((settings, mut findings)) = resolve_or_report(&invocation.flags) else {
         return config_error_code;
@@ -137,11 +142,11 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     }
 }
 
-/// One line and the exit code that goes with it.
+/// Runs the health check, prints the result as one line, and returns the exit code.
 fn report_health(settings: &Settings) -> i32 {
     match health::check(settings) {
         Ok(()) => {
-            // The exit code is the answer; the line is for people.
+            // The exit code carries the result, so a failure to print is ignored.
             let _ = output::write_stdout(&format!("node {} is ready\n", settings.node_id.value));
             EXIT_OK
         }
@@ -152,7 +157,7 @@ fn report_health(settings: &Settings) -> i32 {
     }
 }
 
-/// Shows what a data directory holds: the one that is named, or else the one of this node's settings.
+/// Dumps the given path, or the configured data directory if no path is given. Returns the exit code.
 fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>) -> i32 {
     let path = match &options.path {
         Some(path) => path.clone(),
@@ -177,7 +182,7 @@ fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>)
     }
 }
 
-/// The settings, or `None` after the user was told what is wrong with them.
+/// Resolves the settings. If they are invalid, prints the errors and returns `None`.
 fn resolve_or_report(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
     match load_settings(flags) {
         Ok((Some(settings), findings)) => return Some((settings, findings)),
@@ -187,9 +192,10 @@ fn resolve_or_report(flags: &BTreeMap<&'static str, String>) -> Option<(Settings
     None
 }
 
-/// Reads what the process was given and resolves it. `Err` is a file that cannot be read.
+/// Reads the environment and the configuration file, and resolves the settings. Returns `Err` if the file
+/// cannot be read.
 fn load_settings(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Settings>, Findings), String> {
-    // A variable that is not Unicode is not one of ours, and none of ours needs such a value.
+    // Skip variables that are not valid Unicode. No supported variable has such a name or needs such a value.
     let environment: BTreeMap<String, String> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
         .collect();
@@ -222,7 +228,8 @@ fn holds_data(directory: &std::path::Path) -> bool {
     matches!(identity, Ok(Some(_)) | Err(LogError::Corrupt { .. } | LogError::UnsupportedLevel { .. }))
 }
 
-/// Asks the catalogue about one key, so that its answer can be given the key's place.
+/// Validates a single Kafka setting against the catalogue, so that each warning or error can be reported with
+/// the location of that setting.
 fn check_kafka_key(name: &str, value: &str) -> Result<Vec<String>, Vec<String>> {
     let config = BTreeMap::from([(name.to_owned(), value.to_owned())]);
     config_catalogue::check_broker_config(&config).map(|(_, warnings)| warnings)

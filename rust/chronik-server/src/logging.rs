@@ -1,8 +1,8 @@
-//! Log lines of the server: to standard error, filtered by `RUST_LOG`.
+//! Writes the server's log to standard error, filtered by `RUST_LOG`.
 //!
-//! The filter takes a level (`info`) and `target=level` pairs, the part of the usual syntax that needs no regular
-//! expressions. The targets `chronik_server::fetch_handler` and `chronik_raft::read_index` are documented for
-//! operators, so they are fixed names and not module paths.
+//! The filter accepts a level (`info`) and `target=level` pairs, which is the subset of the usual syntax that
+//! needs no regular expressions. The targets `chronik_server::fetch_handler` and `chronik_raft::read_index`
+//! are documented for operators, so they are fixed names and not module paths.
 
 use std::io::IsTerminal;
 
@@ -12,10 +12,9 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// What is logged when nobody says otherwise.
 pub(crate) const DEFAULT_FILTER: &str = "info";
 
-/// A filter text that cannot be read.
+/// An invalid log filter.
 #[derive(Debug, Error)]
 #[error(
     "\"{0}\" is not a valid log filter; expected a level (error, warn, info, debug, trace, off) or \
@@ -25,17 +24,18 @@ pub(crate) struct FilterError(String);
 
 /// Parses a filter.
 pub(crate) fn parse_filter(text: &str) -> Result<Targets, FilterError> {
-    // Spans in a filter need a heavier engine; as targets they would silently match nothing.
+    // Span filters are not supported. Reject them, because they would parse as targets and silently match
+    // nothing.
     if text.contains(['[', '{']) {
         return Err(FilterError(text.to_owned()));
     }
     text.parse().map_err(|_| FilterError(text.to_owned()))
 }
 
-/// Sends log lines to standard error. A subscriber that is already there stays: the caller is then part of a program
-/// that has its own.
+/// Installs a subscriber that logs to standard error. If the server is embedded in a program that has
+/// installed its own subscriber, that subscriber is kept.
 pub(crate) fn init(filter: &str) {
-    // Whoever calls has had the text checked already; the default stands in for one that was not.
+    // Callers have already validated the filter. Fall back to the default if it is invalid anyway.
     let default = Targets::new().with_default(tracing_subscriber::filter::LevelFilter::INFO);
     let filter = parse_filter(filter).unwrap_or(default);
     let layer = tracing_subscriber::fmt::layer()

@@ -1,9 +1,12 @@
-//! Security settings and secrets in places where the server does not read them.
+//! Recognizes security settings and secrets that were put where the server does not read them.
 
 use chronik_node::config_catalogue::{SettingName, broker_key, displayable_name, is_security_critical};
 
-/// Returns the security setting that a key outside `[config]` or a variable spells: `raft_secret`, `SSL_CLIENT_AUTH`,
-/// or `security.ssl.client.auth` in a table of the user's invention.
+/// Returns the name of the security setting that an environment variable, or a key outside `[config]`,
+/// appears to refer to.
+///
+/// Examples are `raft_secret`, `SSL_CLIENT_AUTH`, and `security.ssl.client.auth`, where `security` is a table
+/// that the user made up.
 pub(crate) fn find_security_setting(path: &str, value: &str) -> Option<String> {
     let dotted = path.to_lowercase().replace('_', ".");
     [path, &dotted].into_iter().find_map(|path| {
@@ -14,7 +17,8 @@ pub(crate) fn find_security_setting(path: &str, value: &str) -> Option<String> {
     })
 }
 
-/// Describes a `--set` argument without `=`. Only a known name is repeated, because anything else may be a secret.
+/// Returns the error message for a `--set` argument without `=`. The message includes the argument only if it
+/// is a known setting name, because anything else may be a secret.
 pub(crate) fn missing_value_message(argument: &str) -> String {
     let name = displayable_name(argument);
     if broker_key(SettingName::parse(name).key).is_some() {

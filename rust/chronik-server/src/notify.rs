@@ -1,20 +1,22 @@
-//! Tells the service manager how the node does: systemd's `sd_notify`, one datagram to the socket in `NOTIFY_SOCKET`.
-//! Without that variable nobody wants to know.
+//! Reports the node's status to systemd with the `sd_notify` protocol, which sends one datagram to the socket
+//! in `NOTIFY_SOCKET`.
 
 use std::ffi::OsStr;
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// The node listens: what a unit with `Type=notify` waits for. Peers may still be missing, since a cluster whose nodes
-/// are started one after the other would never begin otherwise.
+/// The node is listening. A unit with `Type=notify` waits for this message.
+///
+/// It is sent before the peers are reachable, because otherwise a cluster whose nodes are started one after
+/// another could never start.
 pub(crate) const LISTENING: &str = "READY=1\nSTATUS=listening, not ready yet";
 /// The node belongs to a cluster that has a controller.
 pub(crate) const READY: &str = "STATUS=ready";
-/// The orderly stop has begun.
+/// A graceful shutdown has begun.
 pub(crate) const STOPPING: &str = "STOPPING=1\nSTATUS=stopping";
 
-/// Sends a state, if somebody asked to be told.
+/// Sends a status message. Does nothing if `NOTIFY_SOCKET` is unset or empty.
 pub(crate) fn notify(state: &str) {
     if let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty())
         && let Err(error) = send(&socket, state)
@@ -28,7 +30,8 @@ fn send(socket: &OsStr, state: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// An `@` at the beginning stands for Linux's abstract names, which are in no file system.
+/// Parses the socket address. On Linux, a leading `@` denotes an abstract socket, which has no file system
+/// path.
 fn address(socket: &OsStr) -> io::Result<SocketAddr> {
     #[cfg(target_os = "linux")]
     if let Some(name) = socket.as_bytes().strip_prefix(b"@") {

@@ -1,10 +1,11 @@
-//! What the program prints. `println!` panics when nobody reads any more, as in `chronik-server --check | head -1`.
+//! Writes to standard output and standard error without panicking. `println!` panics on a closed pipe, as in
+//! `chronik-server --check | head -1`.
 
 use std::fmt::Display;
 use std::io::{self, ErrorKind, Write};
 
-/// Writes to standard output. A reader that has gone away has read enough; any other failure is an error, or a full
-/// disk would leave half a table that looks whole.
+/// Writes to standard output. A closed pipe is ignored, because the reader needs no more output. Any other
+/// failure is returned, so that a full disk cannot leave a truncated table that looks complete.
 pub(crate) fn write_stdout(text: &str) -> io::Result<()> {
     let mut output = io::stdout().lock();
     match output.write_all(text.as_bytes()).and_then(|()| output.flush()) {
@@ -13,7 +14,8 @@ pub(crate) fn write_stdout(text: &str) -> io::Result<()> {
     }
 }
 
-/// Writes a line to standard error. Where that fails there is nobody left to tell; the exit code says it all the same.
+/// Writes a line to standard error. A failure is ignored, because there is nowhere to report it and the exit
+/// code still carries the result.
 pub(crate) fn write_stderr_line(line: impl Display) {
     let _ = writeln!(io::stderr(), "{line}");
 }

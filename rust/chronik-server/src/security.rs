@@ -1,4 +1,4 @@
-//! The security checks of a start and of `--check`, and the summary of each port.
+//! Runs the security checks at startup and for `--check`, and summarizes how each port is protected.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,8 @@ use crate::findings::Findings;
 use crate::settings::Settings;
 use crate::table::align_columns;
 
-/// Adds the settings that would leave a protection off, or that have no effect, to the findings. Reads no files.
+/// Records findings for security settings that would leave a protection disabled or that have no effect.
+/// Reads no files.
 pub(crate) fn review(settings: &Settings, findings: &mut Findings) {
     match review_security(&broker_config(settings), settings.raft.is_some()) {
         Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn("", text)),
@@ -33,7 +34,7 @@ pub(crate) fn check(settings: &Settings, findings: &mut Findings) -> Result<Stri
     for ((name, security), address) in listeners.iter().zip(std::iter::once(kafka.clone()).chain(others)) {
         add_row(name, &address, security);
     }
-    // These ports have the security of the first listener.
+    // These ports use the security settings of the first listener.
     let on_kafka_host = |port: u16| HostPort { host: kafka.host.clone(), port };
     for (name, address) in [
         ("pinned", settings.pinned_port.as_ref().map(|port| on_kafka_host(port.value))),

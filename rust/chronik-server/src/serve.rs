@@ -1,4 +1,5 @@
-//! The node's run: from valid settings to a running node, and from a signal to an orderly stop.
+//! Runs the node: starts it from valid settings, and shuts it down gracefully on a signal. Also implements
+//! `chronik-server remove`.
 
 use std::io;
 use std::time::Duration;
@@ -15,65 +16,65 @@ use crate::settings::Settings;
 use crate::settings::replication::{KAFKA_MIN_INSYNC_REPLICAS, KAFKA_REPLICATION_FACTOR};
 use crate::settings::storage::KAFKA_SEGMENT_BYTES;
 
-/// How long a start may look for its peers before it says that it still does.
+/// How often a starting node logs that it is not ready yet.
 const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Why the program ended with a failure.
+/// Why the server exits with a failure.
 #[derive(Debug, Error)]
 pub(crate) enum ServeError {
-    /// The operating system gave no way to hear signals.
+    /// The signal handlers, or the runtime that drives them, could not be set up.
     #[error("cannot install signal handlers: {0}")]
     Signals(#[source] io::Error),
-    /// The operating system gave no thread.
+    /// The startup thread could not be spawned.
     #[error("cannot start a thread: {0}; raise the process limit (ulimit -u)")]
     Thread(#[source] io::Error),
-    /// Somebody else listens where this node should.
+    /// Another process is listening on one of the node's ports.
     #[error(
         "port {port} is in use by another process; stop that process, or choose another port with {flag}"
     )]
     PortInUse {
-        /// The port.
         port: u16,
-        /// The flag that changes it.
+        /// The flag that selects another port.
         flag: &'static str,
     },
-    /// Data of the node itself is damaged, without which it cannot ask its peers for the rest.
+    /// Data that the node needs in order to start, such as its identity, is corrupt. Without it, the node
+    /// cannot recover from its peers.
     #[error("the node did not start: {corruption}; {remedy}")]
     Corrupt {
-        /// What is damaged.
+        /// A description of the corrupt data.
         corruption: String,
-        /// What to do.
+        /// What the operator should do.
         remedy: &'static str,
     },
     /// The node did not start.
     #[error("the node did not start: {0}")]
     Start(#[source] NodeError),
-    /// The node was started as a single one on the disk of a member of a cluster.
+    /// The node was started as a single node, but its data directory belongs to a cluster with other members.
     #[error(
         "the data directory of node {node} belongs to a cluster whose other nodes are {others}, but no \
          peers are configured; start the node with that cluster's configuration, or with another data \
          directory"
     )]
     PeersNotConfigured {
-        /// The node.
         node: NodeId,
-        /// The other nodes of its cluster.
+        /// The IDs of the other members, separated by commas.
         others: String,
     },
-    /// The node is in its cluster still.
+    /// Removing the node, or cancelling its removal, failed.
     #[error("{0}")]
     Remove(#[source] NodeError),
-    /// The node did not stop in order.
+    /// The node did not shut down cleanly.
     #[error("the node did not shut down cleanly: {0}")]
     Stop(#[source] NodeError),
 }
 
-/// Starts the node, runs it until SIGTERM or SIGINT, and stops it in order: leadership is handed over, what was written
-/// is synced.
+/// Starts the node and runs it until it receives SIGTERM or SIGINT or is removed from the cluster. It then
+/// shuts down gracefully, which transfers leadership and syncs the logs.
 pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(ServeError::Signals)?;
-    // Heard from here on, so that a signal during the start is not lost and does not kill halfway.
+    // Install the handlers first, so that a signal during startup is neither lost nor kills the process
+    // abruptly.
     let mut signals = runtime.block_on(async { Signals::listen() }).map_err(ServeError::Signals)?;
     tracing::info!("this is chronik {}", LevelSupport::CURRENT);
     loop {
@@ -99,13 +100,14 @@ pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
     }
 }
 
-/// Why a node does not go on.
+/// Why a running node must stop.
 enum StopReason {
-    /// Somebody wants it to stop.
+    /// The node received a signal or was removed from the cluster. The text is the reason to log.
     Shutdown(&'static str),
-    /// It began with the wrong nodes.
+    /// The node began to bootstrap a cluster, but its peers had already formed one. It must restart.
     Restart,
-    /// It cannot call these nodes of its cluster, and does not become ready without them.
+    /// The node has no Raft listener, so it cannot reach these members of its cluster and cannot become
+    /// ready.
     PeersNotConfigured(Vec<NodeId>),
 }
 
@@ -118,7 +120,7 @@ async fn wait_for_stop_reason(node: &NodeServer, signals: &mut Signals) -> StopR
         }
     };
     tokio::pin!(stop_reason);
-    // Waiting blocks its thread, and the signal must be heard meanwhile.
+    // Waiting for readiness can take arbitrarily long, so watch for signals at the same time.
     let ready = tokio::select! {
         reason = &mut stop_reason => return reason,
         ready = announce_ready(node) => ready,
@@ -140,15 +142,17 @@ fn announce_listening(node: &NodeServer) {
     notify::notify(notify::LISTENING);
 }
 
-/// Starts the node on a thread of its own, since that takes as long as its logs take to read. `None` if a signal came
-/// first: the process may end at any moment then, as it may by `kill -9`.
+/// Starts the node on a separate thread, because startup blocks while the logs are read.
+///
+/// Returns `None` if a signal arrives first. The process may then exit at any point during startup, which is
+/// as safe as `kill -9`.
 async fn start_node(
     options: NodeOptions,
     signals: &mut Signals,
 ) -> Result<Option<Result<NodeServer, NodeError>>, ServeError> {
     let node = options.node;
     let (sender, started) = oneshot::channel();
-    // If nobody waits any more, the node that comes back is stopped.
+    // If the receiver is gone, the started node is dropped, which stops it.
     let work = move || drop(sender.send(NodeServer::start(options)));
     std::thread::Builder::new().name("chronik-start".to_owned()).spawn(work).map_err(ServeError::Thread)?;
     tokio::select! {
@@ -161,7 +165,7 @@ async fn start_node(
     }
 }
 
-/// Gives the errors that a user can mend the remedy that fits this program.
+/// Converts a startup error. For errors that the user can fix, adds a remedy in terms of this binary's flags.
 fn start_error(error: NodeError, settings: &Settings) -> ServeError {
     match &error {
         NodeError::Bind { address, source } if source.kind() == io::ErrorKind::AddrInUse => {
@@ -189,10 +193,11 @@ fn start_error(error: NodeError, settings: &Settings) -> ServeError {
     }
 }
 
-/// What the log says of damaged data. A partition's peers do replace it, but only for a node that runs.
+/// The remedy that `chronik-log` appends to a corruption error. It does not apply at startup, because peers
+/// can restore a partition only to a running node.
 const PARTITION_REMEDY_SUFFIX: &str = "; restore the partition from another replica";
 
-/// The node's listeners, and the flags that change their ports.
+/// Returns the node's listeners, each with the flag that changes its port.
 fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
     let kafka = listen_address(&settings.kafka.value);
     let pinned = settings.pinned_port.as_ref().map(|port| HostPort { port: port.value, ..kafka.clone() });
@@ -203,7 +208,8 @@ fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
     all.into_iter().filter_map(|(flag, listener)| Some((flag, listener?))).collect()
 }
 
-/// Takes the node out of its cluster, by way of any other of its nodes. The node itself need not run.
+/// Removes the node from its cluster by contacting any other member. The node itself does not need to be
+/// running.
 pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
     let options = node_options(settings);
     removal_client(&options).and_then(RemovalClient::remove).map_err(ServeError::Remove)?;
@@ -211,7 +217,7 @@ pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
     Ok(())
 }
 
-/// Cancels the node's removal, by way of any other node of its cluster.
+/// Cancels the node's removal by contacting any other member of its cluster.
 pub(crate) fn cancel_removal(settings: &Settings) -> Result<(), ServeError> {
     let options = node_options(settings);
     removal_client(&options).and_then(RemovalClient::cancel).map_err(ServeError::Remove)?;
@@ -224,8 +230,9 @@ fn removal_client(options: &NodeOptions) -> Result<RemovalClient<'_>, NodeError>
     RemovalClient::new(options.node, &addresses, &options.cluster_name, &options.config)
 }
 
-/// Says when the node is part of a cluster with a controller, and now and then that it is not yet. Gives up, with the
-/// nodes that are missing, where it has no way to reach them.
+/// Waits until the node belongs to a cluster with a controller, and logs periodically until then.
+///
+/// Returns `Err` with the other members if the node has no Raft listener through which to reach them.
 async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
     let mut waited = Duration::ZERO;
     loop {
@@ -253,14 +260,16 @@ async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
     }
 }
 
-/// How often a start asks whether it is done. Only the log line depends on it: clients are served meanwhile.
+/// How often readiness is polled. This delays only the log line and the status notification; clients are
+/// served in the meantime.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The signals that end the program, and one that does not.
+/// The handlers for SIGTERM and SIGINT, which stop the server, and for SIGXFSZ, which is ignored.
 struct Signals {
     terminate: Signal,
     interrupt: Signal,
-    /// Heard, so that a write beyond `ulimit -f` is an error like a full disk and not the end.
+    /// Handling SIGXFSZ makes a write beyond `ulimit -f` fail with an error, as on a full disk, instead of
+    /// killing the process.
     _file_too_large: Signal,
 }
 
@@ -281,7 +290,10 @@ impl Signals {
     }
 }
 
-/// What the node is told. What `[config]` also has a name for is in the settings already, checked against ours.
+/// Builds the node's options from the settings.
+///
+/// The resolved values overwrite the equivalent Kafka settings in `config`. This is safe because resolution
+/// has already merged the two and rejected conflicts.
 pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
     let own_id = settings.node_id.value;
     let mut config: std::collections::BTreeMap<String, String> =
@@ -317,7 +329,8 @@ pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
     }
 }
 
-/// Where the node listens and says that it does. `localhost` is the address that everybody tries.
+/// Replaces the host `localhost` with `127.0.0.1`. The name may resolve to `::1` first, where clients that
+/// try only IPv4 cannot connect.
 fn listen_address(address: &HostPort) -> HostPort {
     HostPort { host: listen_host(&address.host).to_owned(), port: address.port }
 }

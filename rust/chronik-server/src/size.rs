@@ -1,8 +1,8 @@
-//! Byte sizes as configurations write them: `250MB`, `64 KB`, `1GB`, `1048576`.
+//! Parses byte sizes in the configuration, such as `250MB`, `64 KB`, `1GB` and `1048576`.
 
 use thiserror::Error;
 
-/// Why a text is no size.
+/// A string that is not a valid size.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("\"{0}\" is not a valid size; expected an integer, optionally followed by KB, MB or GB")]
 pub struct SizeError(String);

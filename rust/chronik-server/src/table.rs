@@ -1,4 +1,4 @@
-//! What was taken from where, as the table a start prints.
+//! Formats the table of effective settings and their sources that the server prints at startup.
 
 use std::fmt::Display;
 
@@ -8,10 +8,10 @@ use chronik_node::config_catalogue::is_secret;
 use crate::layers::Sourced;
 use crate::settings::Settings;
 
-/// What stands for a password or a key; the table ends up in logs.
+/// The placeholder for passwords and keys, which must be hidden because the table ends up in logs.
 const HIDDEN: &str = "[hidden]";
 
-/// The table, one line per setting: name, value, origin.
+/// Formats the table, with the name, value and source of one setting per line.
 pub fn settings_table(settings: &Settings) -> String {
     let mut rows: Vec<[String; 3]> = vec![["setting".into(), "value".into(), "from".into()]];
     let mut row = |name: &str, value: String, source: &dyn Display| {

@@ -1,4 +1,4 @@
-//! The record batches of a partition, and their records.
+//! Prints the record batches of a partition and their records.
 
 use chronik_broker::stored::describe_entry;
 use chronik_coordinator::coordinator::CoordinatorRecord;
@@ -11,7 +11,8 @@ use chronik_wire::batch::{BatchError, BatchHeader, BatchView, EndTransaction, Re
 use super::{DumpError, Dumper, METADATA_NAME, ReplicaDirectory, text};
 
 impl Dumper<'_> {
-    /// All batches from the wanted offset on, file by file, as many as were asked for.
+    /// Prints the batches of every segment, starting at `--from` and stopping at `--limit`. Also prints the
+    /// Raft entries that are not batches.
     pub(super) fn print_batches(
         &mut self,
         replica: &ReplicaDirectory,
@@ -47,7 +48,8 @@ impl Dumper<'_> {
         Ok(())
     }
 
-    /// One batch of a file, and its records as far as they are asked for.
+    /// Prints one batch, and its records if `--records` is set. Subtracts what it prints from `remaining`,
+    /// which counts records with `--records` and batches otherwise.
     fn print_batch(
         &mut self,
         topic: &str,
@@ -101,7 +103,7 @@ impl Dumper<'_> {
         Ok(())
     }
 
-    /// Key, value and headers; of a record that belongs to an internal topic, what it means.
+    /// Formats the key, value and headers of a record. A record of an internal topic is decoded instead.
     fn format_record(&self, record: &Record, topic: &str) -> String {
         let effective_limit = |max_chars| if self.options.full { usize::MAX } else { max_chars };
         let value = record.value.clone();
@@ -137,7 +139,7 @@ impl Dumper<'_> {
     }
 }
 
-/// One line about a batch.
+/// Formats the header, file position and size of a batch as one line.
 fn format_batch_header(batch: &BatchView, position: u64) -> String {
     let header = batch.header();
     let BatchHeader { base_offset, record_count, partition_leader_epoch, attributes, .. } = header;

@@ -1,4 +1,4 @@
-//! Finds out what a path names: a data directory, the directory of one partition, or a segment.
+//! Determines whether a path is a data directory, a partition directory or a segment file.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,10 +8,11 @@ use chronik_log::{Disk, LogError, ReadOnlyDisk, read_identity};
 
 use super::DumpError;
 
-/// Data directories that are named to somebody who named the one above them.
+/// The maximum number of data directories that the error message suggests when the user specifies their
+/// parent directory.
 const SUGGESTIONS_MAX: usize = 5;
 
-/// What is to be shown, on a disk that is only looked at.
+/// The files to dump, on a disk that is opened read-only.
 pub(super) enum DumpInput {
     DataDirectory(Arc<dyn Disk>),
     Partition { disk: Arc<dyn Disk>, dir: String },
@@ -37,7 +38,7 @@ pub(super) fn classify_path(path: &Path) -> Result<DumpInput, DumpError> {
             name: name(&path),
         });
     }
-    // A directory that may not be read says so here, and not that it is empty.
+    // Report an unreadable directory here. Otherwise it would appear to be empty.
     std::fs::read_dir(&path).map_err(|error| {
         DumpError::NotFound(format!(
             "cannot read {display_path}: {error}; run this command as the user that runs the node"

@@ -1,8 +1,9 @@
-//! `chronik-server dump`: shows what a data directory holds, without changing a byte of it.
+//! `chronik-server dump`: prints the contents of a data directory without modifying it.
 //!
-//! `input` finds out what the path names, `overview` writes a line for each partition, `partition` the segments of one,
-//! `batch` its batches and records, `text` the form of every value. The files are read by `chronik_log::inspect`, and
-//! what the records of internal topics mean is said by those who write them.
+//! `input` determines what kind of path was given, `overview` prints one line per partition, `partition`
+//! prints the segments of a partition, `batch` prints its batches and records, and `text` formats values.
+//! `chronik_log::inspect` reads the files, and the crates that write the internal topics decode their
+//! records.
 
 mod batch;
 mod input;
@@ -27,16 +28,16 @@ use thiserror::Error;
 
 use input::DumpInput;
 
-/// What the metadata partition is called; no topic may have this name.
+/// The name under which the metadata partition is listed. No topic can have this name.
 const METADATA_NAME: &str = "__meta";
 
-/// Where the help lists these options, apart from those of every command.
+/// The heading under which `--help` lists the options of `dump`, separately from the global options.
 const HELP_HEADING: &str = "Dump options";
 
-/// Damaged places that are remembered, so that none of them is named twice.
+/// The maximum number of error messages that are remembered in order to suppress duplicates.
 const REPORTED_ERRORS_MAX: usize = 10_000;
 
-/// What is to be shown.
+/// The options of `chronik-server dump`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct DumpOptions {
     /// A data directory, a partition directory or a segment file (default: the configured data directory)
@@ -66,7 +67,7 @@ pub(crate) struct DumpOptions {
 }
 
 impl DumpOptions {
-    /// Whether partitions are shown one by one.
+    /// Whether each partition is printed in detail, instead of the overview.
     fn is_detailed(&self) -> bool {
         self.topic.is_some() || self.partition.is_some() || self.shows_batches()
     }
@@ -80,19 +81,19 @@ impl DumpOptions {
     }
 }
 
-/// How a dump ended that reached its end.
+/// The result of a dump that ran to completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DumpOutcome {
-    /// All bytes that were read are whole.
+    /// No corruption was found in the data that was read.
     Clean,
-    /// So many places cannot be read; the output names them.
+    /// The number of corrupt or unreadable locations. The output lists each of them.
     Corrupt(u64),
 }
 
-/// Why there is nothing to show, or not to the end.
+/// Why a dump could not start or finish.
 #[derive(Debug, Error)]
 pub(crate) enum DumpError {
-    /// The path, the topic or the partition is not there.
+    /// The path, topic or partition does not exist, or the path is not readable node data.
     #[error("{0}")]
     NotFound(String),
     /// The files cannot be read.
@@ -103,8 +104,8 @@ pub(crate) enum DumpError {
     Output(#[from] io::Error),
 }
 
-/// Writes what the request asks for about the files at `path`. An output that is closed early, as by `head`, is no
-/// error.
+/// Prints the data at `path` as `options` specify. It is not an error if the reader closes the output early,
+/// as `head` does.
 pub(crate) fn dump(
     options: &DumpOptions,
     path: &Path,
@@ -119,19 +120,20 @@ pub(crate) fn dump(
     }
 }
 
-/// A dump on its way.
+/// The state of a dump in progress.
 struct Dumper<'a> {
     options: &'a DumpOptions,
     out: &'a mut dyn Write,
     error_count: u64,
-    /// What was named already: the end of a log is looked at first, and read with the other batches.
+    /// The errors that were already printed. The tail of a log is read twice, when the log is opened and when
+    /// its batches are printed, so the same error can occur twice.
     reported_errors: BTreeSet<String>,
 }
 
-/// The directory of a partition.
+/// The directory of a replica, and the partition that it belongs to.
 struct ReplicaDirectory {
     dir: String,
-    /// Name of the topic, or what stands for it.
+    /// The topic name, or a placeholder if the name is unknown.
     topic: String,
     partition: i32,
 }
@@ -162,7 +164,8 @@ impl Dumper<'_> {
         }
     }
 
-    /// The partitions that the request names.
+    /// Returns the replicas that match `--topic` and `--partition`, or an error if either option matches
+    /// nothing.
     fn select_replicas<'r>(
         &self,
         replicas: &'r [ReplicaDirectory],
@@ -187,7 +190,7 @@ impl Dumper<'_> {
         }
     }
 
-    /// Names damage, or another fault of one file, and counts it. Once.
+    /// Prints and counts a corruption or another error in a file, unless the same error was already reported.
     fn report_corruption(&mut self, error: &LogError) -> Result<(), DumpError> {
         let message = error.to_string();
         if self.reported_errors.contains(&message) {
@@ -202,7 +205,7 @@ impl Dumper<'_> {
     }
 }
 
-/// All partitions on a disk, by topic name and number.
+/// Returns all replicas on a disk, sorted by topic name and partition.
 fn list_replicas(disk: &Arc<dyn Disk>, image: &MetaImage) -> Result<Vec<ReplicaDirectory>, DumpError> {
     let dirs = disk.list_dirs().map_err(LogError::from)?;
     let mut replicas: Vec<ReplicaDirectory> =
@@ -220,7 +223,10 @@ fn parse_replica_directory(dir: String, image: &MetaImage) -> Option<ReplicaDire
     Some(ReplicaDirectory { dir, topic: name, partition: partition.0 })
 }
 
-/// A directory that was named by itself; what lies beside it may tell the name of its topic.
+/// Identifies a partition directory that was given directly and may be a copy.
+///
+/// The topic name comes from the metadata partition in the parent directory, if there is one. If the
+/// directory name cannot be parsed, it is used as the topic name.
 fn identify_directory(disk: &Arc<dyn Disk>, dir: String) -> Result<ReplicaDirectory, DumpError> {
     let known = parse_replica_directory(dir.clone(), &*read_metadata(disk)?);
     Ok(known.unwrap_or_else(|| ReplicaDirectory { topic: dir.clone(), partition: 0, dir }))

@@ -1,4 +1,4 @@
-//! Whose data a directory holds, and a line for each partition.
+//! Prints which node and cluster a data directory belongs to, and one line per partition.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ const COLUMNS: [(&str, Align); 10] = [
 ];
 
 impl Dumper<'_> {
-    /// The whole data directory. Reads the ends of logs only, so that terabytes take no longer than kilobytes.
+    /// Prints the overview of a data directory. Reads only the tail of each log, so the time does not depend
+    /// on the amount of data.
     pub(super) fn print_overview(&mut self, disk: &Arc<dyn Disk>) -> Result<(), DumpError> {
         let image = read_metadata(disk)?;
         match read_identity(&**disk) {

@@ -1,4 +1,4 @@
-//! The segments and snapshots of one partition.
+//! Prints the segments and snapshots of one partition.
 
 use chronik_log::LogError;
 use chronik_log::inspect::{IndexCheck, LogFiles, StoredSegment};
@@ -40,9 +40,9 @@ impl Dumper<'_> {
         let mut rows = Vec::new();
         let mut errors = Vec::new();
         for segment_index in 0..files.segment_count() {
-            // What a running node has dropped since is not missing.
+            // Skip a segment that a running node has deleted since the log was opened.
             if let Some(mut segment) = files.segment(segment_index)? {
-                // The end of the log was looked at before.
+                // Corruption in the last segment was already reported above.
                 let is_last = segment_index + 1 == files.segment_count();
                 errors.extend(segment.corruptions.drain(..).filter(|_| !is_last));
                 rows.push(segment_row(&segment));
@@ -62,7 +62,7 @@ impl Dumper<'_> {
                     text::format_size(snapshot.state_machine.len() as u64)
                 )?,
                 Err(error @ LogError::Corrupt { .. }) => self.report_corruption(&error)?,
-                // Gone since, or replaced.
+                // A running node has deleted or replaced the snapshot since the log was opened.
                 Err(_) => {}
             }
         }

@@ -1,4 +1,4 @@
-//! A data directory with a topic, shown whole and damaged.
+//! Tests of `dump` on a data directory with one topic, both intact and corrupt.
 
 use std::fs;
 use std::io::{self, Write};
@@ -24,7 +24,7 @@ const DISK: DirectoryId = DirectoryId(0xd15c);
 /// 2026-12-20T05:41:07.123Z.
 const TIME_MS: i64 = 1_797_745_267_123;
 
-/// The data directory of node 3 of a cluster with one topic.
+/// Creates the data directory of node 3 in a cluster with one topic.
 fn create_data_directory() -> tempfile::TempDir {
     let data_dir = tempfile::tempdir().unwrap();
     let disk: Arc<dyn Disk> = Arc::new(FileDisk::open(data_dir.path()).unwrap());

@@ -1,24 +1,25 @@
-//! How values are written: sizes, times, bytes, tables.
+//! Formats sizes, timestamps, byte strings and tables for `dump`.
 
 use std::fmt::{Display, Write};
 
-/// Characters of a key or a value that are shown unless all are asked for.
+/// The maximum number of characters of a key or value that are printed without `--full`.
 pub(super) const VALUE_CHARS_MAX: usize = 120;
-/// The same of what a record of an internal topic means: enough for an offset or a transaction.
+/// The maximum number of characters of a decoded internal record that are printed without `--full`. This is
+/// enough for an offset commit or a transaction.
 pub(super) const DECODED_RECORD_CHARS_MAX: usize = 500;
 
 const DAY_MS: i64 = 24 * 3_600_000;
-/// From here on a year has five digits.
+/// The start of the year 10000, the first year that does not fit in four digits.
 const YEAR_10000_MS: i64 = 253_402_300_800_000;
 
-/// The side of a column on which its values stand.
+/// The alignment of a table column.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Align {
     Left,
     Right,
 }
 
-/// A size with its unit, of 1,024 bytes a KB.
+/// Formats a size with a unit, where 1 KB is 1,024 bytes.
 pub(super) fn format_size(bytes: u64) -> String {
     let units = ["KB", "MB", "GB", "TB"];
     if bytes < 1 << 10 {
@@ -28,7 +29,8 @@ pub(super) fn format_size(bytes: u64) -> String {
     format!("{:.1} {}", bytes as f64 / (1_u64 << (10 * exponent)) as f64, units[exponent - 1])
 }
 
-/// A timestamp in milliseconds as UTC; the number itself, where producers send something else.
+/// Formats milliseconds since the Unix epoch as a UTC time. A producer can send any number, so a value
+/// outside the years 1970 to 9999 is printed as it is.
 pub(super) fn format_timestamp(ms: i64) -> String {
     if !(0..YEAR_10000_MS).contains(&ms) {
         return ms.to_string();
@@ -39,9 +41,10 @@ pub(super) fn format_timestamp(ms: i64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
 }
 
-/// Year, month and day of a day since 1970.
+/// Converts days since 1970-01-01 to year, month and day.
 fn civil_date(days: i64) -> (i64, i64, i64) {
-    // Counted from March of the year 0, leap days come last. An era is 400 years, which repeat to the day.
+    // Count from 1 March of year 0, so that the leap day is the last day of a year. An era is the 400-year
+    // cycle of the Gregorian calendar.
     let days = days + 719_468;
     let (era, day_of_era) = (days / 146_097, days % 146_097);
     let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
@@ -52,8 +55,8 @@ fn civil_date(days: i64) -> (i64, i64, i64) {
     (era * 400 + year_of_era + year, month, day)
 }
 
-/// Bytes in quotes: as text if they are some, else with their escapes. Never more than one line, and nothing that a
-/// terminal would obey.
+/// Quotes bytes as text if they are valid UTF-8, and as escaped ASCII otherwise. Control characters are
+/// escaped, so the result is a single line without terminal escape sequences.
 pub(super) fn quote(bytes: &[u8], max_chars: usize) -> String {
     let mut out = String::from("\"");
     let mut shown_bytes = 0;
@@ -62,7 +65,7 @@ pub(super) fn quote(bytes: &[u8], max_chars: usize) -> String {
             for character in text.chars().take(max_chars) {
                 shown_bytes += character.len_utf8();
                 match character {
-                    // JSON stays readable.
+                    // Quotes are not escaped, so that JSON stays readable.
                     '"' | '\'' => out.push(character),
                     _ => out.extend(character.escape_debug()),
                 }
@@ -81,7 +84,7 @@ pub(super) fn quote(bytes: &[u8], max_chars: usize) -> String {
     out
 }
 
-/// The beginning of a text that is too long.
+/// Truncates `text` to `max_chars` characters, and appends its full size in bytes if it was longer.
 pub(super) fn truncate(text: &str, max_chars: usize) -> String {
     match text.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}... of {} bytes", &text[..end], text.len()),
@@ -93,7 +96,7 @@ pub(super) fn or_dash(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Rows of a table below its heads. Words stand on the left and numbers on the right.
+/// Formats a table with a header row. `columns` gives the name and alignment of each column.
 pub(super) fn format_table(columns: &[(&str, Align)], rows: &[Vec<String>]) -> String {
     let header: Vec<String> = columns.iter().map(|(name, _)| (*name).to_owned()).collect();
     let all_rows = || std::iter::once(&header).chain(rows);

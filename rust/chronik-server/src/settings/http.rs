@@ -1,4 +1,5 @@
-//! Where the web UI, metrics and health are served. The page shows records, so it is on loopback unless asked.
+//! Resolves the HTTP listeners for the web UI, metrics and health checks. The web UI shows records, so it
+//! binds to loopback unless a host is specified.
 
 use chronik_node::address::HostPort;
 
@@ -17,11 +18,11 @@ const METRICS_PORT: Setting =
 /// The HTTP listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpSettings {
-    /// Where the web UI, metrics and health are served.
+    /// The listener for the web UI, metrics and health checks.
     pub address: Option<Sourced<HostPort>>,
-    /// Port for metrics and health alone, on the host of the Kafka listener.
+    /// The port that serves only metrics and health checks, on the host of the Kafka listener.
     pub metrics_port: Option<Sourced<u16>>,
-    /// Further names by which they are called.
+    /// Additional host names that are accepted in HTTP requests.
     pub hosts: Option<Sourced<Vec<String>>>,
 }
 
@@ -36,7 +37,7 @@ pub(super) fn resolve(
     let mut used_addresses = vec![kafka.clone()];
     used_addresses.extend(listeners.pinned_port.as_ref().map(|port| on_kafka_host(port.value)));
     used_addresses.extend(listeners.raft.as_ref().map(|raft| raft.value.clone()));
-    // Nodes on this machine that start later need their ports.
+    // Reserve the ports of peers on this machine, which may start later.
     let peer_addresses = peers.iter().flat_map(|peer| peer.kafka.iter().chain([&peer.raft]));
     used_addresses.extend(peer_addresses.filter(|address| address.is_loopback()).cloned());
     let check_unused = |address: HostPort| match used_addresses
@@ -47,7 +48,7 @@ pub(super) fn resolve(
         None => Ok(address),
     };
     let address = layers.value(HTTP, findings, |text| check_unused(parse_port_or_address(text)?));
-    // No mistake: earlier releases started with any value.
+    // An invalid metrics port is only a warning, because earlier releases started with any value.
     let metrics_port = layers.text(METRICS_PORT).and_then(|Sourced { value, source }| {
         match parse_port(&value).and_then(|port| check_unused(on_kafka_host(port))) {
             Ok(address) => Some(Sourced { value: address.port, source }),

@@ -1,6 +1,8 @@
-//! Kafka broker configuration by its Kafka names: `[config]` of the file, and `--set name=value` over it.
+//! Reads broker settings under their Kafka names from the `[config]` table and from `--set name=value`, which
+//! takes precedence.
 //!
-//! Some of these names mean the same as a setting of ours. Either may be used; both may be used if they agree.
+//! Some Kafka names are aliases of the server's own settings. Either name may be used, or both if the values
+//! agree.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,8 +13,9 @@ use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Source, Sourced};
 use crate::{env, misplaced};
 
-/// Security settings that only a broker has, as `KAFKA_*` variables spell them. Client applications in the same
-/// shell may use the variables of other settings, such as `KAFKA_SSL_KEYSTORE_LOCATION`.
+/// Security settings that only a broker has, named as in the `KAFKA_*` variables but without the prefix. The
+/// variables of other settings, such as `KAFKA_SSL_KEYSTORE_LOCATION`, may be meant for client applications
+/// in the same shell.
 const BROKER_ONLY_VARIABLES: [&str; 6] = [
     "AUTHORIZER_CLASS_NAME",
     "LISTENERS",
@@ -22,18 +25,20 @@ const BROKER_ONLY_VARIABLES: [&str; 6] = [
     "SUPER_USERS",
 ];
 
-/// The names and values given, each checked by the catalogue.
+/// The broker settings that the user specified, each validated against the catalogue.
 pub(super) struct KafkaConfig(BTreeMap<String, Sourced<String>>);
 
 impl KafkaConfig {
-    /// Reads and checks them, each on its own, so that a finding keeps its place.
+    /// Reads the settings and validates each one separately, so that every finding has the location of its
+    /// setting.
     pub(super) fn read(layers: &Layers<'_>, check: &CheckKafkaKey, findings: &mut Findings) -> KafkaConfig {
         let mut config = BTreeMap::new();
         for (name, entry) in &layers.file.kafka_config {
             let source = Source::File(entry.location.clone());
             config.insert(name.clone(), Sourced { value: entry.text.clone(), source });
         }
-        // Unlike other variables, an empty one counts as set: it is an error, not a cluster without a secret.
+        // Unlike other variables, an empty secret counts as set. It must cause an error instead of starting a
+        // cluster without a secret.
         if let Some(secret) = layers.environment.get(env::RAFT_SECRET.name) {
             let (value, source) =
                 (env::unquote(secret).to_owned(), Source::Environment(env::RAFT_SECRET.name));
@@ -58,14 +63,18 @@ impl KafkaConfig {
         KafkaConfig(config)
     }
 
-    /// Reports security settings in the `KAFKA_*` variables of Kafka's images, which the server does not read. A
-    /// setting that only a broker has is an error, unless this configuration has it too.
+    /// Reports security settings in the `KAFKA_*` variables of Kafka's container images, which the server
+    /// does not read.
+    ///
+    /// A broker-only setting is an error, unless it is empty or this configuration also sets it. All other
+    /// cases are warnings.
     pub(super) fn check_image_variables(
         &self,
         environment: &BTreeMap<String, String>,
         findings: &mut Findings,
     ) {
-        // A variable has underscores in place of dots, dashes and underscores.
+        // Compare names without separators, because an underscore in a variable can stand for a dot, a dash
+        // or an underscore.
         let normalize = |name: &str| name.to_uppercase().replace(['.', '-', '_'], "");
         for (variable, value) in environment {
             let Some(name) = variable.strip_prefix("KAFKA_") else { continue };
@@ -89,7 +98,8 @@ impl KafkaConfig {
         }
     }
 
-    /// A value that has a name of ours and a Kafka name. Two different values are a mistake.
+    /// Resolves a setting that has both a native name and a Kafka alias. Records an error if the two have
+    /// different values.
     pub(super) fn resolve_with_alias<T: PartialEq + Display>(
         &self,
         layers: &Layers<'_>,
@@ -114,18 +124,19 @@ impl KafkaConfig {
         }
     }
 
-    /// A value by its Kafka name, as a setting of ours.
+    /// Parses the value of a Kafka setting. Returns `None` if it is unset, `-1` or invalid.
     pub(super) fn parse_value<T>(
         &self,
         name: &str,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<Sourced<T>> {
-        // Kafka's -1 means "no number of its own". A text that does not parse has been reported by the catalogue.
+        // In Kafka, -1 means "use the default". The catalogue has already reported an invalid value.
         let kafka = self.0.get(name).filter(|kafka| kafka.value != "-1")?;
         parse(&kafka.value).ok().map(|value| Sourced { value, source: kafka.source.clone() })
     }
 
-    /// Takes out those of these names whose value is not the one in force, each with a warning that gives the cause.
+    /// Removes each of the settings in `names` whose value differs from the effective one, and records a
+    /// warning with `cause`.
     pub(super) fn remove_conflicting(
         &mut self,
         names: &[&str],
@@ -142,17 +153,17 @@ impl KafkaConfig {
         });
     }
 
-    /// A value by its Kafka name.
+    /// Returns the unparsed value of a Kafka setting.
     pub(super) fn get(&self, name: &str) -> Option<&Sourced<String>> {
         self.0.get(name)
     }
 
-    /// The names and values alone.
+    /// Returns the settings without their sources.
     pub(super) fn values(&self) -> BTreeMap<String, String> {
         self.0.iter().map(|(name, value)| (name.clone(), value.value.clone())).collect()
     }
 
-    /// The names and values.
+    /// Returns the settings with their sources.
     pub(super) fn into_map(self) -> BTreeMap<String, Sourced<String>> {
         self.0
     }

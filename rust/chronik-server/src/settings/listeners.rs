@@ -1,7 +1,8 @@
-//! Which addresses this node listens on, and which one clients are told.
+//! Resolves the addresses that this node listens on and advertises.
 //!
-//! Nothing is open to other machines by accident: without a bind and an advertised address the Kafka listener is on
-//! loopback, and the Raft listener is on the own entry's host, never on all interfaces unless asked.
+//! The defaults do not expose the node to other machines by accident. Without a bind address or an advertised
+//! address, the Kafka listener binds to loopback. The Raft listener binds to the host in this node's peer
+//! entry, and to all interfaces only if that is configured explicitly.
 
 use std::net::Ipv6Addr;
 
@@ -30,12 +31,12 @@ const ADVERTISED_PORT: Setting = Setting { flag: None, variable: Some(env::ADVER
 const PINNED_PORT: Setting =
     Setting { flag: Some("--pinned-port"), variable: Some(env::PINNED_PORT), key: Some("pinned_port") };
 
-/// The address clients are told.
+/// The address that is advertised to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advertised {
     /// A name or an address that clients can resolve and reach.
     pub host: String,
-    /// The port; `None`: the one the listener is bound to.
+    /// The port, or `None` to advertise the port that the listener is bound to.
     pub port: Option<u16>,
 }
 
@@ -48,12 +49,12 @@ pub(super) struct Listeners {
     pub(super) raft_advertised: Option<HostPort>,
 }
 
-/// The Raft listener of a node that has no entry and no address of its own.
+/// Returns the Raft address of a node that has neither a peer entry nor a configured Raft address.
 pub(super) fn default_raft_address() -> HostPort {
     HostPort { host: LOOPBACK.to_owned(), port: RAFT_PORT_DEFAULT }
 }
 
-/// Resolves the listeners. `None` only after a mistake was recorded.
+/// Resolves the listeners. Returns `None` only after recording an error.
 pub(super) fn resolve(
     layers: &Layers<'_>,
     members: &Membership,
@@ -111,7 +112,8 @@ pub(super) fn resolve(
 
 type SourcedAddress = Sourced<(String, Option<u16>)>;
 
-/// Where `listeners` and `advertised.listeners` bind the first listener, and what they tell its clients.
+/// Returns the bind address and the advertised address of the first listener, from Kafka's `listeners` and
+/// `advertised.listeners`.
 fn first_listener_from_kafka_config(
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
@@ -129,7 +131,8 @@ fn first_listener_from_kafka_config(
         Ok((listeners, advertised_only)) => {
             let has_several = listeners.len() > 1;
             let first = listeners.into_iter().next();
-            // One of several is not the address that the list of peers has.
+            // With several listeners, the peer entry may describe another one. So if the first listener is
+            // bound to a specific host, advertise that address by default.
             let specific_bind = first
                 .as_ref()
                 .map(|first| first.bind.clone())
@@ -152,7 +155,8 @@ fn first_listener_from_kafka_config(
     }
 }
 
-/// An address by our name for it or by Kafka's, not by both.
+/// Returns the address from the native setting or from its Kafka equivalent, and records an error if both are
+/// set. `port_source` is the source of a native port setting, which also conflicts.
 fn native_or_kafka_address(
     own: Option<SourcedAddress>,
     from_kafka_config: Option<SourcedAddress>,
@@ -250,8 +254,10 @@ fn resolve_advertised(
     Sourced { value: Advertised { host, port: port.filter(|port| *port != 0) }, source }
 }
 
-/// Where the other nodes are told to call this one: as the list of peers says, else where it listens, and if that is
-/// everywhere, at the host that clients are told.
+/// Returns the Raft address that is advertised to the other nodes.
+///
+/// This is the address in this node's peer entry, or else the bind address. If neither is a specific address,
+/// it is the host that is advertised to clients, with the bound port.
 fn resolve_raft_advertised(members: &Membership, raft: &HostPort, client_host: &str) -> HostPort {
     match members.own_peer() {
         Some(own) if !own.raft.is_unspecified() => own.raft.clone(),
@@ -260,7 +266,7 @@ fn resolve_raft_advertised(members: &Membership, raft: &HostPort, client_host: &
     }
 }
 
-/// No two listeners of this node on one address.
+/// Records an error for each pair of this node's listeners that use the same address.
 fn check_listener_collisions(
     kafka: &Sourced<HostPort>,
     pinned_port: Option<&Sourced<u16>>,

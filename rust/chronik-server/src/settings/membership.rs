@@ -1,8 +1,10 @@
-//! Who is in the cluster, and which member this node is.
+//! Resolves the members of the cluster and the ID of this node.
 //!
-//! Members come from `[[peers]]` or `CHRONIK_CLUSTER_PEERS`, their Raft addresses possibly from `CHRONIK_RAFT_PEERS`.
-//! Without any of them the node is alone. A node that joins a running cluster needs an id of its own and the addresses
-//! of some nodes there; peers are then addresses like those, and it need not be among them.
+//! The members come from `[[peers]]` or `CHRONIK_CLUSTER_PEERS`, and `CHRONIK_RAFT_PEERS` can supply their
+//! Raft addresses. Without any of these, the node runs as a single node.
+//!
+//! A node that joins a running cluster needs its own ID and the addresses of some existing members. Any peers
+//! are then only additional addresses to contact, and the node does not have to be one of them.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +15,10 @@ use crate::file::PeerTable;
 use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Source, Sourced, parse_bool, parse_port};
 
-/// Most members of one cluster: as many as a metadata group of voters can reasonably have.
+/// The maximum number of peers or join addresses. This is the largest practical number of voters in the
+/// metadata group.
 const PEERS_MAX: usize = 64;
-/// Id of a single node that nobody gave one.
+/// The ID of a single node if none is configured.
 const NODE_ID_DEFAULT: i32 = 1;
 
 const NODE_ID: Setting =
@@ -30,43 +33,44 @@ pub(super) const RAFT_ADDR: Setting =
 /// One member of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Its id, from 1.
+    /// The node ID, which is at least 1.
     pub id: i32,
-    /// Its Kafka address, if the configuration names it.
+    /// The Kafka address. `None` if the peers come only from `CHRONIK_RAFT_PEERS`.
     pub kafka: Option<HostPort>,
-    /// Where its Raft listener is reached.
+    /// The address at which other nodes reach this member's Raft listener.
     pub raft: HostPort,
-    /// Where the configuration says so.
+    /// Where this member is configured.
     pub source: Source,
 }
 
 /// The resolved membership.
 pub(super) struct Membership {
     pub(super) node_id: Sourced<i32>,
-    /// In order of ids; empty for a single node.
+    /// The initial members. Empty for a single node.
     pub(super) peers: Vec<Peer>,
-    /// Where a running cluster is joined; empty unless it is.
+    /// The Raft addresses of a running cluster to join. Empty if the node is not joining one.
     pub(super) join: Sourced<Vec<HostPort>>,
 }
 
 impl Membership {
-    /// This node's own entry.
+    /// Returns this node's peer entry.
     pub(super) fn own_peer(&self) -> Option<&Peer> {
         self.peers.iter().find(|peer| peer.id == self.node_id.value)
     }
 
-    /// Whether there are other nodes, now or later.
+    /// Whether the node is configured with peers or with a cluster to join.
     pub(super) fn is_cluster(&self) -> bool {
         !self.peers.is_empty() || !self.join.value.is_empty()
     }
 
-    /// How many nodes there are, as far as the configuration tells. A running cluster may have any number.
+    /// Returns the number of nodes according to the configuration, or `usize::MAX` when joining a cluster,
+    /// whose size is unknown.
     pub(super) fn known_size(&self) -> usize {
         if self.join.value.is_empty() { self.peers.len().max(1) } else { usize::MAX }
     }
 }
 
-/// Resolves members and node id. `None` only after a mistake was recorded.
+/// Resolves the members and the node ID. Returns `None` only after recording an error.
 pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Membership> {
     let errors_before = findings.errors.len();
     let enabled = layers.value(ENABLED, findings, parse_bool);
@@ -74,7 +78,8 @@ pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Me
     let join =
         layers.value(JOIN, findings, parse_join_addresses).unwrap_or(Sourced::default_value(Vec::new()));
     let peers = match layers.text(CLUSTER_PEERS) {
-        // The variable enables the cluster, whatever the file says; only the variable next to it may switch it off.
+        // `CHRONIK_CLUSTER_PEERS` enables cluster mode even if the file disables it. Only
+        // `CHRONIK_CLUSTER_ENABLED` overrides that.
         Some(list) if !is_disabled_by_environment(&enabled) => peers_from_list(&list, findings),
         _ if enabled.as_ref().is_some_and(|enabled| !enabled.value) => Vec::new(),
         _ => layers.file.peers.iter().filter_map(|peer| peer_from_table(peer, findings)).collect(),
@@ -111,7 +116,8 @@ fn parse_node_id(text: &str) -> Result<i32, String> {
     }
 }
 
-/// `host:kafka:raft` or `host:kafka:wal:raft`, separated by commas; ids by order from 1.
+/// Parses a comma-separated list of `host:kafka:raft` or `host:kafka:wal:raft` entries. IDs are assigned in
+/// order, starting at 1.
 fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer> {
     let location = list.source.to_string();
     let mut peers = Vec::new();
@@ -142,7 +148,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
     peers
 }
 
-/// A `[[peers]]` table: `addr` and `raft_port`, or `kafka` and `raft`.
+/// Parses a `[[peers]]` table, which has an `id` and either `addr` and `raft_port`, or `kafka` and `raft`.
 fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
     let id = match table.values.get("id").map(|id| (id, parse_node_id(&id.text))) {
         Some((_, Ok(id))) => Some(id),
@@ -178,7 +184,7 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
         },
         (None, _) => address("raft", findings),
     };
-    // What is missing is said once, and not on top of what is malformed.
+    // Report at most one missing address, and none if a malformed address was already reported.
     if findings.errors.len() == errors_before {
         if kafka.is_none() {
             findings.error(&table.location, "a peer has no Kafka address; add addr = \"host:port\"");
@@ -189,7 +195,7 @@ fn peer_from_table(table: &PeerTable, findings: &mut Findings) -> Option<Peer> {
     Some(Peer { id: id?, kafka: Some(kafka?), raft: raft?, source: Source::File(table.location.clone()) })
 }
 
-/// `2@host:port`, separated by commas.
+/// Parses a comma-separated list of `id@host:port` entries.
 fn parse_raft_peers(list: &Sourced<String>, findings: &mut Findings) -> BTreeMap<i32, (HostPort, Source)> {
     let mut peers = BTreeMap::new();
     for element in list.value.split(',').map(str::trim).filter(|element| !element.is_empty()) {
@@ -212,8 +218,8 @@ fn parse_raft_peers(list: &Sourced<String>, findings: &mut Findings) -> BTreeMap
     peers
 }
 
-/// Raft addresses by variable replace those of listed peers. With no peers listed they are the cluster, together with
-/// this node.
+/// Replaces the Raft addresses of the listed peers with those from `CHRONIK_RAFT_PEERS`. If no peers are
+/// listed, the cluster consists of the nodes in that variable and this node.
 fn merge_raft_peers(
     mut peers: Vec<Peer>,
     raft_peers: BTreeMap<i32, (HostPort, Source)>,
@@ -245,7 +251,8 @@ fn merge_raft_peers(
     peers
 }
 
-/// Ids and addresses must be unique, and usable by others.
+/// Checks that the IDs and addresses of the peers are unique, and that other nodes can connect to the
+/// addresses.
 fn check_peers(peers: &[Peer], findings: &mut Findings) {
     if peers.len() > PEERS_MAX {
         findings.error("", format!("too many peers: {}; the limit is {PEERS_MAX}", peers.len()));
@@ -285,7 +292,7 @@ fn check_peers(peers: &[Peer], findings: &mut Findings) {
     }
 }
 
-/// `host:port`, separated by commas.
+/// Parses a comma-separated list of `host:port` addresses.
 fn parse_join_addresses(text: &str) -> Result<Vec<HostPort>, String> {
     let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
     let addresses: Vec<HostPort> =
@@ -304,7 +311,8 @@ fn parse_join_addresses(text: &str) -> Result<Vec<HostPort>, String> {
     }
 }
 
-/// This node's id, which must be one of the peers', unless the node joins a cluster.
+/// Returns this node's ID. If peers are listed, it must be one of theirs, unless the node is joining a
+/// running cluster.
 fn resolve_node_id(
     node_id: Option<Sourced<i32>>,
     peers: &[Peer],

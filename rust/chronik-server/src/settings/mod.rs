@@ -1,7 +1,7 @@
-//! The configuration, resolved: texts of flags, environment and file in, settings or mistakes out. No I/O.
+//! Resolves flags, environment variables and the configuration file into validated settings. Performs no I/O.
 //!
-//! Every mistake is collected, so that a user sees all of them at once and before anything is bound. Each value keeps
-//! where it came from, for the table that is printed at the start.
+//! All errors are collected, so that the user sees them together and before any port is bound. Each value
+//! records its source for the table that is printed at startup.
 
 mod http;
 mod kafka_config;
@@ -29,78 +29,75 @@ use kafka_config::KafkaConfig;
 pub use listeners::Advertised;
 pub use membership::Peer;
 
-/// Everything the resolution looks at.
+/// The inputs of [`Settings::resolve`].
 pub struct ConfigInputs<'a> {
-    /// Flags by their names with dashes.
+    /// The flag values, keyed by name including the leading dashes.
     pub flags: &'a BTreeMap<&'static str, String>,
-    /// The whole environment.
+    /// All environment variables of the process.
     pub environment: &'a BTreeMap<String, String>,
-    /// The file: the name users know it by, and its text.
+    /// The name of the configuration file, for use in messages, and its contents.
     pub file: Option<(&'a str, &'a str)>,
-    /// Cores of this machine, for the default number of shards.
+    /// The number of CPU cores, which is the default number of shards.
     pub cores: usize,
-    /// Checks one Kafka broker key and its value.
     pub check_kafka_key: &'a CheckKafkaKey,
-    /// Whether a node has its files in a directory.
+    /// Returns whether a directory contains a node's data.
     pub holds_data: &'a dyn Fn(&Path) -> bool,
 }
 
-/// Checks a Kafka broker key and its value. `Ok`: warnings. `Err`: mistakes.
+/// Validates a Kafka broker setting, given its name and value. Returns the warnings in `Ok` or the errors in
+/// `Err`.
 pub type CheckKafkaKey = dyn Fn(&str, &str) -> Result<Vec<String>, Vec<String>>;
 
 /// A valid configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// This node.
     pub node_id: Sourced<i32>,
-    /// The nodes that a cluster begins with, in order of their ids, this node included. Empty: a single node.
+    /// The initial members of the cluster. They include this node unless it joins later. Empty for a single
+    /// node.
     pub peers: Vec<Peer>,
-    /// Raft listeners of a running cluster that this node joins; empty for one that begins with its peers.
+    /// The Raft listeners of a running cluster that this node joins. Empty if the node is not joining one.
     pub join: Sourced<Vec<HostPort>>,
-    /// Where the Kafka listener is bound.
+    /// The bind address of the Kafka listener.
     pub kafka: Sourced<HostPort>,
-    /// What clients are told.
+    /// The address that is advertised to clients.
     pub advertised: Sourced<Advertised>,
-    /// Port of the listener whose reads are all served by this node.
+    /// The port of the pinned listener, on which this node serves all reads itself.
     pub pinned_port: Option<Sourced<u16>>,
-    /// The web UI, metrics and health.
+    /// The listeners for the web UI, metrics and health checks.
     pub http: HttpSettings,
-    /// Where the Raft listener is bound; `None` for a single node that nobody gave one.
+    /// The bind address of the Raft listener. `None` for a single node without a configured Raft address.
     pub raft: Option<Sourced<HostPort>>,
-    /// Where the other nodes are told to call it.
+    /// The Raft address that is advertised to the other nodes.
     pub raft_advertised: Option<HostPort>,
-    /// This node's rack.
     pub rack: Option<Sourced<String>>,
-    /// Replicas of a new topic.
+    /// The default replication factor of new topics.
     pub replication_factor: Sourced<usize>,
-    /// In-sync replicas that a produce with `acks=all` needs.
+    /// The minimum ISR size that a produce with `acks=all` requires.
     pub min_insync_replicas: Sourced<usize>,
     /// Whether followers serve reads.
     pub fetch_from_followers: Sourced<bool>,
-    /// Longest wait at the read gate, in milliseconds.
+    /// The maximum wait at the read gate, in milliseconds.
     pub gate_cap_ms: Sourced<u64>,
-    /// Where the logs live.
     pub data_dir: Sourced<PathBuf>,
-    /// When an acknowledged byte is on disk.
+    /// Whether a write is synced to disk before it is acknowledged.
     pub durability: Sourced<Durability>,
-    /// Segment size in bytes.
     pub segment_bytes: Sourced<u64>,
-    /// Threads that serve partitions.
+    /// The number of threads that serve partitions.
     pub shards: Sourced<usize>,
-    /// Kafka broker configuration by its Kafka names, as `[config]` and `--set` give it.
+    /// The broker settings from `[config]` and `--set`, by their Kafka names.
     pub kafka_config: BTreeMap<String, Sourced<String>>,
-    /// Filter of log lines.
+    /// The log filter: a level, or `target=level` pairs.
     pub log_filter: Sourced<String>,
 }
 
-/// Longest wait at the read gate unless configured, in milliseconds.
+/// The default for the maximum wait at the read gate, in milliseconds.
 const GATE_CAP_MS_DEFAULT: u64 = 5_000;
-/// Longest wait at the read gate that can be configured: longer than any client waits for an answer.
+/// The largest configurable wait at the read gate. It exceeds the request timeout of any client.
 const GATE_CAP_MS_MAX: u64 = 600_000;
-/// Longest rack name.
+/// The maximum length of a rack name.
 const RACK_BYTES_MAX: usize = 249;
 
-/// What our environment variables begin with.
+/// The prefix of the server's environment variables.
 const VARIABLE_PREFIX: &str = "CHRONIK_";
 
 const FETCH_FROM_FOLLOWERS: Setting =
@@ -110,7 +107,7 @@ const GATE_CAP_MS: Setting = Setting {
     variable: Some(env::FETCH_FOLLOWER_MAX_WAIT_MS),
     key: Some("fetch_follower_max_wait_ms"),
 };
-/// The same two by the names that `[config]` and other programs use.
+/// The Kafka-style names of the two settings above, as used in `[config]` and `--set`.
 const KAFKA_FETCH_FROM_FOLLOWERS: &str = "chronik.fetch.from.followers";
 const KAFKA_GATE_CAP_MS: &str = "chronik.fetch.follower.max.wait.ms";
 const RACK: Setting = Setting { flag: Some("--rack"), variable: Some(env::RACK), key: Some("rack") };
@@ -118,7 +115,7 @@ const KAFKA_RACK: &str = "broker.rack";
 const LOG: Setting = Setting { flag: Some("--log"), variable: Some(env::RUST_LOG), key: Some("log") };
 
 impl Settings {
-    /// Resolves the inputs. The findings' mistakes are empty exactly if there are settings.
+    /// Resolves the inputs. Returns settings if and only if the findings contain no errors.
     pub fn resolve(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
         let mut findings = Findings::default();
         let file = match inputs.file {
@@ -132,7 +129,8 @@ impl Settings {
         (settings.filter(|_| valid), findings)
     }
 
-    /// `None` only after a mistake was recorded. Parts that do not depend on each other are all looked at regardless.
+    /// Returns `None` only after recording an error. Independent parts are still validated after an error, so
+    /// that their errors are reported too.
     fn from_layers(
         layers: &Layers<'_>,
         inputs: &ConfigInputs<'_>,
@@ -218,7 +216,7 @@ impl Settings {
     }
 }
 
-/// The file's path: `--config` before `CHRONIK_CLUSTER_CONFIG`.
+/// Returns the path of the configuration file. `--config` takes precedence over `CHRONIK_CLUSTER_CONFIG`.
 pub fn config_path(
     flags: &BTreeMap<&'static str, String>,
     environment: &BTreeMap<String, String>,
@@ -229,7 +227,8 @@ pub fn config_path(
     Some(Sourced { value: layers.expand_home(&path.value), source: path.source })
 }
 
-/// Variables without effect give a note, unknown ones of our name space a warning.
+/// Checks the `CHRONIK_*` variables. An ignored variable causes a note, and an unknown one a warning. An
+/// unknown variable that looks like a security setting is an error.
 fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Findings) {
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(VARIABLE_PREFIX)) {
         if env::is_service_link(value) {
@@ -264,7 +263,8 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
     }
 }
 
-/// The variables in use whose name is nearest to an unknown one, the beginning that all have in common left out.
+/// Returns the supported variables whose names are most similar to the unknown `name`. The common prefix is
+/// ignored in the comparison.
 fn suggest_variables(name: &str) -> Vec<&'static str> {
     let without_prefix = |name: &'static str| name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
     let known = || env::ALL.iter().map(|known| without_prefix(known.name));
@@ -278,7 +278,7 @@ fn suggest_variables(name: &str) -> Vec<&'static str> {
         .collect()
 }
 
-/// Those among `known` that have every word of `name`, words being what stands between underscores.
+/// Returns the names in `known` that contain every underscore-separated word of `name`.
 fn names_with_all_words<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     let has_all = |candidate: &&str| {
         let words: Vec<&str> = candidate.split('_').collect();
@@ -296,7 +296,8 @@ fn parse_rack(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// The mistakes as one text, a line each, behind the warnings: a misspelt name is often why another is missing.
+/// Formats the warnings and then the errors, one per line. The warnings are included because a misspelled
+/// name is often the reason that a setting is missing.
 pub fn format_errors(findings: &Findings) -> String {
     findings.warnings.iter().chain(&findings.errors).map(|finding| format!("{finding}\n")).collect()
 }

@@ -1,8 +1,9 @@
-//! Replicas of new topics, and how many of them an acknowledged produce needs.
+//! Resolves the default replication factor and `min.insync.replicas`.
 //!
-//! The file is written for one cluster, so a number there that exceeds the nodes is a mistake. The environment is often
-//! shared by clusters of different sizes, so there it is capped with a warning. Kafka's own names for the two numbers
-//! may stand in `[config]` instead.
+//! A configuration file is written for one cluster, so a value there that exceeds the number of nodes is an
+//! error. Environment variables are often shared by clusters of different sizes, so a value from the
+//! environment is capped with a warning. Both settings can also be given under their Kafka names in
+//! `[config]`.
 
 use super::kafka_config::KafkaConfig;
 use crate::env;
@@ -14,21 +15,21 @@ const REPLICATION_FACTOR: Setting =
 const MIN_INSYNC_REPLICAS: Setting =
     Setting { flag: None, variable: Some(env::MIN_INSYNC_REPLICAS), key: Some("min_insync_replicas") };
 
-/// Kafka's name for the first number.
+/// Kafka's name for the default replication factor.
 pub(crate) const KAFKA_REPLICATION_FACTOR: &str = "default.replication.factor";
-/// Kafka's name for the second number.
+/// Kafka's name for the minimum ISR size.
 pub(crate) const KAFKA_MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 const REPLICATION_FACTOR_DEFAULT: usize = 3;
 const MIN_INSYNC_REPLICAS_DEFAULT: usize = 2;
 
-/// The resolved numbers.
+/// The resolved replication settings.
 pub(super) struct Replication {
     pub(super) factor: Sourced<usize>,
     pub(super) min_insync: Sourced<usize>,
 }
 
-/// Resolves both for a cluster of `nodes`. `None` only after a mistake was recorded.
+/// Resolves both settings for a cluster with `nodes` nodes. Returns `None` only after recording an error.
 pub(super) fn resolve(
     layers: &Layers<'_>,
     nodes: usize,
@@ -56,7 +57,8 @@ pub(super) fn resolve(
     }
     let factor =
         apply_limit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
-    // Measured against the factor in force: a capped factor must not leave topics that nobody can produce to.
+    // Limit this by the effective replication factor. Otherwise a capped factor would create topics that
+    // reject every produce with `acks=all`.
     let min_insync = apply_limit(
         min_insync,
         MIN_INSYNC_REPLICAS_DEFAULT,

@@ -1,4 +1,4 @@
-//! Where data lives, when it is safe, and how many threads serve it.
+//! Resolves the data directory, the durability mode, the segment size and the number of shards.
 
 use std::path::PathBuf;
 
@@ -14,7 +14,7 @@ use crate::size::parse_size;
 /// Kafka's name for the segment size.
 pub(crate) const KAFKA_SEGMENT_BYTES: &str = "log.segment.bytes";
 
-/// Kafka's names for the data directory, the first before the second.
+/// Kafka's names for the data directory, in order of precedence.
 pub(super) const KAFKA_DATA_DIR: [&str; 2] = ["log.dirs", "log.dir"];
 
 const DATA_DIR: Setting =
@@ -27,14 +27,14 @@ const SHARDS: Setting = Setting { flag: Some("--shards"), variable: Some(env::SH
 
 const DATA_DIR_DEFAULT: &str = "./data";
 const SEGMENT_BYTES_DEFAULT: u64 = 250 << 20;
-/// Below this, segments cost more than they hold.
+/// Below this size, the overhead per segment outweighs the data that it holds.
 const SEGMENT_BYTES_MIN: u64 = 64 << 10;
 /// Kafka's `log.segment.bytes` is a 32-bit number.
 const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
-/// Most threads of one process.
+/// The maximum number of shard threads in one process.
 const SHARDS_MAX: usize = 64;
 
-/// The resolved part.
+/// The resolved storage settings.
 pub(super) struct Storage {
     pub(super) data_dir: Sourced<PathBuf>,
     pub(super) durability: Sourced<Durability>,
@@ -42,7 +42,8 @@ pub(super) struct Storage {
     pub(super) shards: Sourced<usize>,
 }
 
-/// Resolves it; after a recorded mistake the default stands in. `cluster_node_id`: this node's id in a cluster.
+/// Resolves the storage settings. An invalid value is recorded as an error and replaced by the default.
+/// `cluster_node_id` is `None` for a single node.
 pub(super) fn resolve(
     layers: &Layers<'_>,
     inputs: &ConfigInputs<'_>,
@@ -67,8 +68,11 @@ pub(super) fn resolve(
     }
 }
 
-/// Earlier releases passed over other spellings of the key and Kafka's names for it: a node that has its data in the
-/// default directory for that reason must not start on an empty one.
+/// Resolves the data directory.
+///
+/// Earlier releases ignored variant spellings of `data_dir` and Kafka's `log.dirs` and `log.dir`, so a node
+/// that is configured that way may have its data in the default directory. Such a node keeps using the
+/// default directory, with a warning, instead of starting on an empty one.
 fn resolve_data_dir(
     layers: &Layers<'_>,
     inputs: &ConfigInputs<'_>,
@@ -110,7 +114,8 @@ fn resolve_data_dir(
     configured
 }
 
-/// Members of one cluster are often tried out in one directory, and each needs files of its own.
+/// Returns the default data directory. Each member of a cluster gets its own subdirectory, because users
+/// often try out several nodes in one working directory.
 fn default_data_dir(cluster_node_id: Option<i32>) -> PathBuf {
     let directory = PathBuf::from(DATA_DIR_DEFAULT);
     match cluster_node_id {

@@ -1,9 +1,9 @@
-//! Resolution as a whole: shapes, precedence, defaults, and one line per mistake.
+//! Tests of configuration resolution as a whole: file layouts, precedence, defaults and error messages.
 
 use super::*;
 use crate::layers::Source;
 
-/// The configuration file for one node of a three-node cluster.
+/// Returns the configuration file for one node of a three-node cluster.
 fn node_file(id: i32) -> String {
     let peers: String = (1..=3)
         .map(|id| {
@@ -379,7 +379,7 @@ fn segment_and_fetch_settings_accept_kafka_names_and_reject_conflicts() {
     );
 }
 
-/// The three-node file without its two numbers.
+/// Returns the file of node 1 without `replication_factor` and `min_insync_replicas`.
 fn node_file_without_replication() -> String {
     node_file(1).replace("replication_factor = 3\nmin_insync_replicas = 2\n", "")
 }
@@ -511,7 +511,7 @@ fn a_node_that_joins_needs_an_id_and_addresses_and_no_list_of_peers() {
     for file in ["join = \"a:5001,b:5001\"\n", "[cluster]\njoin = [\"a:5001\", \"b:5001\"]\n"] {
         assert_eq!(resolve_valid(&[("--node-id", "4")], &[], file).join.value.len(), 2, "{file}");
     }
-    // An initial member on a new disk starts from its own file.
+    // An initial member that has lost its disk rejoins with its original configuration file.
     let rejoining = resolve_valid(&[], &[("CHRONIK_JOIN", "localhost:5001")], &node_file(3));
     assert_eq!((rejoining.peers.len(), rejoining.raft_advertised), (3, Some(address("localhost:5003"))));
 }

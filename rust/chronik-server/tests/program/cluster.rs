@@ -1,11 +1,11 @@
-//! A cluster end to end: three files, three processes, a topic of three replicas, a produce, a consume from a
-//! follower; and what must hold when processes die.
+//! End-to-end tests of a cluster of three processes: produce to a replicated topic, fetch from the followers,
+//! and recover after processes are killed.
 
 use crate::common::{Client, Cluster, wait_for, warnings_and_errors};
 
 const TOPIC: &str = "ryw-test";
 
-/// A client of the topic's leader.
+/// Returns the ID of the topic's leader and a client that is connected to it.
 fn connect_to_leader(cluster: &Cluster, bootstrap_node: i32) -> (i32, Client) {
     let leader = wait_for("a leader", || Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC));
     (leader, Client::connect(cluster.address(leader)))
@@ -61,7 +61,8 @@ fn acknowledged_data_survives_killing_every_process() {
     cluster.wait_for_brokers(3);
     Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
     let mut acknowledged = Vec::new();
-    // One node after the other, the leader among them, then all at once: with fsync none of it may cost a record.
+    // Kill each node in turn, including the leader, and then all nodes together. With fsync, no acknowledged
+    // record may be lost.
     for victim in 1..=3 {
         let survivor = if victim == 1 { 2 } else { 1 };
         produce_until_acknowledged(&cluster, survivor, &format!("before {victim}"), &mut acknowledged);
@@ -82,14 +83,15 @@ fn acknowledged_data_survives_killing_every_process() {
             Client::connect(cluster.address(id)).read_all(TOPIC).ok()
         });
         let kept: Vec<&String> = read.iter().filter(|value| acknowledged.contains(value)).collect();
-        // A produce that was repeated after a broken connection may stand twice; missing or out of order it may not be.
+        // A produce that was retried after a broken connection may appear twice, but no record may be missing
+        // or out of order.
         let mut deduplicated = kept.clone();
         deduplicated.dedup();
         assert_eq!(deduplicated, acknowledged.iter().collect::<Vec<_>>(), "node {id}");
     }
 }
 
-/// `make chaos` measures how long a failover takes.
+/// This test checks only that failover happens. `make chaos` measures how long it takes.
 #[test]
 fn a_dead_leader_is_replaced() {
     let mut cluster = Cluster::start(3);
@@ -107,7 +109,7 @@ fn a_dead_leader_is_replaced() {
     }
 }
 
-/// Produces at whoever leads, as long as it takes.
+/// Produces `value` to the current leader, and retries until it is acknowledged.
 fn produce_until_acknowledged(
     cluster: &Cluster,
     bootstrap_node: i32,

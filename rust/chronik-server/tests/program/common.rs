@@ -1,4 +1,5 @@
-//! Three real processes from three files on free ports, and a raw Kafka client. Every wait has a condition and a bound.
+//! Test helpers: a cluster of server processes on free ports, and a minimal Kafka client. Every wait polls a
+//! condition and has a timeout.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -23,10 +24,10 @@ use chronik_wire::messages::produce::{PartitionProduceData, TopicProduceData};
 use chronik_wire::messages::{CreateTopicsRequest, FetchRequest, MetadataRequest, ProduceRequest};
 use socket2::{Domain, Socket, Type};
 
-/// Longest wait for anything here.
+/// The timeout of every wait in these tests.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Asks until `poll` has something to show.
+/// Calls `poll` until it returns a value. Panics after [`TIMEOUT`].
 pub(crate) fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {
@@ -38,8 +39,8 @@ pub(crate) fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T 
     }
 }
 
-/// A port of our own until the test ends: bound and not listening, so that a server can take it and nobody else gets
-/// it.
+/// A port that is reserved until the test ends. Its socket is bound but not listening, so a server can still
+/// bind the port, but the OS does not assign it to another process.
 pub(crate) struct FreePort {
     port: u16,
     _socket: Socket,
@@ -67,14 +68,14 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Writes one file per node and starts every node.
+    /// Writes a configuration file for each node and starts all nodes.
     pub(crate) fn start(nodes: i32) -> Cluster {
         let mut cluster = Cluster::configured(nodes);
         (1..=nodes).for_each(|id| cluster.start_node(id));
         cluster
     }
 
-    /// Writes one file per node, with top-level keys.
+    /// Writes a configuration file for each node, with top-level keys, but starts no node.
     pub(crate) fn configured(nodes: i32) -> Cluster {
         let directory = tempfile::tempdir().expect("a directory");
         let ports = (1..=nodes).map(|id| (id, (FreePort::new(), FreePort::new()))).collect();
@@ -103,8 +104,7 @@ impl Cluster {
         self.start_node_with(id, &[]);
     }
 
-    /// Writes the file of a node with ports of its own that joins the cluster at the Raft listener of node `seed_node`, and
-    /// starts it.
+    /// Configures and starts a node that joins the cluster through the Raft listener of `seed_node`.
     pub(crate) fn join(&mut self, id: i32, seed_node: i32) {
         let (kafka, raft) = self.ports.entry(id).or_insert_with(|| (FreePort::new(), FreePort::new()));
         let (kafka, raft) = (kafka.port, raft.port);
@@ -116,12 +116,12 @@ impl Cluster {
         self.start_node(id);
     }
 
-    /// Where the peers of a node call it.
+    /// Returns the address of a node's Raft listener.
     pub(crate) fn raft_address(&self, id: i32) -> String {
         format!("localhost:{}", self.ports[&id].1.port)
     }
 
-    /// Waits until a process ends by itself.
+    /// Waits until a node's process exits on its own.
     pub(crate) fn wait_for_exit(&mut self, id: i32) -> ExitStatus {
         let mut process = self.processes.remove(&id).expect("the node runs");
         wait_for("the node ends", || process.try_wait().expect("the node can be waited for"))
@@ -150,7 +150,7 @@ impl Cluster {
         SocketAddr::from(([127, 0, 0, 1], self.ports[&id].0.port))
     }
 
-    /// Waits until every node's Metadata shows `nodes` brokers.
+    /// Waits until the Metadata response of every running node lists `nodes` brokers.
     pub(crate) fn wait_for_brokers(&self, nodes: usize) {
         for id in self.processes.keys() {
             wait_for(&format!("node {id} shows {nodes} nodes\n{}", self.log(*id)), || {
@@ -162,14 +162,14 @@ impl Cluster {
         }
     }
 
-    /// SIGKILL: nothing is flushed, nobody is told.
+    /// Kills a node with SIGKILL, so that it neither flushes its logs nor notifies its peers.
     pub(crate) fn kill(&mut self, id: i32) {
         let mut process = self.processes.remove(&id).expect("the node runs");
         process.kill().expect("the node can be killed");
         process.wait().expect("the node ends");
     }
 
-    /// SIGTERM, and the exit status.
+    /// Stops a node with SIGTERM and returns its exit status.
     pub(crate) fn terminate(&mut self, id: i32) -> ExitStatus {
         let mut process = self.processes.remove(&id).expect("the node runs");
         send_signal(&process, "TERM");
@@ -195,7 +195,8 @@ impl Drop for Cluster {
     }
 }
 
-/// The program, deaf to what the person running the tests has set.
+/// Returns a command that runs the server without the `CHRONIK_*` and `RUST_LOG` variables of the test
+/// environment.
 pub(crate) fn server_command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_chronik-server"));
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CHRONIK_") || name == "RUST_LOG") {
@@ -204,7 +205,8 @@ pub(crate) fn server_command() -> Command {
     command
 }
 
-/// Runs a server that is to end by itself. Returns its exit code and what it said on standard error.
+/// Runs a server that is expected to exit on its own, and kills it after [`TIMEOUT`]. Returns its exit code
+/// and standard error.
 pub(crate) fn run_until_exit(command: &mut Command) -> (Option<i32>, String) {
     let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let mut process = process.expect("the server starts");
@@ -219,18 +221,18 @@ pub(crate) fn run_until_exit(command: &mut Command) -> (Option<i32>, String) {
     (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-/// Sends a signal by its name. The shell's `kill` spares the tests a system call of their own.
+/// Sends a signal by name. Running `kill` avoids a direct system call in the tests.
 pub(crate) fn send_signal(process: &Child, name: &str) {
     let status = Command::new("kill").args([format!("-{name}"), process.id().to_string()]).status();
     assert!(status.expect("kill runs").success());
 }
 
-/// Lines of a log at this level or worse.
+/// Returns the log lines at level WARN or ERROR.
 pub(crate) fn warnings_and_errors(log: &str) -> Vec<&str> {
     log.lines().filter(|line| line.contains(" ERROR ") || line.contains(" WARN ")).collect()
 }
 
-/// A raw client.
+/// A minimal Kafka client that is connected to one node.
 pub(crate) struct Client(KafkaClient);
 
 impl Client {
@@ -244,7 +246,7 @@ impl Client {
         wait_for(&format!("connecting to {address}"), || Client::try_connect(address))
     }
 
-    /// `None` if the connection broke.
+    /// Sends a request and returns the response, or `None` if the connection broke.
     pub(crate) fn try_call<R: Request>(&mut self, version: i16, body: &R) -> Option<R::Response> {
         match self.0.call(version, body) {
             Ok(response) => Some(response),
@@ -264,21 +266,21 @@ impl Client {
         assert_eq!(self.call(4, &request).topics[0].error_code, ErrorCode::NONE);
     }
 
-    /// The nodes, as this one sees them.
+    /// Returns the broker IDs in this node's Metadata response.
     pub(crate) fn brokers(&mut self) -> Option<Vec<i32>> {
         let response =
             self.try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
         Some(response.brokers.iter().map(|broker| broker.node_id).collect())
     }
 
-    /// The controller, as this node sees it.
+    /// Returns the controller according to this node.
     pub(crate) fn controller(&mut self) -> Option<i32> {
         let response =
             self.try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
         (response.controller_id >= 0).then_some(response.controller_id)
     }
 
-    /// The leader of partition 0, as this node sees it.
+    /// Returns the leader of partition 0 according to this node.
     pub(crate) fn leader(&mut self, topic: &str) -> Option<i32> {
         let topic = MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
         let response =
@@ -287,14 +289,15 @@ impl Client {
         (leader >= 0).then_some(leader)
     }
 
-    /// The replicas of partition 0, and those that come and go, as this node sees them.
+    /// Returns the replicas of partition 0 according to this node, including those that a reassignment is
+    /// adding or removing.
     pub(crate) fn replicas(&mut self, topic: &str) -> Vec<i32> {
         let topic = MetadataRequestTopic { name: Some(topic.into()), ..Default::default() };
         let response = self.call(8, &MetadataRequest { topics: Some(vec![topic]), ..Default::default() });
         response.topics[0].partitions[0].replica_nodes.clone()
     }
 
-    /// Has partition 0 move to these nodes.
+    /// Starts a reassignment of partition 0 to the given nodes.
     pub(crate) fn reassign(&mut self, topic: &str, replicas: &[i32]) {
         let partition = ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() };
         let topic = ReassignableTopic { name: topic.into(), partitions: vec![partition] };
@@ -308,7 +311,7 @@ impl Client {
         assert_eq!(result.error_code, ErrorCode::NONE, "{:?}", result.error_message);
     }
 
-    /// Produces one record with acks=all; its offset if it was acknowledged.
+    /// Produces one record with `acks=all`, and returns its offset if it was acknowledged.
     pub(crate) fn produce(&mut self, topic: &str, value: &str) -> Result<i64, ErrorCode> {
         let batch = BatchBuilder::new().record(0, None, Some(value.as_bytes())).build().expect("a batch");
         let partition_data = vec![PartitionProduceData { index: 0, records: Some(batch) }];
@@ -319,7 +322,8 @@ impl Client {
         if result.error_code.is_none() { Ok(result.base_offset) } else { Err(result.error_code) }
     }
 
-    /// Every value of partition 0 from offset 0 on, as this node serves them; an error of the first fetch that has one.
+    /// Fetches all values of partition 0 from this node, starting at offset 0. Returns the error code of the
+    /// first fetch that fails.
     pub(crate) fn read_all(&mut self, topic: &str) -> Result<Vec<String>, ErrorCode> {
         let mut values = Vec::new();
         loop {
@@ -361,7 +365,7 @@ fn decode_values(records: Bytes) -> Vec<String> {
     values
 }
 
-/// A path that must not exist any more, or not yet.
+/// Whether the directory is empty or does not exist.
 pub(crate) fn is_empty_or_missing(path: &Path) -> bool {
     fs::read_dir(path).map_or(true, |mut entries| entries.next().is_none())
 }

@@ -1,4 +1,5 @@
-//! The program's answers to configurations, as a user sees them: output and exit code. Nothing is bound here.
+//! Tests the output and the exit code of the server for valid and invalid configurations. No test here binds
+//! a port.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -107,7 +108,7 @@ fn closed_pipe_affects_neither_the_other_stream_nor_the_exit_code() {
         drop(reader);
         writer
     };
-    // Nobody listens at port 1.
+    // Nothing listens on port 1, so the health check fails.
     for arguments in
         ["--check", "--check --kafka-port x", "--config nowhere", "health --kafka-port 1", "--help"]
     {

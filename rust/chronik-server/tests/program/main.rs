@@ -1,4 +1,5 @@
-//! The program as its users run it: its answers to configurations, one node, three nodes, and processes that die.
+//! End-to-end tests of the `chronik-server` binary: configuration handling, a single node, a three-node
+//! cluster, membership changes and killed processes.
 
 mod cluster;
 mod common;

@@ -1,4 +1,4 @@
-//! Processes that join a running cluster and leave it for good.
+//! Tests of server processes that join a running cluster or are removed from it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use crate::common::{
 
 const TOPIC: &str = "moving";
 
-/// Produces at whoever leads, as long as it takes, a value that is not there yet.
+/// Produces a new value to the current leader, retries until it is acknowledged, and appends it to `written`.
 fn produce(cluster: &Cluster, bootstrap_node: i32, written: &mut Vec<String>) {
     let value = format!("record {}", written.len());
     wait_for(&format!("an acknowledgement of {value:?}"), || {
@@ -20,7 +20,7 @@ fn produce(cluster: &Cluster, bootstrap_node: i32, written: &mut Vec<String>) {
     written.push(value);
 }
 
-/// Has the topic live on these nodes, and waits until it does.
+/// Reassigns the topic to the given nodes and waits until the reassignment completes.
 fn reassign_and_wait(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
     Client::connect(cluster.address(bootstrap_node)).reassign(TOPIC, replicas);
     wait_for("the reassignment to complete", || {
@@ -28,7 +28,8 @@ fn reassign_and_wait(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
     });
 }
 
-/// Every acknowledged value, in order; one whose acknowledgement was lost may stand twice.
+/// Asserts that a node serves every acknowledged value in order. A value whose acknowledgement was lost may
+/// appear twice.
 fn assert_node_serves(cluster: &Cluster, id: i32, written: &[String]) {
     wait_for(&format!("a complete read at node {id}"), || {
         let mut read = Client::try_connect(cluster.address(id))?.read_all(TOPIC).ok()?;
@@ -38,7 +39,7 @@ fn assert_node_serves(cluster: &Cluster, id: i32, written: &[String]) {
     });
 }
 
-/// Runs `chronik-server remove` and returns what it said if it failed.
+/// Runs `chronik-server remove`. On failure, returns its exit code and standard error.
 fn remove(node: i32, join_address: &str) -> Result<(), String> {
     let output = server_command()
         .args(["remove", "--node-id", &node.to_string(), "--join", join_address])
@@ -60,7 +61,7 @@ fn new_node_joins_and_an_initial_member_is_removed() {
     cluster.join(4, 2);
     cluster.wait_for_brokers(4);
     produce(&cluster, 4, &mut written);
-    // It holds a replica, leads it, and finds its way back when it dies.
+    // The new node becomes the preferred leader of the partition, and rejoins after it is killed.
     reassign_and_wait(&cluster, 1, &[4, 2, 3]);
     produce(&cluster, 4, &mut written);
     cluster.kill(4);
@@ -68,7 +69,7 @@ fn new_node_joins_and_an_initial_member_is_removed() {
     cluster.start_node(4);
     cluster.wait_for_brokers(4);
     produce(&cluster, 4, &mut written);
-    // An initial member leaves: by way of any node, its own address included, which knows the others.
+    // Remove an initial member. The command can contact any node, including the one that is being removed.
     let own_address = cluster.raft_address(2);
     assert_eq!(remove(2, &own_address), Ok(()));
     let status = cluster.wait_for_exit(2);
@@ -84,7 +85,8 @@ fn new_node_joins_and_an_initial_member_is_removed() {
         assert!(log.contains("peer is no longer a member of the cluster"), "node {id}\n{log}");
         assert!(!log.contains(" ERROR "), "node {id}\n{log}");
     }
-    // All processes die. Those that are left know each other, whatever their files say.
+    // Kill all processes. After the restart, the remaining nodes find each other although their configuration
+    // files are out of date.
     for id in [1, 3, 4] {
         cluster.kill(id);
     }
@@ -96,7 +98,7 @@ fn new_node_joins_and_an_initial_member_is_removed() {
     for id in [1, 3, 4] {
         assert_node_serves(&cluster, id, &written);
     }
-    // What is gone is gone, and its id may be taken by somebody else.
+    // The removed node is no longer registered, and a new node can reuse its ID.
     let error = remove(2, &cluster.raft_address(1)).expect_err("node 2 is already removed");
     assert!(error.contains("Broker ID 2 is not currently registered"), "{error}");
     fs::remove_dir_all(cluster.path("data2")).expect("a data directory");
@@ -121,11 +123,11 @@ fn node_that_lost_its_disk_rejoins_and_becomes_a_voter() {
     cluster.start_node_with(3, &["--join", &join_address]);
     cluster.wait_for_brokers(3);
     assert_node_serves(&cluster, 3, &written);
-    // It has its votes back when, without another node, it makes a majority.
+    // Wait until node 3 is a voter again. It can then form a majority with node 2 while node 1 is down.
     wait_for("node 3 to be promoted to voter", || {
         let log = cluster.log(3);
         let promoted = |line: &&str| line.contains("Promote(MemberId { node: NodeId(3)");
-        // In the metadata group and in that of the topic.
+        // One promotion in the metadata group, and one in the topic's group.
         (log.lines().filter(promoted).count() == 2).then_some(())
     });
     cluster.kill(1);
@@ -167,7 +169,7 @@ fn single_node_restarted_with_peers_forms_a_three_node_cluster() {
     for id in 1..=3 {
         assert_eq!(warnings_and_errors(&cluster.log(id)), Vec::<&str>::new(), "node {id}");
     }
-    // The new ones know who votes: without the first they elect a controller.
+    // The new nodes know the current voters, so they can elect a controller without node 1.
     let promoted = "change=Promote(MemberId { node: NodeId(";
     wait_for("three voters", || (cluster.log(1).matches(promoted).count() == 2).then_some(()));
     cluster.kill(1);
@@ -248,7 +250,7 @@ fn join_with_the_id_of_a_running_node_is_rejected() {
     assert!(!cluster.log(1).contains("a node that is not yet a member"), "{}", cluster.log(1));
 }
 
-/// A server that is configured by its arguments and ends with the test.
+/// A server process that is configured only by its arguments and is killed on drop.
 struct ServerProcess {
     child: Child,
     log: PathBuf,

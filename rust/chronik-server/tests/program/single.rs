@@ -1,4 +1,5 @@
-//! A node without peers: ports of the system's choice, one data directory per process, SIGINT.
+//! Tests of a single node without peers: ephemeral ports, exclusive use of the data directory, signals,
+//! startup errors and the health check.
 
 use std::net::SocketAddr;
 use std::process::Stdio;
@@ -8,7 +9,7 @@ use crate::common::{
     warnings_and_errors,
 };
 
-/// A node with ports of the system's choice, its standard error in a file.
+/// A server process whose standard error is written to a file. By default it listens on ephemeral ports.
 struct Node {
     process: std::process::Child,
     log: std::path::PathBuf,
@@ -20,7 +21,7 @@ impl Node {
         Node::start_with_args(directory, &args)
     }
 
-    /// A node whose listeners are among the arguments.
+    /// Starts a node without the default port flags, for arguments that configure the listeners themselves.
     fn start_with_args(directory: &std::path::Path, args: &[&str]) -> Node {
         let log = directory.join("log");
         let file = std::fs::File::create(&log).expect("a log");
@@ -38,7 +39,7 @@ impl Node {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
-    /// The address behind a word of the line that says where the node listens.
+    /// Waits for the `is listening` log line and returns the address that follows `label` in it.
     fn address(&self, label: &str) -> SocketAddr {
         wait_for("the node logs its listener addresses", || {
             let log = self.log();
@@ -78,7 +79,7 @@ fn node_survives_sigxfsz() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = Node::start(directory.path(), &[]);
     wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
-    // What the system sends with the error of such a write.
+    // The OS sends SIGXFSZ when a write exceeds the file size limit.
     send_signal(&node.process, "XFSZ");
     let mut client = Client::connect(node.address("Kafka advertised as"));
     client.create_topic("single", -1);
