@@ -1,8 +1,9 @@
-//! Kafka's error codes. Which code a failure gets is not decided here.
+//! Kafka's error codes. This module only names them; it does not map failures to codes.
 
 use std::fmt;
 
-/// An error code as it travels: any 16-bit number, since a newer peer may send one without a name here.
+/// A Kafka error code. Any 16-bit value is valid, because a newer peer may send a code that is not listed
+/// here.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct ErrorCode(pub i16);
 
@@ -12,10 +13,10 @@ macro_rules! codes {
             $(#[doc = concat!($text, " (", $code, ").")]
             pub const $name: ErrorCode = ErrorCode($code);)*
 
-            /// Every code that has a name.
+            /// All named codes.
             pub const ALL: &[ErrorCode] = &[$(ErrorCode::$name),*];
 
-            /// Kafka's name of the code, if it has one.
+            /// Returns Kafka's name for the code, or `None` if the code is unknown.
             pub const fn name(self) -> Option<&'static str> {
                 match self {
                     $(ErrorCode::$name => Some(stringify!($name)),)*
@@ -170,7 +171,7 @@ impl ErrorCode {
         self.0 == 0
     }
 
-    /// Whether this is an error.
+    /// Whether this is any code other than [`ErrorCode::NONE`].
     pub const fn is_error(self) -> bool {
         self.0 != 0
     }

@@ -1,29 +1,27 @@
-//! The response of each API that says nothing but an error, and the topics that a request concerns. Each stands beside
-//! its message.
+//! The [`ErrorResponse`] trait, which builds a response that fails an entire request and lists the topics
+//! that a request refers to. Each implementation is in the file of its message.
 
 use crate::api::Request;
 use crate::error_code::ErrorCode;
 use crate::types::TopicId;
 
-/// Kafka's number of a topic as a resource with configuration.
+/// Kafka's config resource type for topics.
 const TOPIC_RESOURCE_TYPE: i8 = 2;
 
-/// A topic as a request names it: by id where the version has ids, else by name.
+/// A topic as a request identifies it: by id in versions with topic ids, otherwise by name.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum TopicNameOrId {
-    /// By name.
     Name(String),
-    /// By id.
     Id(TopicId),
 }
 
 impl TopicNameOrId {
-    /// What a request of the given kind names.
+    /// Identifies the topic by `id` if `by_id` is set, otherwise by `name`.
     pub fn new(by_id: bool, name: &str, id: TopicId) -> TopicNameOrId {
         if by_id { TopicNameOrId::Id(id) } else { TopicNameOrId::Name(name.to_owned()) }
     }
 
-    /// The name to answer with, empty when an id was asked for.
+    /// Returns the name to put in the response, which is empty if the request used an id.
     pub fn name(&self) -> String {
         match self {
             TopicNameOrId::Name(name) => name.clone(),
@@ -31,7 +29,7 @@ impl TopicNameOrId {
         }
     }
 
-    /// The id to answer with, zero when a name was asked for.
+    /// Returns the id to put in the response, which is zero if the request used a name.
     pub fn id(&self) -> TopicId {
         match self {
             TopicNameOrId::Name(_) => TopicId::ZERO,
@@ -39,7 +37,7 @@ impl TopicNameOrId {
         }
     }
 
-    /// The code for "does not exist".
+    /// Returns the error code for the case that this topic does not exist.
     pub fn unknown_topic_error(&self) -> ErrorCode {
         match self {
             TopicNameOrId::Name(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
@@ -48,29 +46,26 @@ impl TopicNameOrId {
     }
 }
 
-/// The topics a request concerns.
+/// The topics that a request refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RequestedTopics {
-    /// None.
     NoTopics,
-    /// All there are.
     AllTopics,
-    /// These.
     Topics(Vec<TopicNameOrId>),
 }
 
 impl RequestedTopics {
-    /// Those with these names.
+    /// Collects topics by name.
     pub fn from_names<'a>(names: impl Iterator<Item = &'a String>) -> RequestedTopics {
         RequestedTopics::Topics(names.map(|name| TopicNameOrId::Name(name.clone())).collect())
     }
 
-    /// Those with these names, or all if the list is absent.
+    /// Collects topics by name. A null list means all topics.
     pub fn from_names_or_all<'a>(names: Option<impl Iterator<Item = &'a String>>) -> RequestedTopics {
         names.map_or(RequestedTopics::AllTopics, RequestedTopics::from_names)
     }
 
-    /// The topics among the resources of a request about configuration.
+    /// Collects the topics among config resources, which are given as pairs of resource type and name.
     pub fn from_config_resources<'a>(resources: impl Iterator<Item = (i8, &'a String)>) -> RequestedTopics {
         RequestedTopics::from_names(
             resources.filter(|(kind, _)| *kind == TOPIC_RESOURCE_TYPE).map(|(_, name)| name),
@@ -78,18 +73,19 @@ impl RequestedTopics {
     }
 }
 
-/// A request that can be refused as a whole.
+/// A request that can be failed as a whole with one error code.
 pub trait ErrorResponse: Request {
-    /// The topics it concerns.
+    /// Returns the topics that the request refers to. The default is none. Produce, Fetch and Metadata are
+    /// among those that keep the default, because the broker extracts their topics itself.
     fn requested_topics(&self, _version: i16) -> RequestedTopics {
         RequestedTopics::NoTopics
     }
 
-    /// The response that says `error_code` wherever its layout has room for an error.
+    /// Builds a response that reports `error_code` in the error fields that this version has.
     fn error_response(self, version: i16, error_code: ErrorCode) -> Self::Response;
 }
 
-/// A response with one error for the whole request.
+/// Implements [`ErrorResponse`] for an API whose response has a top-level error code.
 macro_rules! impl_top_level_error_response {
     ($request:ident) => {
         impl $crate::error_response::ErrorResponse for $request {
@@ -106,7 +102,8 @@ macro_rules! impl_top_level_error_response {
     };
 }
 
-/// The response of either way to alter configuration, with an error at every resource.
+/// Implements [`ErrorResponse`] for AlterConfigs and IncrementalAlterConfigs, whose responses have an error
+/// code per resource.
 macro_rules! impl_per_resource_error_response {
     ($request:ident => $response:ident) => {
         impl $crate::error_response::ErrorResponse for $request {

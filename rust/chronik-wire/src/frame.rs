@@ -1,7 +1,7 @@
-//! Framing: cuts a byte stream into frames. Pure; whoever owns the socket owns the buffer.
+//! Splits a byte stream into frames. This module does no I/O; the caller owns the socket and the buffer.
 //!
-//! A frame is a 32-bit length and that many bytes. A length is checked before anything is reserved for it, and
-//! [`bytes_to_reserve`] grows the buffer with the bytes received, never with a number claimed.
+//! A frame is a 32-bit length followed by that many bytes. The length is validated before memory is reserved,
+//! and [`bytes_to_reserve`] grows the buffer in proportion to the bytes received, not to the declared length.
 
 use bytes::{Buf, Bytes, BytesMut};
 use thiserror::Error;
@@ -11,28 +11,28 @@ use crate::limits::{MAX_FRAME_BYTES, MAX_FRAME_BYTES_BEFORE_AUTHENTICATION};
 /// The size of the length field at the start of a frame.
 pub const LENGTH_BYTES: usize = 4;
 
-/// Smallest step in which a buffer grows.
+/// The minimum amount by which the read buffer grows.
 const MIN_RESERVE_BYTES: usize = 4 * 1024;
 
-/// Largest step in which a buffer grows.
+/// The maximum amount by which the read buffer grows.
 const MAX_RESERVE_BYTES: usize = 8 * 1024 * 1024;
 
-/// A frame from this size on that ends its buffer takes the buffer with it. Nobody else then shares the memory, so
-/// that a record batch within can become writable again without a copy.
+/// A frame of at least this size takes over the read buffer if no bytes follow it. The memory is then not
+/// shared, so a record batch in the frame can be made mutable without a copy.
 const OWN_BUFFER_BYTES: usize = 64 * 1024;
 
-/// What a connection may send.
+/// The limits on the frames that a connection may send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameLimits {
-    /// Largest frame, without its length field, in bytes.
+    /// The maximum size of a frame, excluding its length field.
     pub max_frame_bytes: usize,
 }
 
 impl FrameLimits {
-    /// For an authenticated connection, or one that needs no authentication.
+    /// The limits for a connection that is authenticated or needs no authentication.
     pub const DEFAULT: FrameLimits = FrameLimits { max_frame_bytes: MAX_FRAME_BYTES };
 
-    /// Before authentication.
+    /// The limits for the small frames that are exchanged without authentication.
     pub const BEFORE_AUTHENTICATION: FrameLimits =
         FrameLimits { max_frame_bytes: MAX_FRAME_BYTES_BEFORE_AUTHENTICATION };
 }
@@ -43,23 +43,15 @@ impl Default for FrameLimits {
     }
 }
 
-/// A stream that is not the Kafka protocol, or not within its limits. The connection can only be closed.
+/// An error for a stream that is not the Kafka protocol or exceeds its limits. The connection must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
-    /// A negative length.
+    /// The frame length is negative.
     #[error("frame length {length} is negative; is the peer a kafka client?")]
-    Negative {
-        /// The length received.
-        length: i32,
-    },
-    /// A length above the connection's limit.
+    Negative { length: i32 },
+    /// The frame length exceeds the connection's limit.
     #[error("frame of {length} bytes exceeds the limit of {max} bytes")]
-    TooLarge {
-        /// The length received.
-        length: usize,
-        /// The limit.
-        max: usize,
-    },
+    TooLarge { length: usize, max: usize },
     /// The first bytes are those of an HTTP request or response.
     #[error("peer speaks http on a kafka port; check the address it was given")]
     Http,
@@ -68,7 +60,8 @@ pub enum FrameError {
     Tls,
 }
 
-/// Takes the next frame, without its length field, off the front of the buffer; `None` until all of it is there.
+/// Removes the next frame from the buffer and returns it without its length field. Returns `None` if the
+/// frame is not yet complete.
 pub fn next_frame(buffer: &mut BytesMut, limits: &FrameLimits) -> Result<Option<Bytes>, FrameError> {
     let Some(length) = frame_length(buffer, limits)? else {
         return Ok(None);
@@ -83,10 +76,10 @@ pub fn next_frame(buffer: &mut BytesMut, limits: &FrameLimits) -> Result<Option<
     Ok(Some(buffer.split_to(length).freeze()))
 }
 
-/// The length field before a frame made of these pieces.
+/// Returns the length field for a frame that consists of `chunks`.
 ///
 /// # Errors
-/// [`FrameError::TooLarge`] if the field cannot hold the length.
+/// [`FrameError::TooLarge`] if the length does not fit the field.
 pub fn length_prefix(chunks: &[Bytes]) -> Result<[u8; LENGTH_BYTES], FrameError> {
     let length = chunks.iter().map(Bytes::len).sum();
     i32::try_from(length)
@@ -94,8 +87,9 @@ pub fn length_prefix(chunks: &[Bytes]) -> Result<[u8; LENGTH_BYTES], FrameError>
         .map_err(|_| FrameError::TooLarge { length, max: i32::MAX as usize })
 }
 
-/// Bytes of room to make in the buffer before the next read: what the frame begun still lacks, at most as much as has
-/// come already, within fixed bounds. Errors are left to [`next_frame`].
+/// Returns how much capacity to reserve before the next read: the missing part of the current frame, but no
+/// more than has already been received, clamped to fixed bounds. Invalid lengths are left for [`next_frame`]
+/// to report.
 pub fn bytes_to_reserve(buffer: &[u8], limits: &FrameLimits) -> usize {
     let missing = match frame_length(buffer, limits) {
         Ok(Some(length)) => (LENGTH_BYTES + length).saturating_sub(buffer.len()),
@@ -104,7 +98,8 @@ pub fn bytes_to_reserve(buffer: &[u8], limits: &FrameLimits) -> usize {
     missing.min(buffer.len()).clamp(MIN_RESERVE_BYTES, MAX_RESERVE_BYTES)
 }
 
-/// The length of the frame at the front of the buffer, once its four bytes are there.
+/// Returns the validated length of the first frame in the buffer, or `None` if the length field is
+/// incomplete.
 pub fn frame_length(buffer: &[u8], limits: &FrameLimits) -> Result<Option<usize>, FrameError> {
     let Some(prefix) = buffer.first_chunk::<LENGTH_BYTES>() else {
         return Ok(None);
@@ -122,7 +117,8 @@ pub fn frame_length(buffer: &[u8], limits: &FrameLimits) -> Result<Option<usize>
     Ok(Some(length))
 }
 
-/// Recognises what people point at a Kafka port by mistake. Read as lengths, all of these exceed every limit.
+/// Detects HTTP and TLS clients that connect to a Kafka port by accident. As frame lengths, these prefixes
+/// all exceed [`MAX_FRAME_BYTES`].
 fn detect_other_protocol(prefix: &[u8; LENGTH_BYTES]) -> Option<FrameError> {
     match prefix {
         b"GET " | b"POST" | b"PUT " | b"HEAD" | b"DELE" | b"PATC" | b"OPTI" | b"CONN" | b"TRAC" | b"HTTP"

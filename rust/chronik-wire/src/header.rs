@@ -1,7 +1,8 @@
-//! Headers, and whole frames: a header, a body and the length before them.
+//! Request and response headers, and complete frames, which consist of a length, a header and a body.
 //!
-//! Brokers read a header with [`RequestHeader::read`], then the body with [`decode_request`], and answer with
-//! [`response_frame`] or [`response_chunks`]. Clients write [`request_frame`] and read [`decode_response`].
+//! A broker reads the header with [`RequestHeader::read`] and the body with [`decode_request`], and encodes
+//! the response with [`response_frame`] or [`response_chunks`]. A client uses [`request_frame`] and
+//! [`decode_response`].
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -12,49 +13,33 @@ use crate::error_code::ErrorCode;
 use crate::limits::SMALL_MESSAGE_BYTES;
 use crate::messages::api_versions::{ApiVersion, ApiVersionsResponse};
 
-/// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// The API asked for.
     pub api: ApiKey,
-    /// The version of the body, and of the answer.
+    /// The API version of the request body, which the response uses too.
     pub version: i16,
-    /// Repeated in the answer.
+    /// Echoed in the response.
     pub correlation_id: i32,
-    /// What the client calls itself.
     pub client_id: Option<String>,
 }
 
-/// Why a request cannot be handed to a handler.
+/// The reason why a request cannot be dispatched to a handler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum HeaderError {
-    /// An API that is not in the table. The connection can only be closed.
+    /// The API key is not in the table. The connection must be closed.
     #[error("api key {key} is unknown")]
-    UnknownApi {
-        /// The key received.
-        key: i16,
-        /// The version received.
-        version: i16,
-        /// The request's correlation id.
-        correlation_id: i32,
-    },
-    /// A version without a layout. Answer ApiVersions with [`unsupported_version_chunks`]; for the others close.
+    UnknownApi { key: i16, version: i16, correlation_id: i32 },
+    /// The version cannot be decoded. For ApiVersions, respond with [`unsupported_version_chunks`]; for any
+    /// other API, close the connection.
     #[error("{api} has no version {version}")]
-    UnsupportedVersion {
-        /// The API.
-        api: ApiKey,
-        /// The version received.
-        version: i16,
-        /// The request's correlation id.
-        correlation_id: i32,
-    },
-    /// Bytes that are no header.
+    UnsupportedVersion { api: ApiKey, version: i16, correlation_id: i32 },
     #[error("request header is malformed")]
     Malformed(#[from] DecodeError),
 }
 
 impl RequestHeader {
-    /// Reads the header of a frame and leaves the reader at the body. Only versions with a layout pass.
+    /// Reads the request header and leaves the reader at the start of the body. Rejects unknown APIs and
+    /// versions that cannot be decoded.
     pub fn read(reader: &mut Reader) -> Result<RequestHeader, HeaderError> {
         reader.set_context("RequestHeader");
         let key = reader.read_i16()?;
@@ -67,7 +52,8 @@ impl RequestHeader {
             return Err(HeaderError::UnsupportedVersion { api, version, correlation_id });
         }
         reader.set_context("RequestHeader.client_id");
-        // Never compact, so that a broker can read it without knowing the header's version.
+        // The client id is never a compact string, so that a broker can read it without knowing the header
+        // version.
         let client_id = Option::<String>::read(reader, INFLEXIBLE)?;
         if api.request_header_version(version) >= 2 {
             reader.read_tagged_fields(&mut |_, _| Ok(false))?;
@@ -108,13 +94,13 @@ pub fn read_response_header(reader: &mut Reader, api: ApiKey, version: i16) -> R
     Ok(correlation_id)
 }
 
-/// Reads a request's body. What follows it in the frame is not looked at, as Kafka does not: old clients disagree about
-/// version 3 of ApiVersions, and librdkafka asks for the metadata of all topics with three bytes too many.
+/// Decodes a request body. Trailing bytes are ignored, as in Kafka: old clients disagree about version 3 of
+/// ApiVersions, and librdkafka sends three extra bytes in a Metadata request for all topics.
 pub fn decode_request<R: Request>(mut reader: Reader, version: i16) -> Result<R, DecodeError> {
     R::decode(&mut reader, version)
 }
 
-/// A whole request as pieces to send, length first.
+/// Encodes a complete request frame, including its length, as chunks to send.
 pub fn request_frame<R: Request>(
     version: i16,
     correlation_id: i32,
@@ -128,7 +114,7 @@ pub fn request_frame<R: Request>(
     writer.finish_frame()
 }
 
-/// A whole response as pieces to send, length first.
+/// Encodes a complete response frame, including its length, as chunks to send.
 pub fn response_frame<M: Message>(
     api: ApiKey,
     version: i16,
@@ -141,8 +127,8 @@ pub fn response_frame<M: Message>(
     writer.finish_frame()
 }
 
-/// A response's header and body as pieces, without the length; [`crate::frame::length_prefix`] makes that. Beside them
-/// the first error that the response tells of.
+/// Encodes a response header and body as chunks, without the length, which [`crate::frame::length_prefix`]
+/// computes. Also returns the first error code in the response.
 pub fn response_chunks<M: Message>(
     api: ApiKey,
     version: i16,
@@ -156,7 +142,7 @@ pub fn response_chunks<M: Message>(
     Ok((writer.finish(), first_error))
 }
 
-/// Reads a whole response frame (without its length): the correlation id and the body.
+/// Decodes a response frame, given without its length, into the correlation id and the body.
 pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<(i32, R::Response), DecodeError> {
     let mut reader = Reader::new(frame);
     let correlation_id = read_response_header(&mut reader, R::KEY, version)?;
@@ -166,8 +152,9 @@ pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<(i32, R
     Ok((correlation_id, body))
 }
 
-/// The answer to ApiVersions in a version the broker does not have: UNSUPPORTED_VERSION in the layout of version 0,
-/// which every client can read, with the versions it may try instead (KIP-511). Pieces without the length.
+/// Encodes the response to an ApiVersions request of an unsupported version, as chunks without the length.
+/// The response has the error UNSUPPORTED_VERSION and lists the versions to retry with (KIP-511). It uses
+/// version 0, which every client can read.
 pub fn unsupported_version_chunks(
     correlation_id: i32,
     api_keys: Vec<ApiVersion>,

@@ -27,11 +27,8 @@ impl fmt::Display for Level {
 /// The version of a chronik release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReleaseVersion {
-    /// The major version.
     pub major: u16,
-    /// The minor version.
     pub minor: u16,
-    /// The patch version.
     pub patch: u16,
 }
 
@@ -61,7 +58,6 @@ impl fmt::Display for ReleaseVersion {
 /// The release of a binary and the range of levels at which it can run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LevelSupport {
-    /// The release.
     pub release: ReleaseVersion,
     /// The lowest supported level.
     pub min: Level,
@@ -70,10 +66,10 @@ pub struct LevelSupport {
 }
 
 impl LevelSupport {
-    /// What this build supports.
+    /// The levels that this build supports.
     pub const CURRENT: LevelSupport =
         LevelSupport { release: ReleaseVersion::CURRENT, min: Level::V1, max: Level::LATEST };
-    /// What a node supports that announces nothing.
+    /// The levels assumed for a node that announces none, which means that it runs release 0.1.
     pub const RELEASE_0_1: LevelSupport = LevelSupport {
         release: ReleaseVersion { major: 0, minor: 1, patch: 0 },
         min: Level::V1,

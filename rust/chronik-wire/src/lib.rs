@@ -1,37 +1,42 @@
-//! The Kafka wire protocol: frames, headers, messages and record batches. Knows nothing of brokers.
+//! The Kafka wire protocol: frames, headers, messages and record batches. This crate contains no broker
+//! logic.
 //!
-//! # The way through
+//! # The path of a request
 //!
 //! ```text
-//! bytes of a connection --frame::next_frame--> one frame --header::RequestHeader::read--> api, version, correlation id
-//!   --header::decode_request::<FetchRequest>--> body --(a broker)--> body
-//!   --header::response_frame or response_pieces--> Vec<Bytes>, for a vectored write
+//! connection bytes --frame::next_frame--> frame --header::RequestHeader::read--> api, version, correlation id
+//!     --header::decode_request::<FetchRequest>--> request body --(broker)--> response body
+//!     --header::response_frame or response_chunks--> Vec<Bytes>, for a vectored write
 //! ```
 //!
-//! A client goes the other way: [`header::request_frame`] and [`header::decode_response`].
+//! A client uses [`header::request_frame`] and [`header::decode_response`].
 //!
 //! # Modules
 //!
-//! - [`types`]: the vocabulary of the whole project: offsets, epochs, ids.
-//! - [`frame`]: cuts a byte stream into frames; refuses lengths, HTTP and TLS before it allocates.
-//! - [`header`]: request and response headers, whole frames.
-//! - [`api`]: [`api::ApiKey`], the one table of keys, versions and header versions; [`api::Request`] ties a request to
-//!   its API and its response.
-//! - [`messages`]: one file per API, one declaration per structure. [`codec::Message`] gives each body `decode` and
-//!   `encode`; all fields are public, and `..Default::default()` holds Kafka's defaults.
-//! - [`codec`]: [`codec::Reader`], [`codec::Writer`], [`codec::Records`], and what each primitive type looks like;
-//!   [`codec::Schema`], the declarations as data.
-//! - [`batch`]: [`batch::BatchView`], [`batch::validate_produced`], [`batch::stamp`], [`batch::BatchBuilder`].
+//! - [`types`]: offsets, epochs and ids, shared by all crates.
+//! - [`frame`]: splits a byte stream into frames, and rejects invalid lengths, HTTP and TLS before
+//!   allocating.
+//! - [`header`]: request and response headers, and complete frames.
+//! - [`api`]: [`api::ApiKey`] is the table of keys, versions and header versions; [`api::Request`] links a
+//!   request to its API key and response type.
+//! - [`messages`]: one file per API, with one declaration per structure. [`codec::Message`] provides `decode`
+//!   and `encode`. All fields are public, and `Default` gives Kafka's default values.
+//! - [`codec`]: [`codec::Reader`], [`codec::Writer`], [`codec::Records`], the encodings of the primitive
+//!   types, and [`codec::Schema`], which describes a message at run time.
+//! - [`batch`]: [`batch::BatchView`], [`batch::validate_produced`], [`batch::stamp`],
+//!   [`batch::BatchBuilder`].
 //! - [`error_code`]: [`error_code::ErrorCode`] with Kafka's names.
-//! - [`error_response`]: [`error_response::ErrorResponse`], how each API answers with nothing but an error.
+//! - [`error_response`]: [`error_response::ErrorResponse`] builds the error response of each API.
 //! - [`level`]: [`level::Level`], which gates new formats during a rolling upgrade.
-//! - [`limits`]: every bound.
+//! - [`limits`]: all size and count limits.
 //!
-//! # What holds everywhere
+//! # Guarantees
 //!
-//! - Bytes from a peer never panic, and decoding takes at most 16 times a frame's size plus a constant.
-//! - Record bytes are never copied: Produce holds slices of the frame, Fetch a rope of shared pieces.
-//! - Null and empty differ. The one exception is [`codec::Records`], which is never null when written.
+//! - Input from a peer never causes a panic, and decoding a message allocates at most 16 times the size of
+//!   its frame plus a constant.
+//! - Record data is not copied: a Produce request holds slices of its frame, and a Fetch response holds
+//!   shared chunks. Only byte strings below [`limits::ZERO_COPY_MIN_BYTES`] are copied when written.
+//! - Null and empty are distinct. The exception is [`codec::Records`], which is never written as null.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

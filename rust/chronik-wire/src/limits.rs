@@ -1,4 +1,4 @@
-//! Every bound of this crate in one place. Each one has a test at the limit and one past it.
+//! The size and count limits of this crate.
 
 /// Largest request frame an authenticated connection may send, in bytes.
 pub const MAX_FRAME_BYTES: usize = 100 * 1024 * 1024;
@@ -11,43 +11,46 @@ pub const MAX_STORED_STATE_BYTES: usize = 1 << 30;
 /// distance to [`MAX_STORED_STATE_BYTES`] is for growth that cannot be rejected, and for state that release 0.1 wrote.
 pub const MAX_STATE_BYTES: usize = MAX_STORED_STATE_BYTES / 8;
 
-/// Largest request frame before authentication, in bytes.
+/// Largest frame that the health check accepts on its unauthenticated connection, in bytes.
 pub const MAX_FRAME_BYTES_BEFORE_AUTHENTICATION: usize = 64 * 1024;
 
-/// Largest SaslAuthenticate frame before authentication, in bytes.
+/// Largest request frame that a client may send before authentication, in bytes. It must hold a SASL token.
 pub const MAX_SASL_FRAME_BYTES: usize = 512 * 1024;
 
-/// Most tagged fields one structure may carry.
+/// Maximum number of tagged fields in one structure.
 pub const MAX_TAGGED_FIELDS: u32 = 1_024;
 
-/// Memory a decoded message may take, per byte of its frame. Empty strings take one byte on the wire and 24 in memory,
-/// so that the length check alone would let a frame grow by that factor.
+/// The memory budget for decoding a message, per byte of its frame. An empty string takes one byte on the
+/// wire and 24 in memory, so length checks alone would allow a frame to expand by a factor of 24.
 pub const DECODE_BYTES_PER_FRAME_BYTE: usize = 12;
 
-/// Memory every decoded message may take, whatever the size of its frame, in bytes.
+/// The memory budget that every message gets in addition, regardless of the size of its frame, in bytes.
 pub const DECODE_BYTES_FLOOR: usize = 64 * 1024;
 
-/// Room set aside at once for the small fields of an answer or a frame: most need no more.
+/// The initial buffer capacity for the small fields of a response or frame. Most messages need no more.
 pub const SMALL_MESSAGE_BYTES: usize = 256;
 
-/// Byte strings from this length on are shared with the writer instead of copied into it.
+/// Byte strings of at least this length are shared with the writer instead of copied into it.
 pub const ZERO_COPY_MIN_BYTES: usize = 512;
 
 /// Default of `max.message.bytes`: largest batch a producer may send, in bytes.
 pub const MAX_BATCH_BYTES: usize = 1_048_588;
 
-/// Most plain bytes of one batch that are held in memory, for compaction.
+/// Maximum decompressed size of a batch that is held in memory, as compaction requires.
 pub const MAX_DECOMPRESSED_BYTES: usize = 64 * 1024 * 1024;
 
-/// Most plain bytes one batch of a producer may have. Real batches stay below: a mebibyte of equal records comes to
-/// some hundred. Nobody holds them in memory, but time is spent on each.
+/// Maximum decompressed size of a produced batch. Validation streams the records, so this bounds CPU time
+/// rather than memory. Real batches are smaller: 1 MiB of compressed identical records expands to a few
+/// hundred MiB.
 pub const MAX_STREAMED_BYTES: usize = 512 * 1024 * 1024;
 
-/// Largest ratio of plain to compressed bytes of a snappy block; the format cannot reach it.
+/// Maximum ratio of uncompressed to compressed size that a Snappy block may declare. No valid block reaches
+/// it.
 pub const MAX_SNAPPY_RATIO: usize = 32;
 
-/// Largest zstd window, as a power of two: 128 MiB, which the highest level takes.
+/// Maximum zstd window size, as a power of two: 128 MiB, which the highest compression level uses.
 pub const MAX_ZSTD_WINDOW_LOG: u32 = 27;
 
-/// Most records of one batch that an answer refuses by name; a batch of the usual size has no more.
+/// Maximum number of invalid records of one batch that a Produce response lists. An uncompressed batch of the
+/// default maximum size cannot hold more records.
 pub const MAX_REJECTED_RECORDS: usize = 150_000;

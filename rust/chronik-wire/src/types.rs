@@ -1,4 +1,5 @@
-//! The vocabulary every crate shares: newtypes that keep positions, epochs and names apart.
+//! The newtypes for offsets, epochs and ids that all crates share, so that the compiler prevents mixing them
+//! up.
 
 use std::fmt;
 
@@ -23,11 +24,12 @@ macro_rules! number {
 }
 
 number!(
-    /// Position of a record in a partition's Kafka log: counts records from 0.
+    /// The position of a record in a partition's log. It counts records from 0, unlike a Raft index, which
+    /// counts entries.
     Offset(i64)
 );
 number!(
-    /// Kafka's leader epoch: the confirmed Raft term, as Kafka's 32-bit field carries it.
+    /// Kafka's leader epoch, a 32-bit value. In chronik it is the Raft term of the last applied entry.
     LeaderEpoch(i32)
 );
 number!(
@@ -35,35 +37,35 @@ number!(
     NodeId(i32)
 );
 number!(
-    /// A partition's number within its topic.
+    /// The index of a partition within its topic.
     PartitionIndex(i32)
 );
 
 impl Offset {
-    /// What an error answer carries in place of an offset.
+    /// The offset that an error response carries.
     pub const UNKNOWN: Offset = Offset(-1);
     /// The first offset of every log.
     pub const ZERO: Offset = Offset(0);
 }
 
 impl LeaderEpoch {
-    /// "No epoch": the sender knows none.
+    /// The value that a sender uses if it does not know the epoch.
     pub const NONE: LeaderEpoch = LeaderEpoch(-1);
 }
 
-/// A topic's identity. A recreated topic has another one.
+/// A topic's UUID. A topic that is deleted and recreated gets a new one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct TopicId(pub u128);
 
 impl TopicId {
-    /// Kafka's "no topic id".
+    /// The zero UUID, which in Kafka means that there is no topic id.
     pub const ZERO: TopicId = TopicId(0);
     /// The id of the metadata topic `__meta`, the same in every cluster.
     pub const META: TopicId = TopicId(1);
 
-    /// The id as Kafka writes it in text: 22 characters of URL-safe base64.
+    /// Formats the id as Kafka does: 22 characters of URL-safe base64.
     pub fn to_base64(self) -> String {
-        // 22 times 6 bits are four more than the id has; they are zeros at its end.
+        // 22 digits of 6 bits hold four bits more than the id has. The last digit is padded with zeros.
         let digits = (0..BASE64_ID_CHARS).map(|position| match 128 - 6 * (position as i32 + 1) {
             shift @ 0.. => (self.0 >> shift) & 63,
             shift => (self.0 << -shift) & 63,
@@ -71,7 +73,7 @@ impl TopicId {
         digits.map(|digit| char::from(BASE64_DIGITS[digit as usize])).collect()
     }
 
-    /// The id that Kafka writes so; `None` for any other text.
+    /// Parses Kafka's base64 form of an id. Returns `None` for any other text.
     pub fn from_base64(text: &str) -> Option<TopicId> {
         if text.len() != BASE64_ID_CHARS {
             return None;
@@ -85,7 +87,7 @@ impl TopicId {
     }
 }
 
-/// Characters of an id in base64, without padding.
+/// The length of an id in base64, without padding.
 const BASE64_ID_CHARS: usize = 22;
 const BASE64_DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
@@ -101,8 +103,8 @@ impl fmt::Display for TopicId {
     }
 }
 
-/// The identity of a node's disk, drawn when the node first starts on it (Kafka's `directory.id`). A wiped disk has
-/// another one, whatever node id it serves.
+/// The random id of a node's disk (Kafka's `directory.id`), generated when the node first starts on it. A
+/// wiped disk gets a new id, even if the node id stays the same.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DirectoryId(pub u128);
 
@@ -118,20 +120,17 @@ impl fmt::Display for DirectoryId {
     }
 }
 
-/// Names one partition for ever: a topic id is never used twice. Also names its Raft group.
+/// Identifies a partition and its Raft group. Keys are never reused, because topic ids are not.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionKey {
-    /// The topic.
     pub topic: TopicId,
-    /// The partition within it.
     pub partition: PartitionIndex,
 }
 
 impl PartitionKey {
-    /// The one partition of the metadata topic.
+    /// The only partition of the metadata topic.
     pub const META: PartitionKey = PartitionKey { topic: TopicId::META, partition: PartitionIndex(0) };
 
-    /// The key of a topic's partition.
     pub const fn new(topic: TopicId, partition: PartitionIndex) -> Self {
         PartitionKey { topic, partition }
     }

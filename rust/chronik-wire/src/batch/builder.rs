@@ -1,4 +1,5 @@
-//! Writes batches: for clients such as tests and the load generator, and for records a broker writes itself.
+//! Builds record batches, both for clients (tests and the load generator) and for records that the broker
+//! writes itself.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
@@ -9,39 +10,29 @@ use super::view::checksum;
 use super::{Attributes, Compression, HEADER_BYTES, MAGIC, OVERHEAD_BYTES};
 use crate::types::{LeaderEpoch, Offset};
 
-/// A batch that cannot be written.
+/// An error from building a batch.
 #[derive(Debug, Error)]
 pub enum BuildError {
     /// No record was added.
     #[error("a batch needs at least one record")]
     Empty,
-    /// The batch's length field cannot hold its size.
+    /// The batch is too large for its 32-bit length field.
     #[error("batch of {bytes} bytes exceeds the maximum of its length field")]
-    TooLong {
-        /// The size.
-        bytes: usize,
-    },
-    /// The codec failed.
+    TooLong { bytes: usize },
+    /// Compression failed.
     #[error("{codec} could not compress the records")]
-    Compress {
-        /// The codec.
-        codec: Compression,
-        /// Why.
-        source: std::io::Error,
-    },
+    Compress { codec: Compression, source: std::io::Error },
 }
 
-/// How a transaction ended, as a control record tells it.
+/// The outcome of a transaction, as stored in the key of a control record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ControlMarker {
-    /// The transaction's records do not count.
     Abort,
-    /// The transaction's records count.
     Commit,
 }
 
 impl ControlMarker {
-    /// The marker of a control record's key, if it is one that ends a transaction.
+    /// Parses the key of a control record. Returns `None` if the record is not a commit or abort marker.
     pub fn from_key(key: &[u8]) -> Option<ControlMarker> {
         match key {
             [_, _, 0, 0, ..] => Some(ControlMarker::Abort),
@@ -50,7 +41,7 @@ impl ControlMarker {
         }
     }
 
-    /// The key of its control record: version 0 and the kind.
+    /// Returns the key of the marker's control record: version 0 and the marker type, 16 bits each.
     pub const fn key(self) -> [u8; 4] {
         match self {
             ControlMarker::Abort => [0, 0, 0, 0],
@@ -92,7 +83,7 @@ impl Default for BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// An empty batch at offset 0, uncompressed, of no producer.
+    /// Creates an empty, uncompressed batch with base offset 0 and no producer id.
     pub fn new() -> Self {
         BatchBuilder {
             compression: Compression::None,
@@ -109,7 +100,7 @@ impl BatchBuilder {
         }
     }
 
-    /// Compresses the records.
+    /// Sets the compression codec.
     pub fn compression(mut self, compression: Compression) -> Self {
         self.compression = compression;
         self
@@ -121,7 +112,7 @@ impl BatchBuilder {
         self
     }
 
-    /// Sets the epoch of the leader that appends the batch.
+    /// Sets the partition leader epoch.
     pub fn leader_epoch(mut self, epoch: LeaderEpoch) -> Self {
         self.epoch = epoch;
         self
@@ -135,25 +126,25 @@ impl BatchBuilder {
         self
     }
 
-    /// Makes the batch part of a transaction.
+    /// Marks the batch as transactional.
     pub fn transactional(mut self) -> Self {
         self.attributes |= Attributes::TRANSACTIONAL;
         self
     }
 
-    /// Makes it a control batch.
+    /// Marks the batch as a control batch.
     pub fn control(mut self) -> Self {
         self.attributes |= Attributes::CONTROL;
         self
     }
 
-    /// Marks the timestamps as the broker's.
+    /// Sets the timestamp type to LogAppendTime.
     pub fn log_append_time(mut self) -> Self {
         self.attributes |= Attributes::LOG_APPEND_TIME;
         self
     }
 
-    /// Adds a record without headers; for chains.
+    /// Adds a record without headers. Unlike [`BatchBuilder::push`], it can be chained.
     pub fn record(mut self, timestamp_ms: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
         self.push(timestamp_ms, key, value, &[]);
         self
@@ -206,14 +197,14 @@ impl BatchBuilder {
         self.count += 1;
     }
 
-    /// Adds the control record that ends a transaction, and makes the batch what must be around it.
+    /// Adds a commit or abort marker, and marks the batch as a transactional control batch.
     pub fn end_transaction(self, timestamp_ms: i64, marker: ControlMarker, coordinator_epoch: i32) -> Self {
         let mut value = [0; 6];
         put_field(&mut value, 2, coordinator_epoch.to_be_bytes());
         self.transactional().control().record(timestamp_ms, Some(&marker.key()), Some(&value))
     }
 
-    /// Number of records so far.
+    /// Returns the number of records added so far.
     pub fn len(&self) -> usize {
         self.count as usize
     }
@@ -223,12 +214,12 @@ impl BatchBuilder {
         self.count == 0
     }
 
-    /// Bytes of the batch so far, before compression.
+    /// Returns the current size of the batch before compression, including its header.
     pub fn uncompressed_bytes(&self) -> usize {
         HEADER_BYTES + self.records.len()
     }
 
-    /// Writes the batch into a buffer of its own, where it can still be stamped.
+    /// Encodes the batch into a mutable buffer, so that the offset and leader epoch can be stamped later.
     pub fn build_mut(self) -> Result<BytesMut, BuildError> {
         if self.count == 0 {
             return Err(BuildError::Empty);
@@ -261,7 +252,7 @@ impl BatchBuilder {
         Ok(batch)
     }
 
-    /// Writes the batch.
+    /// Encodes the batch.
     pub fn build(self) -> Result<Bytes, BuildError> {
         self.build_mut().map(BytesMut::freeze)
     }

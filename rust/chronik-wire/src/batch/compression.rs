@@ -1,4 +1,5 @@
-//! The codecs, as streams, and with the whole output in memory where that is bounded.
+//! The compression codecs of record batches. Records are decompressed either as a stream, or into memory up
+//! to a size limit.
 
 use std::fmt;
 use std::io::{self, Cursor, Read};
@@ -8,38 +9,35 @@ use bytes::Bytes;
 use super::BatchError;
 use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_SNAPPY_RATIO, MAX_ZSTD_WINDOW_LOG};
 
-/// How a batch's records are compressed.
+/// The compression codec of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Compression {
-    /// Not at all.
     #[default]
     None,
-    /// Gzip.
     Gzip,
-    /// Snappy, raw or in the framing of the xerial Java library.
+    /// Snappy, either raw or with the framing of the xerial Java library.
     Snappy,
     /// The LZ4 frame format.
     Lz4,
-    /// Zstandard.
     Zstd,
 }
 
-/// What the xerial framing begins with; two 32-bit version numbers follow.
+/// The magic bytes of the xerial framing. Two 32-bit version numbers follow them.
 const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
-/// Plain bytes per block when writing that framing.
+/// The uncompressed size of the blocks written in the xerial framing.
 const XERIAL_BLOCK_BYTES: usize = 32 * 1024;
 
-/// What an LZ4 frame begins with. The library also reads the legacy format, whose blocks have no smaller size than 8
-/// MiB: four bytes would take twice that. Java refuses it, too, and no client writes it.
+/// The magic number of an LZ4 frame. It is checked because the library also accepts the legacy format, whose
+/// block size is fixed at 8 MiB: four bytes of input would allocate twice that. Java rejects the legacy
+/// format too, and no client writes it.
 const LZ4_MAGIC: &[u8] = &0x184D_2204_u32.to_le_bytes();
 
 impl Compression {
-    /// Every codec.
     pub const ALL: [Compression; 5] =
         [Compression::None, Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd];
 
-    /// The codec of a number in the attributes.
+    /// Returns the codec with this id, as stored in the batch attributes.
     pub const fn from_id(id: i16) -> Result<Compression, BatchError> {
         match id {
             0 => Ok(Compression::None),
@@ -51,12 +49,12 @@ impl Compression {
         }
     }
 
-    /// The codec's number in the attributes.
+    /// Returns the codec's id, as stored in the batch attributes.
     pub const fn id(self) -> i16 {
         self as i16
     }
 
-    /// The codec's name, as `compression.type` spells it.
+    /// Returns the codec's name, as used in `compression.type`.
     pub const fn name(self) -> &'static str {
         match self {
             Compression::None => "none",
@@ -67,7 +65,7 @@ impl Compression {
         }
     }
 
-    /// The plain bytes, up to [`MAX_DECOMPRESSED_BYTES`].
+    /// Decompresses `input` into memory. Fails if the output exceeds [`MAX_DECOMPRESSED_BYTES`].
     pub fn decompress(self, input: &Bytes) -> Result<Bytes, BatchError> {
         if self == Compression::None {
             return Ok(input.clone());
@@ -85,7 +83,7 @@ impl Compression {
         Ok(Bytes::from(output))
     }
 
-    /// The plain bytes as a stream.
+    /// Returns a reader that decompresses `input` as a stream.
     pub(super) fn reader<'a>(self, input: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
         Ok(match self {
             Compression::None => Box::new(input),
@@ -106,7 +104,7 @@ impl Compression {
         })
     }
 
-    /// Compresses, as the Java client does by default.
+    /// Compresses the input with the default settings of the Java client.
     pub(super) fn compress(self, mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
         match self {
             Compression::None => {
@@ -120,7 +118,7 @@ impl Compression {
             }
             Compression::Snappy => write_xerial(uncompressed),
             Compression::Lz4 => {
-                // Java's reader insists on independent blocks.
+                // The Java client can only read independent blocks, which are the library's default.
                 let info = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
                 let mut encoder = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());
                 io::copy(&mut uncompressed, &mut encoder)?;
@@ -141,7 +139,7 @@ impl fmt::Display for Compression {
     }
 }
 
-/// Snappy, block by block: raw snappy is one, the framing of the Java library has many.
+/// Decompresses Snappy data block by block. Raw Snappy is a single block; the xerial framing has any number.
 struct SnappyReader<'a> {
     rest: &'a [u8],
     framed: bool,
@@ -172,7 +170,8 @@ impl<'a> SnappyReader<'a> {
         Ok(block)
     }
 
-    /// A block states its plain size in front, which is checked before it is reserved.
+    /// Decompresses one block. The uncompressed size that the block declares is validated before memory is
+    /// allocated.
     fn decompress_block(&mut self, block: &[u8]) -> io::Result<()> {
         let claimed = snap::raw::decompress_len(block)?;
         if claimed > block.len().saturating_mul(MAX_SNAPPY_RATIO) {

@@ -1,4 +1,5 @@
-//! The plain bytes behind a batch's header as a stream: what looks at records needs no room for their values.
+//! Decompresses the records of a batch as a stream, so that they can be validated without holding their
+//! values in memory.
 
 use std::io::{BufRead, BufReader, Read};
 
@@ -7,38 +8,40 @@ use super::{BatchError, BatchView, Compression};
 
 const BUFFER_BYTES: usize = 32 * 1024;
 
-/// A batch's records while they are decompressed.
+/// A streaming reader over the decompressed records of a batch.
 pub(super) struct DecompressedStream<'a> {
     codec: Compression,
     reader: BufReader<Box<dyn Read + 'a>>,
     position: usize,
     limit: usize,
-    /// Where what may be read now ends.
+    /// The position at which reading must stop: the end of the current record, or `limit` between records.
     end: usize,
-    /// Why the stream ended early, which matters more than what the record then lacks.
+    /// The decompression or size-limit error that ended the stream. It takes precedence over the parse error
+    /// that it causes.
     stream_error: Option<BatchError>,
 }
 
 impl<'a> DecompressedStream<'a> {
-    /// The records of a batch, `limit` plain bytes of them at most.
+    /// Opens the records of `batch`. A record that ends beyond `limit` decompressed bytes is an error.
     pub(super) fn new(batch: &'a BatchView, limit: usize) -> Result<DecompressedStream<'a>, BatchError> {
         let codec = batch.header().attributes.compression()?;
         let reader = BufReader::with_capacity(BUFFER_BYTES, codec.reader(batch.payload())?);
         Ok(DecompressedStream { codec, reader, position: 0, limit, end: limit, stream_error: None })
     }
 
-    /// The error for a record that could not be walked: the codec's, if it had one.
+    /// Returns the error to report for the record at `index`: the stream's error if there is one, otherwise
+    /// `parse_error`.
     pub(super) fn take_error(&mut self, index: i32, parse_error: RecordParseError) -> BatchError {
         self.stream_error.take().unwrap_or(BatchError::Record { index, reason: parse_error.reason() })
     }
 
-    /// Whether nothing is left.
+    /// Whether all decompressed bytes have been read.
     pub(super) fn is_at_end(&mut self) -> Result<bool, BatchError> {
         let is_empty = self.reader.fill_buf().map(<[u8]>::is_empty);
         is_empty.map_err(|error| self.codec.decompress_error(error))
     }
 
-    /// The next bytes, at least one of them.
+    /// Returns the buffered bytes, decompressing more if needed. The result is never empty.
     fn fill_buffer(&mut self) -> Result<&[u8], RecordParseError> {
         match self.reader.fill_buf() {
             Ok([]) => Err(RecordParseError::Truncated),

@@ -1,25 +1,23 @@
-//! The control batch that ends a transaction, as brokers and clients read it.
+//! Parses the control batch that holds a transaction's commit or abort marker.
 
 use super::{BatchView, ControlMarker};
 
-/// Where the coordinator's epoch stands in a control record's value, behind its version.
+/// The position of the coordinator epoch in a control record's value, after the 16-bit version.
 const COORDINATOR_EPOCH_AT: usize = 2;
 
-/// The end of one producer's transaction in one partition.
+/// The marker that ends one producer's transaction in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EndTransaction {
-    /// The producer id.
     pub producer_id: i64,
-    /// The producer epoch in force from here on.
+    /// The producer epoch that applies from this marker on.
     pub producer_epoch: i16,
-    /// How the transaction ended.
     pub marker: ControlMarker,
-    /// Epoch of the coordinator that decided it.
+    /// The epoch of the transaction coordinator that ordered the marker.
     pub coordinator_epoch: i32,
 }
 
 impl EndTransaction {
-    /// What a batch says about the end of a transaction; `None` for every other batch, other control batches included.
+    /// Parses a commit or abort marker. Returns `None` for any other batch, including other control batches.
     pub fn read(batch: &BatchView) -> Option<EndTransaction> {
         let header = batch.header();
         if !header.attributes.is_control() || !header.has_producer() {

@@ -1,129 +1,90 @@
-//! What can be wrong with a record batch, and the Kafka code for it.
+//! The errors of record batches, and their mapping to Kafka error codes.
 
 use thiserror::Error;
 
 use super::Compression;
 use crate::error_code::ErrorCode;
 
-/// A batch that cannot be taken or read.
+/// An error from validating, reading or rewriting a record batch.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BatchError {
     /// The records field is null or empty, or holds more than one batch.
     #[error("found {count} record batches; a Produce request must have exactly one per partition")]
     NotOneBatch {
-        /// Batches found; 2 stands for more.
+        /// The number of batches found: 0, or 2 for any number above one.
         count: usize,
     },
-    /// The bytes end inside the batch.
+    /// The input ends in the middle of the batch.
     #[error("record batch is truncated: expected {needed} bytes, received {received}")]
     Truncated {
-        /// Bytes the batch takes.
+        /// The size in bytes of the batch, or of its header if the header is incomplete.
         needed: usize,
-        /// Bytes that are there.
+        /// The size in bytes of the input.
         received: usize,
     },
-    /// A length field below that of an empty batch.
+    /// The length field is smaller than that of a batch without records.
     #[error("record batch has an invalid length of {length}")]
-    BadLength {
-        /// The length field.
-        length: i32,
-    },
-    /// A batch in another format.
+    BadLength { length: i32 },
+    /// The batch is not in message format 2.
     #[error("record batch has magic {magic}, but only 2 is supported; use a client for Kafka 0.11 or later")]
-    Magic {
-        /// The magic byte.
-        magic: i8,
-    },
+    Magic { magic: i8 },
     /// The batch is larger than the topic allows.
     #[error("batch of {bytes} bytes exceeds max.message.bytes of {max}")]
-    TooLarge {
-        /// The batch's size.
-        bytes: usize,
-        /// The limit.
-        max: usize,
-    },
-    /// The checksum does not match the bytes.
+    TooLarge { bytes: usize, max: usize },
+    /// The CRC in the header does not match the batch's content.
     #[error("Record is corrupt (stored crc = {stored:#010x}, computed crc = {computed:#010x})")]
-    Checksum {
-        /// The checksum in the header.
-        stored: u32,
-        /// The checksum of the bytes.
-        computed: u32,
-    },
-    /// Record count and last offset disagree, or are not positive.
+    Checksum { stored: u32, computed: u32 },
+    /// The record count is not positive, or does not match the last offset delta.
     #[error("record count {count} is invalid for a batch with last offset delta {last_offset_delta}")]
-    Count {
-        /// The record count.
-        count: i32,
-        /// The last offset delta.
-        last_offset_delta: i32,
-    },
-    /// Offsets that do not count from 0, as only a broker writes them.
+    Count { count: i32, last_offset_delta: i32 },
+    /// The base offset of a produced batch is not 0. Only the broker assigns offsets.
     #[error("record batch has base offset {offset}; a produced batch must have base offset 0")]
-    BaseOffset {
-        /// The base offset.
-        offset: i64,
-    },
-    /// A control batch, which only brokers write.
+    BaseOffset { offset: i64 },
+    /// A producer sent a control batch, which only brokers may write.
     #[error("clients may not write control batches")]
     ControlBatch,
-    /// Producer id, epoch and sequence do not go together.
+    /// The batch has a producer id but no sequence number, or is transactional but has no producer id.
     #[error(
         "invalid combination of producer id {producer_id}, sequence {base_sequence} and transactional={transactional}"
     )]
     Producer {
-        /// The producer id, or -1.
+        /// -1 if the batch has no producer id.
         producer_id: i64,
-        /// The first sequence number, or -1.
+        /// -1 if the batch has no sequence number.
         base_sequence: i32,
-        /// Whether the batch is part of a transaction.
         transactional: bool,
     },
-    /// A codec number without a codec.
+    /// The attributes contain an unknown codec id.
     #[error("compression type {id} is unknown")]
-    UnknownCompression {
-        /// The number in the attributes.
-        id: i16,
-    },
-    /// Compressed records that do not decompress.
+    UnknownCompression { id: i16 },
+    /// The records cannot be decompressed.
     #[error("{codec} records are corrupt: {reason}")]
-    Decompress {
-        /// The codec.
-        codec: Compression,
-        /// What the codec says.
-        reason: String,
-    },
-    /// Records that a codec could not compress.
+    Decompress { codec: Compression, reason: String },
+    /// The records cannot be compressed.
     #[error("records cannot be compressed with {codec}: {reason}")]
-    Compress {
-        /// The codec.
-        codec: Compression,
-        /// What the codec says.
-        reason: String,
-    },
-    /// Compressed records that grow beyond the bounds.
+    Compress { codec: Compression, reason: String },
+    /// The decompressed records exceed the size limit.
     #[error("{codec} records exceed the limit of {limit} bytes when decompressed")]
     DecompressionBomb {
-        /// The codec.
         codec: Compression,
-        /// The limit for this batch, in bytes.
+        /// The limit that applied to this batch, in bytes.
         limit: usize,
     },
-    /// A record that does not fit its batch.
+    /// A record is malformed or inconsistent with the batch header.
     #[error("record {index} is malformed: {reason}")]
     Record {
-        /// The record's place in the batch.
+        /// The index of the record in the batch.
         index: i32,
-        /// What is wrong with it.
         reason: &'static str,
     },
 }
 
 impl BatchError {
-    /// The Kafka code a producer gets.
+    /// Returns the error code for the Produce response.
     pub const fn error_code(&self) -> ErrorCode {
         match self {
-            // Bytes that were perhaps damaged on their way: the client sends them again.
+            // The bytes may have been corrupted in transit. CORRUPT_MESSAGE is retriable, so the client
+            // resends them.
             BatchError::Checksum { .. }
             | BatchError::BadLength { .. }
             | BatchError::Magic { magic: ..0 | 3.. } => ErrorCode::CORRUPT_MESSAGE,

@@ -1,29 +1,29 @@
-//! A short way past the records that nearly all producers write, for uncompressed batches: there the look at each
-//! record is much of what a produce costs.
+//! A fast path for validating typical records in uncompressed batches, where per-record validation is a large
+//! part of the cost of a produce.
 
 use super::uniform::RecordLayout;
 
-/// What the check asks of a record.
+/// The fields of a record that validation needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ScannedRecord {
     pub(super) timestamp_delta: i64,
     pub(super) offset_delta: i32,
     pub(super) has_key: bool,
-    /// Where the next record begins.
+    /// The position of the next record.
     pub(super) end: usize,
 }
 
-/// How -1, a field that is null, stands in a record.
+/// The zigzag encoding of -1, which is the length of a null field.
 const NULL: u32 = 1;
 
-/// Reads the record at `at` if it has no headers and only small numbers. `None` for any other, broken ones included:
-/// the long way reads it, or says what is wrong with it.
+/// Parses the record at `at` if it has no headers, a non-null value and only short varints. Returns `None`
+/// for any other record, including a malformed one; the general parser then reads it or reports the error.
 #[inline(always)]
 pub(super) fn scan_simple_record(payload: &[u8], at: usize) -> Option<(ScannedRecord, RecordLayout)> {
     let mut prefix = RecordPrefix { bytes: payload.get(at..)?.first_chunk()?, position: 0 };
     let length = prefix.read_varint()?;
     let end = at + prefix.position + (length >> 1) as usize;
-    // Its attributes, which say nothing.
+    // Skip the record attributes, which are unused.
     prefix.position += 1;
     let timestamp = prefix.read_varint()?;
     let offset_position = prefix.position;
@@ -36,7 +36,7 @@ pub(super) fn scan_simple_record(payload: &[u8], at: usize) -> Option<(ScannedRe
         _ => return None,
     };
     let headers_at = value_from + (value >> 1) as usize;
-    // Odd numbers are negative.
+    // In zigzag encoding, odd numbers are negative. A null key is the only negative length accepted here.
     let has_negative_length = (length | value) & 1 != 0 || key & 1 != 0 && key != NULL;
     if has_negative_length || headers_at + 1 != end || *payload.get(headers_at)? != 0 {
         return None;
@@ -52,14 +52,15 @@ pub(super) fn scan_simple_record(payload: &[u8], at: usize) -> Option<(ScannedRe
     Some((ScannedRecord { timestamp_delta, offset_delta, has_key: key != NULL, end }, layout))
 }
 
-/// The first bytes of a record, as many as its small numbers can take.
+/// The first 16 bytes of a record, which hold all varints up to the key length if each takes at most three
+/// bytes.
 struct RecordPrefix<'a> {
     bytes: &'a [u8; 16],
     position: usize,
 }
 
 impl RecordPrefix<'_> {
-    /// The next varint, if it has no more than three bytes.
+    /// Reads the next varint without zigzag decoding. Returns `None` if it is longer than three bytes.
     #[inline(always)]
     fn read_varint(&mut self) -> Option<u32> {
         let first = self.peek(0);
@@ -77,7 +78,8 @@ impl RecordPrefix<'_> {
         (third < 0x80).then_some(first & 0x7f | (second & 0x7f) << 7 | third << 14)
     }
 
-    /// Four numbers of three bytes and one more byte never pass the end; the mask says so to the compiler.
+    /// Returns the byte `ahead` of the current position. At most 13 bytes are read (four varints and the
+    /// attributes), so the mask never changes the index; it only lets the compiler omit the bounds check.
     #[inline(always)]
     fn peek(&self, ahead: usize) -> u32 {
         self.bytes[(self.position + ahead) & 15].into()
@@ -137,7 +139,7 @@ mod tests {
             let records: Vec<_> =
                 timestamps.into_iter().map(|timestamp| (timestamp, key.clone(), value.clone())).collect();
             let mut payload = encode_payload(&records);
-            // What is damaged must not be read as something else.
+            // The two parsers must also agree on corrupt input.
             for corrupt in [false, true] {
                 if corrupt {
                     let position = position.index(payload.len().min(40));

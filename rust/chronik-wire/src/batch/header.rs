@@ -1,4 +1,4 @@
-//! The 61 bytes in front of the records.
+//! The 61-byte header of a record batch. The numbers are byte positions.
 //!
 //! ```text
 //!  0 base_offset i64        16 magic i8                 35 max_timestamp i64
@@ -13,16 +13,16 @@ use bytes::{Buf, Bytes};
 use super::{BatchError, Compression};
 use crate::types::{LeaderEpoch, Offset};
 
-/// Bytes before the first record.
+/// The size of the batch header, which precedes the first record.
 pub const HEADER_BYTES: usize = 61;
 
-/// Bytes the length field does not count: base offset and the length field itself.
+/// The bytes that the length field does not count: the base offset and the length field itself.
 pub const OVERHEAD_BYTES: usize = 12;
 
-/// The only supported format.
+/// The magic byte of message format 2, the only supported format.
 pub const MAGIC: i8 = 2;
 
-/// Where the format byte stands, in this and in the older formats.
+/// The position of the magic byte, which is the same in the older message formats.
 const MAGIC_AT: usize = 16;
 
 /// The attribute bits of a batch.
@@ -31,24 +31,24 @@ pub struct Attributes(pub i16);
 
 impl Attributes {
     const COMPRESSION: i16 = 0x07;
-    /// Timestamps are the broker's, not the producer's.
+    /// Set if the timestamp type is LogAppendTime rather than CreateTime.
     pub const LOG_APPEND_TIME: i16 = 0x08;
-    /// The batch belongs to a transaction.
+    /// Set if the batch is part of a transaction.
     pub const TRANSACTIONAL: i16 = 0x10;
-    /// The batch is a control batch.
+    /// Set for a control batch, such as a transaction marker.
     pub const CONTROL: i16 = 0x20;
 
-    /// How the records are compressed.
+    /// Returns the compression codec, or an error if its id is unknown.
     pub const fn compression(self) -> Result<Compression, BatchError> {
         Compression::from_id(self.0 & Self::COMPRESSION)
     }
 
-    /// The same attributes with another codec.
+    /// Returns these attributes with the codec replaced.
     pub const fn with_compression(self, codec: Compression) -> Attributes {
         Attributes(self.0 & !Self::COMPRESSION | codec.id())
     }
 
-    /// Whether timestamps are the broker's.
+    /// Whether the timestamp type is LogAppendTime.
     pub const fn is_log_append_time(self) -> bool {
         self.0 & Self::LOG_APPEND_TIME != 0
     }
@@ -64,38 +64,36 @@ impl Attributes {
     }
 }
 
-/// The header's fields.
+/// The parsed header of a record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// Offset of the first record.
     pub base_offset: Offset,
-    /// Bytes after the length field.
+    /// The number of bytes that follow the length field.
     pub batch_length: i32,
     /// Epoch of the leader that appended the batch.
     pub partition_leader_epoch: LeaderEpoch,
-    /// CRC32C of the bytes from the attributes on.
+    /// The CRC32C of everything from the attributes to the end of the batch.
     pub crc: u32,
-    /// Compression, timestamp type, transactional, control.
     pub attributes: Attributes,
-    /// Offset of the last record, counted from the base offset.
+    /// The offset of the last record, relative to the base offset.
     pub last_offset_delta: i32,
-    /// Timestamp the records count from, in milliseconds.
+    /// The timestamp that the records' timestamp deltas are relative to, in milliseconds.
     pub base_timestamp: i64,
     /// Largest timestamp in the batch, in milliseconds.
     pub max_timestamp: i64,
-    /// The producer, or -1.
+    /// -1 if the producer is not idempotent.
     pub producer_id: i64,
-    /// The producer's epoch, or -1.
+    /// -1 if the producer is not idempotent.
     pub producer_epoch: i16,
-    /// Sequence number of the first record, or -1.
+    /// The sequence number of the first record, or -1 if there is none.
     pub base_sequence: i32,
-    /// Number of records.
     pub record_count: i32,
 }
 
 impl BatchHeader {
-    /// Reads the header at the front of `bytes`, which may go on behind the batch or end before its records do.
-    /// Checks format and length field, nothing else.
+    /// Parses the header at the start of `bytes`, which may be longer or shorter than the batch. Validates
+    /// only the magic byte and the length field.
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         if let Some(&magic) = bytes.get(MAGIC_AT)
             && magic as i8 != MAGIC
@@ -129,17 +127,17 @@ impl BatchHeader {
         }
     }
 
-    /// Bytes of the whole batch.
+    /// Returns the size of the batch, including its header.
     pub const fn size_bytes(&self) -> usize {
         OVERHEAD_BYTES + self.batch_length as usize
     }
 
-    /// Offset of the last record.
+    /// Returns the offset of the last record.
     pub const fn last_offset(&self) -> Offset {
         Offset(self.base_offset.0.saturating_add(self.last_offset_delta as i64))
     }
 
-    /// Offset after the last record.
+    /// Returns the offset after the last record.
     pub const fn next_offset(&self) -> Offset {
         Offset(self.last_offset().0.saturating_add(1))
     }
@@ -149,7 +147,7 @@ impl BatchHeader {
         self.producer_id >= 0
     }
 
-    /// Sequence number of the last record; sequence numbers begin at 0 again after the largest.
+    /// Returns the sequence number of the last record. Sequence numbers wrap to 0 after `i32::MAX`.
     pub const fn last_sequence(&self) -> i32 {
         if self.base_sequence < 0 {
             return self.base_sequence;
@@ -159,11 +157,11 @@ impl BatchHeader {
     }
 }
 
-/// What a log gives to a reader: whole batches, from the one that holds `from` or follows it, and none that reaches
-/// beyond `end`.
+/// Asserts that the batches read from a log are within the requested range: the first contains or follows
+/// `from`, and the last does not extend beyond `end`.
 ///
 /// # Panics
-/// They are not: no reader may have them.
+/// If the batches are outside the range, because they must not be returned to a client.
 pub fn assert_readable(batches: &[Bytes], from: Offset, end: Offset) {
     let next_offset = |batch: &Bytes| BatchHeader::parse(batch).map(|header| header.next_offset());
     if let (Some(first), Some(last)) = (batches.first(), batches.last()) {

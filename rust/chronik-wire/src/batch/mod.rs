@@ -1,15 +1,18 @@
-//! Record batches, format 2: the unit that is produced, replicated, stored and fetched.
+//! Record batches in message format 2, the unit that is produced, replicated, stored and fetched.
 //!
-//! Owns the layout of the 61-byte header and of the records behind it. Records keep their bytes: a broker writes
-//! `base_offset` and `partition_leader_epoch`, which the checksum does not cover, and mends a wrong `max_timestamp`.
+//! This module defines the layout of the 61-byte header and of the records that follow it. Records are
+//! normally stored exactly as the producer sent them. The broker only writes `base_offset` and
+//! `partition_leader_epoch`, which the CRC does not cover, and sets `max_timestamp` and the timestamp type
+//! where needed.
 //!
-//! - [`BatchView`]: a batch without a copy; [`split_batches`] cuts a records field into them.
-//! - [`validate_produced`]: what a producer's batch must be; [`validate_records`] looks at each record too.
-//! - [`stamp`]: writes offset and epoch in place.
-//! - [`BatchView::records`]: decompresses within bounds and walks the records.
-//! - [`EndTransaction`]: what the control batch at a transaction's end says.
-//! - [`BatchBuilder`]: writes batches.
-//! - [`retain`], [`recompress`]: the exceptions, for compaction and a topic's own codec.
+//! - [`BatchView`] is a zero-copy view of one batch; [`split_batches`] splits a records field into batches.
+//! - [`validate_produced`] validates the header of a produced batch, and [`validate_records`] its records.
+//! - [`stamp`] writes the base offset and leader epoch in place.
+//! - [`BatchView::records`] decompresses the records, up to a size limit, and iterates over them.
+//! - [`EndTransaction`] parses a commit or abort marker.
+//! - [`BatchBuilder`] builds batches.
+//! - [`retain`] and [`recompress`] rewrite batches, for compaction and for topics that set
+//!   `compression.type`.
 
 mod builder;
 mod compression;

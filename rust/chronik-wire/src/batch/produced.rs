@@ -1,4 +1,4 @@
-//! What a producer's batch must be before a broker takes it.
+//! Validates the header of a produced batch before the broker accepts it.
 
 use bytes::Bytes;
 
@@ -6,7 +6,7 @@ use super::{BatchError, BatchView};
 use crate::limits::MAX_BATCH_BYTES;
 use crate::types::Offset;
 
-/// Bounds for a producer's batch.
+/// The limits on a produced batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchLimits {
     /// `max.message.bytes` of the topic.
@@ -19,8 +19,11 @@ impl Default for BatchLimits {
     }
 }
 
-/// Checks a Produce request's records by the header alone: exactly one batch of format 2, its size, checksum and
-/// counts, and that it is nothing only brokers write. [`validate_records`](super::validate_records) looks at the rest.
+/// Validates the records field of a Produce request without parsing the records.
+///
+/// The field must hold exactly one batch in format 2 with a valid size, CRC, record count, codec and producer
+/// fields. Control batches and non-zero base offsets are rejected, because only brokers write them.
+/// [`validate_records`](super::validate_records) validates the records themselves.
 pub fn validate_produced(records: &Bytes, limits: &BatchLimits) -> Result<BatchView, BatchError> {
     if records.is_empty() {
         return Err(BatchError::NotOneBatch { count: 0 });

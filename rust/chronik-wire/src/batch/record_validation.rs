@@ -1,4 +1,4 @@
-//! A look at each record of a producer's batch, before it is stored.
+//! Validates each record of a produced batch before the batch is stored, and searches a batch by timestamp.
 
 use std::ops::RangeInclusive;
 
@@ -11,47 +11,52 @@ use super::{BatchError, BatchView, Compression};
 use crate::limits::{MAX_DECOMPRESSED_BYTES, MAX_REJECTED_RECORDS, MAX_STREAMED_BYTES};
 use crate::types::Offset;
 
-/// The timestamp of a record that has none.
+/// The timestamp value of a record without a timestamp.
 const NO_TIMESTAMP: i64 = -1;
 
-/// What a topic asks of its records.
+/// The requirements that a topic's configuration imposes on produced records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordRules {
-    /// Whether each needs a key, since the log is compacted.
+    /// Whether every record must have a key, which is the case for compacted topics.
     pub requires_key: bool,
-    /// Timestamps a producer may give, in milliseconds. `None` where the broker writes its own.
+    /// The range of timestamps that a producer may set, in milliseconds. `None` if the topic uses
+    /// LogAppendTime.
     pub allowed_timestamps: Option<RangeInclusive<i64>>,
 }
 
 impl Default for RecordRules {
-    /// Any well-formed record.
+    /// Returns rules that impose no key requirement and no timestamp bounds.
     fn default() -> Self {
         RecordRules { requires_key: false, allowed_timestamps: Some(i64::MIN..=i64::MAX) }
     }
 }
 
-/// Why a record does not suit its topic.
+/// The way in which a record violates the [`RecordRules`] of its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RecordViolation {
-    /// It has no key.
+    /// The record has no key, but the topic is compacted.
     MissingKey,
-    /// Its timestamp is outside of what the topic allows.
+    /// The record's timestamp is outside the allowed range.
     TimestampOutOfRange(i64),
-    /// The producer claims that the timestamp is a broker's.
+    /// The producer set the timestamp type to LogAppendTime, which only a broker may do.
     LogAppendTimeFromProducer,
 }
 
-/// What [`validate_records`] learned of a batch whose records can be read.
+/// The result of [`validate_records`] for a batch whose records are all well-formed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordsSummary {
     /// Largest timestamp in milliseconds, -1 if no record has one.
     pub max_timestamp: i64,
-    /// The records that break a rule, each by its place in the batch.
+    /// The records that violate a rule, with their indexes in the batch. Holds at most
+    /// [`MAX_REJECTED_RECORDS`] entries.
     pub rejected: Vec<(i32, RecordViolation)>,
 }
 
-/// Looks at every record of a producer's batch: each within its bounds, offsets counting from 0 without a gap, as many
-/// as the header claims, and nothing behind the last. Compressed records are read as a stream, without room for values.
+/// Validates every record of a produced batch, and collects those that violate `rules`.
+///
+/// Each record must be well-formed, offset deltas must be consecutive from 0, the number of records must
+/// match the header, and no bytes may follow the last record. Compressed records are read as a stream, so
+/// values are not held in memory.
 pub fn validate_records(batch: &BatchView, rules: &RecordRules) -> Result<RecordsSummary, BatchError> {
     let header = batch.header();
     if header.attributes.compression()? == Compression::None {
@@ -60,14 +65,16 @@ pub fn validate_records(batch: &BatchView, rules: &RecordRules) -> Result<Record
         return check_no_trailing_bytes(batch, records.next_position == records.payload.len())
             .map(|()| summary);
     }
-    // Compaction holds the plain records of a batch in memory, and keeps for ever what it cannot read.
+    // Compacted topics get the lower limit: compaction decompresses a whole batch in memory, and can never
+    // remove a batch that it cannot read.
     let limit = if rules.requires_key { MAX_DECOMPRESSED_BYTES } else { MAX_STREAMED_BYTES };
     let mut stream = DecompressedStream::new(batch, limit)?;
     let summary = validate_each_record(batch, rules, &mut stream)?;
     check_no_trailing_bytes(batch, stream.is_at_end()?).map(|()| summary)
 }
 
-/// Offset and timestamp of the first record at or above `from` that is not older than `time`.
+/// Returns the offset and timestamp of the first record with an offset of at least `from` and a timestamp of
+/// at least `time`.
 pub fn first_record_since(
     batch: &BatchView,
     from: Offset,
@@ -90,12 +97,13 @@ fn check_no_trailing_bytes(batch: &BatchView, at_end: bool) -> Result<(), BatchE
     if at_end { Ok(()) } else { Err(BatchError::Record { index, reason: "bytes follow the last record" }) }
 }
 
-/// Where the records come from.
+/// Reads the records of a batch one by one for validation.
 trait RecordScanner {
-    /// The next record, the one with this place in its batch.
+    /// Reads the next record. `index` is its index in the batch, for error messages.
     fn next_record(&mut self, index: i32) -> Result<ScannedRecord, BatchError>;
 
-    /// Passes over records that are the last one again, each with the next offset; at most `most`. How many.
+    /// Skips up to the given number of records that are uniform with the last one read (see `uniform.rs`),
+    /// and returns how many it skipped.
     fn skip_uniform(&mut self, _max_count: i32) -> i32 {
         0
     }
@@ -110,7 +118,7 @@ impl RecordScanner for DecompressedStream<'_> {
 
 struct UncompressedScanner<'a> {
     payload: &'a [u8],
-    /// Where the last record began, if it was an ordinary one.
+    /// The position and layout of the last record, if the fast path parsed it.
     last: Option<(usize, RecordLayout)>,
     next_position: usize,
 }
@@ -136,7 +144,8 @@ impl RecordScanner for UncompressedScanner<'_> {
     }
 }
 
-/// Out of line: what is done for every record stays in registers.
+/// Reads a record with the general parser. Not inlined, so that the state of the per-record loop stays in
+/// registers.
 #[inline(never)]
 fn scan_record_slow(payload: &[u8], at: usize, index: i32) -> Result<ScannedRecord, BatchError> {
     let record = parse_record(&mut Cursor::new(payload, at));
@@ -145,7 +154,7 @@ fn scan_record_slow(payload: &[u8], at: usize, index: i32) -> Result<ScannedReco
         .map_err(|error| BatchError::Record { index, reason: error.reason() })
 }
 
-/// Holds each record against what the header claims and the topic asks.
+/// Checks each record against the batch header and the topic's rules.
 fn validate_each_record(
     batch: &BatchView,
     rules: &RecordRules,
@@ -154,7 +163,8 @@ fn validate_each_record(
     let header = batch.header();
     let is_log_append_time = header.attributes.is_log_append_time();
     let mut summary = RecordsSummary { max_timestamp: NO_TIMESTAMP, rejected: Vec::new() };
-    // A record between these needs no second look; those of a batch with a broker's timestamps all do.
+    // A timestamp in this range needs no further check. The range is empty for a batch marked LogAppendTime,
+    // so that all its records are checked.
     let (min_allowed, max_allowed) = match &rules.allowed_timestamps {
         _ if is_log_append_time => (i64::MAX, i64::MIN),
         Some(allowed) => (*allowed.start(), *allowed.end()),

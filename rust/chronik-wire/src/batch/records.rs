@@ -1,4 +1,5 @@
-//! The records within a batch, walked without copying and without trusting a single length.
+//! Parses the records of a batch without copying them. Every length is bounds-checked, because the input is
+//! untrusted.
 
 use std::ops::Range;
 
@@ -9,49 +10,43 @@ use super::varint::{ByteSource, Cursor, RecordParseError};
 use super::{BatchError, BatchHeader, RecordParts};
 use crate::types::Offset;
 
-/// One record.
+/// A record with its absolute offset and timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// The record's offset.
     pub offset: Offset,
-    /// Its timestamp in milliseconds.
+    /// In milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Its key.
     pub key: Option<Bytes>,
-    /// Its value; null deletes the key on a compacted topic.
+    /// `None` is a tombstone, which deletes the key on a compacted topic.
     pub value: Option<Bytes>,
-    /// Its headers.
     pub headers: Headers,
 }
 
-/// A record's headers, decoded when iterated: a list would let two bytes grow to sixty.
+/// The headers of a record. They are decoded lazily, because a `Vec` would expand a 2-byte header to about 60
+/// bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Headers {
     bytes: Bytes,
     count: i32,
 }
 
-/// One header of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordHeader {
-    /// The key, which may occur more than once.
+    /// Several headers of a record may have the same key.
     pub key: Bytes,
-    /// The value.
     pub value: Option<Bytes>,
 }
 
 impl Headers {
-    /// Number of headers.
     pub const fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Whether there are none.
     pub const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// The headers in order.
+    /// Iterates over the headers in order.
     pub fn iter(&self) -> impl Iterator<Item = RecordHeader> {
         let mut position = 0;
         (0..self.count).map_while(move |_| {
@@ -66,7 +61,7 @@ impl Headers {
     }
 }
 
-/// The records of one batch in order. After an error it ends.
+/// An iterator over the records of one batch. It ends after the first error.
 #[derive(Clone, Debug)]
 pub struct RecordIter {
     header: BatchHeader,
@@ -76,7 +71,7 @@ pub struct RecordIter {
 }
 
 impl RecordIter {
-    /// Walks `records`, the plain bytes behind the header of a batch.
+    /// Creates an iterator over `records`, the decompressed payload of the batch with this header.
     pub(super) fn new(header: &BatchHeader, records: Bytes) -> Result<RecordIter, BatchError> {
         if header.record_count < 0 {
             return Err(BatchError::Count {
@@ -122,7 +117,7 @@ impl Iterator for RecordIter {
     }
 }
 
-/// Calls `visit` for every record in `payload`, the bytes behind `header`, with the place of its bytes.
+/// Calls `visit` with each record of the decompressed `payload` and the byte range that the record occupies.
 pub(super) fn for_each_record(
     header: &BatchHeader,
     payload: &[u8],
@@ -144,7 +139,7 @@ pub(super) fn for_each_record(
     Ok(())
 }
 
-/// Where the parts of a record are.
+/// A parsed record, with its key, value and headers as byte ranges of the decompressed payload.
 pub(super) struct RawRecord {
     pub(super) end: usize,
     timestamp_delta: i64,
@@ -176,13 +171,13 @@ impl RawRecord {
         }
     }
 
-    /// The producer's timestamp, whosever the header says it is.
+    /// Returns the timestamp that the producer set, regardless of the batch's timestamp type.
     pub(super) const fn create_time(&self, header: &BatchHeader) -> i64 {
         header.base_timestamp.saturating_add(self.timestamp_delta)
     }
 }
 
-/// Passes over the next record.
+/// Parses the next record and advances `source` past it.
 #[inline(always)]
 pub(super) fn parse_record(source: &mut impl ByteSource) -> Result<RawRecord, RecordParseError> {
     let length = usize::try_from(source.varint()?).map_err(|_| RecordParseError::NegativeRecordLength)?;

@@ -1,8 +1,8 @@
-//! Batches written anew by a broker: without some of their records, or with another codec.
+//! Rewrites batches, either to remove records or to change the codec.
 //!
-//! Only compaction and a topic's own `compression.type` come here; whatever else a producer sent stays as it is. The
-//! records that are kept keep their bytes: their offsets and timestamps count from the batch's own, which do not
-//! change.
+//! Only compaction and a topic's `compression.type` cause a rewrite; all other batches are stored as
+//! produced. Retained records are copied byte for byte. This is possible because their offset and timestamp
+//! deltas are relative to the batch's base values, which do not change.
 
 use std::io::Read;
 
@@ -15,30 +15,29 @@ use super::{BatchError, BatchHeader, BatchView, Compression, HEADER_BYTES, OVERH
 use crate::limits::MAX_STREAMED_BYTES;
 use crate::types::Offset;
 
-/// Largest timestamp of a batch that has none.
+/// The `max_timestamp` of a batch without records.
 const NO_TIMESTAMP: i64 = -1;
 
-/// The parts of a record that decide whether it is kept.
+/// The fields of a record that compaction needs to decide whether to keep it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordParts<'a> {
-    /// The record's offset.
     pub offset: Offset,
-    /// Its timestamp in milliseconds.
+    /// In milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// Its key.
     pub key: Option<&'a [u8]>,
-    /// Whether its value is null, which deletes the key on a compacted topic.
+    /// Whether the value is null, which deletes the key on a compacted topic.
     pub is_tombstone: bool,
 }
 
-/// What is left of a batch.
+/// The result of [`retain`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retained {
-    /// Every record: the batch is what it was.
+    /// All records are kept, so the batch is unchanged.
     All,
-    /// Some: the batch with these alone. It covers the same offsets and names the same producer and sequence numbers.
+    /// The rewritten batch with only the kept records. It has the same offset range, producer and sequence
+    /// numbers.
     Some(Bytes),
-    /// None.
+    /// No record is kept.
     Nothing,
 }
 
@@ -48,7 +47,8 @@ pub fn visit_records(batch: &BatchView, mut visit: impl FnMut(RecordParts<'_>)) 
     for_each_record(batch.header(), &uncompressed, |parts, _| visit(parts))
 }
 
-/// The batch with the records that `keep` wants. Same codec, and a checksum of its own.
+/// Filters a batch down to the records for which `keep` returns true. A rewritten batch has the same codec
+/// and a new CRC.
 pub fn retain(
     batch: &BatchView,
     mut keep: impl FnMut(RecordParts<'_>) -> bool,
@@ -85,15 +85,17 @@ pub fn retain(
     encode(batch, codec, &records, kept, max_timestamp).map(Retained::Some)
 }
 
-/// The batch without any record, and so without a timestamp. It still says which offsets it covers, so that whoever
-/// reads it moves on behind it.
+/// Returns the batch with all records removed and no maximum timestamp. It keeps its offset range, so that a
+/// consumer advances past it.
 pub fn without_records(batch: &BatchView) -> Result<Bytes, BatchError> {
     encode(batch, Compression::None, &[], 0, NO_TIMESTAMP)
 }
 
-/// Turns a control batch without a record into an empty data batch that covers the same offsets; `None` for any other
-/// batch. Compaction leaves such a batch of an expired transaction marker, and kafka-python raises an exception if a
-/// control batch has no record.
+/// Converts a control batch without records into an empty data batch with the same offset range. Returns
+/// `None` for any other batch.
+///
+/// Compaction leaves such a batch in place of an expired transaction marker, and kafka-python raises an
+/// exception if a control batch has no record.
 pub fn empty_marker_as_data(batch: &Bytes) -> Option<Bytes> {
     /// The transactional and control bits, in the low byte of the attributes.
     const MARKER_BITS: u8 = 0x30;
@@ -104,11 +106,11 @@ pub fn empty_marker_as_data(batch: &Bytes) -> Option<Bytes> {
     }
     let mut data = BytesMut::from(&batch[..]);
     *data.get_mut(ATTRIBUTES_LOW_AT)? &= !MARKER_BITS;
-    // Rewriting the batch renews its checksum.
+    // Rewriting the batch recomputes its CRC.
     without_records(&BatchView::parse(data.freeze()).ok()?).ok()
 }
 
-/// The batch with its records compressed by `codec`, as a stream. A result of more than `max_bytes` is refused.
+/// Recompresses the batch with `codec`, streaming the records. Fails if the result exceeds `max_bytes`.
 pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Result<Bytes, BatchError> {
     let header = batch.header();
     let from = header.attributes.compression()?;
@@ -126,7 +128,8 @@ pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Re
     assemble(batch, codec, &payload, header.record_count, header.max_timestamp)
 }
 
-/// Writes `batch` with other records.
+/// Builds a batch from the header of `batch` and the uncompressed `records`, which it compresses with
+/// `codec`.
 fn encode(
     batch: &BatchView,
     codec: Compression,
@@ -145,7 +148,8 @@ fn compress_error(codec: Compression, reason: impl ToString) -> BatchError {
     BatchError::Compress { codec, reason: reason.to_string() }
 }
 
-/// The header of `batch` before another payload.
+/// Joins the header of `batch` with a new payload, and updates the length, codec, maximum timestamp, record
+/// count and CRC.
 fn assemble(
     batch: &BatchView,
     codec: Compression,

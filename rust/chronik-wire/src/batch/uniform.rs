@@ -1,23 +1,27 @@
-//! A shorter way still, past records that are the one before again but for their offset and what is in key and value.
-//! Fast producers write them: all of one size, and hundreds within a millisecond.
+//! Skips runs of uniform records during validation, which is faster still than the parser in `fast_path.rs`.
+//!
+//! Records are uniform if they differ only in their offset delta and in the content of their key and value.
+//! High-throughput producers write such runs: hundreds of records of the same size with the same millisecond
+//! timestamp.
 
-/// Where a record that was read has its parts, counted from its first byte.
+/// The positions of a parsed record's fields, in bytes from the start of the record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RecordLayout {
-    /// Its offset.
     pub(super) offset_delta: usize,
-    /// What follows the length of its key. All numbers up to here are within the first 16 bytes.
+    /// The first byte after the key length. All varints before it are within the first 16 bytes.
     pub(super) key: usize,
-    /// The length of its value, which takes a byte or two.
+    /// The value length, which takes one or two bytes.
     pub(super) value_length: usize,
-    /// What follows that length.
+    /// The first byte after the value length.
     pub(super) value: usize,
-    /// The next record.
+    /// The start of the next record, which equals the size of this one.
     pub(super) end: usize,
 }
 
-/// How many records behind the well-formed one at `at`, which has no headers, are that one again, each with the next
-/// offset; at most `max_count`. It may stop sooner, as where an offset takes more bytes.
+/// Counts the records after the one at `at` that are uniform with it and have consecutive offsets, up to
+/// `max_count`. The record at `at` must be valid and have no headers.
+///
+/// The count may end before the run does, for example where the offset delta carries into its second byte.
 #[inline(always)]
 pub(super) fn count_uniform_records(
     payload: &[u8],
@@ -27,7 +31,7 @@ pub(super) fn count_uniform_records(
 ) -> usize {
     let head_mask = u128::MAX >> (u128::BITS as usize - 8 * layout.key);
     let value_mask = if layout.value - layout.value_length == 1 { 0xff } else { 0xffff };
-    // Beside its numbers the last byte, the count of headers.
+    // Read the leading varints, the value length and the last byte, which is the header count.
     let read = |at: usize| {
         let record = payload.get(at..at + layout.end)?;
         let head = u128::from_le_bytes(*record.first_chunk()?) & head_mask;
@@ -35,7 +39,7 @@ pub(super) fn count_uniform_records(
         Some((head, value, *record.last()?))
     };
     let Some((mut head, value, headers)) = read(at) else { return 0 };
-    // Offsets are even numbers, and have their lowest seven bits in their first byte.
+    // Zigzag encoding doubles the offset delta, and the first byte of the varint holds the low seven bits.
     let until_carry = (0x7f - (head >> (8 * layout.offset_delta)) as usize % 0x80) / 2;
     let next_offset = 2 << (8 * layout.offset_delta);
     let is_uniform = |count: &usize| {

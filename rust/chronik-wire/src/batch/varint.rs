@@ -1,9 +1,10 @@
-//! Zigzag varints, as records use them, read from a slice or from a stream.
+//! Reads the primitives of the record format, mainly zigzag varints, from a slice or a stream, and writes
+//! varints.
 
 use std::ops::Range;
 
-/// Why record bytes cannot be read. One byte, so that every step returns in a register: this is done for each record of
-/// each batch.
+/// The reason why a record cannot be parsed. It is one byte, so that results are returned in registers on the
+/// per-record hot path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RecordParseError {
     Truncated,
@@ -20,7 +21,7 @@ pub(super) enum RecordParseError {
 }
 
 impl RecordParseError {
-    /// The fault in words.
+    /// Returns the text for the error message.
     pub(super) const fn reason(self) -> &'static str {
         match self {
             RecordParseError::Truncated => "it is truncated",
@@ -38,24 +39,25 @@ impl RecordParseError {
     }
 }
 
-/// What record bytes are read from, front to back. Every step fails with the reason instead of passing the end.
+/// A sequential source of record bytes. Reading past the end returns an error.
 pub(super) trait ByteSource {
-    /// Bytes passed so far.
+    /// Returns the current position in bytes.
     fn position(&self) -> usize;
 
-    /// The next byte.
+    /// Reads the next byte.
     fn byte(&mut self) -> Result<u8, RecordParseError>;
 
-    /// Passes over `length` bytes.
+    /// Skips `length` bytes.
     fn skip(&mut self, length: usize) -> Result<(), RecordParseError>;
 
-    /// Makes the next `length` bytes all there is, until [`ByteSource::leave_record`].
+    /// Restricts reading to the next `length` bytes, until [`ByteSource::leave_record`] is called.
     fn enter_record(&mut self, length: usize) -> Result<(), RecordParseError>;
 
-    /// Ends what [`ByteSource::enter_record`] began; whether all of it was read.
+    /// Lifts the restriction of [`ByteSource::enter_record`]. Returns whether all bytes of the record were
+    /// read.
     fn leave_record(&mut self) -> bool;
 
-    /// Passes over a field behind its own length; -1 is null.
+    /// Skips a length-prefixed field and returns its byte range, or `None` if the length is -1 (null).
     #[inline(always)]
     fn nullable_range(&mut self) -> Result<Option<Range<usize>>, RecordParseError> {
         match self.varint()? {
@@ -88,7 +90,7 @@ pub(super) trait ByteSource {
         Ok((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
-    /// A number of more than one byte, of which the first is read.
+    /// Reads the rest of a varint whose first byte, `first`, has the continuation bit set.
     #[inline]
     fn read_multi_byte_varint(&mut self, first: u8, max_bytes: u32) -> Result<u64, RecordParseError> {
         let mut value = u64::from(first & 0x7f);
@@ -107,11 +109,11 @@ pub(super) trait ByteSource {
     }
 }
 
-/// Reads a borrowed slice.
+/// A [`ByteSource`] over a slice.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cursor<'a> {
     input: &'a [u8],
-    /// What may be read now, from the front of the whole.
+    /// The readable prefix of `input`. Inside a record, it ends where the record ends.
     bytes: &'a [u8],
     position: usize,
 }
@@ -159,7 +161,7 @@ impl ByteSource for Cursor<'_> {
     }
 }
 
-/// Appends a signed varint.
+/// Appends a zigzag-encoded varint.
 pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
     let mut rest = ((value << 1) ^ (value >> 63)) as u64;
     while rest >= 0x80 {
@@ -169,7 +171,7 @@ pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
     out.push(rest as u8);
 }
 
-/// Bytes of a signed varint.
+/// Returns the encoded size of a zigzag varint.
 pub(super) const fn varlong_bytes(value: i64) -> usize {
     let bits = 64 - (((value << 1) ^ (value >> 63)) as u64 | 1).leading_zeros() as usize;
     bits.div_ceil(7)

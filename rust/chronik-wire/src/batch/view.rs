@@ -1,13 +1,13 @@
-//! A batch seen through its bytes.
+//! A zero-copy view of a record batch.
 
 use bytes::Bytes;
 
 use super::{BatchError, BatchHeader, HEADER_BYTES, RecordIter};
 
-/// Bytes before the part that the checksum covers.
+/// The position of the first byte that the CRC covers.
 const CRC_COVERS_FROM: usize = 21;
 
-/// One whole batch: its bytes, shared, and its header, parsed.
+/// One complete batch: its shared bytes and its parsed header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchView {
     header: BatchHeader,
@@ -15,7 +15,7 @@ pub struct BatchView {
 }
 
 impl BatchView {
-    /// Looks at bytes that hold exactly one batch. Does not compute the checksum.
+    /// Parses the header of `bytes`, which must hold exactly one batch. Does not verify the CRC.
     pub fn parse(bytes: Bytes) -> Result<BatchView, BatchError> {
         let header = BatchHeader::parse(&bytes)?;
         match header.size_bytes() {
@@ -25,22 +25,21 @@ impl BatchView {
         }
     }
 
-    /// The header's fields.
     pub const fn header(&self) -> &BatchHeader {
         &self.header
     }
 
-    /// All bytes of the batch.
+    /// Returns the bytes of the batch, including its header.
     pub const fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// All bytes of the batch, without the view.
+    /// Converts the view into the bytes of the batch, including its header.
     pub fn into_bytes(self) -> Bytes {
         self.bytes
     }
 
-    /// Compares the checksum with the bytes.
+    /// Verifies the CRC in the header against the batch's content.
     pub fn verify_checksum(&self) -> Result<(), BatchError> {
         let computed = checksum(&self.bytes);
         if computed == self.header.crc {
@@ -49,35 +48,35 @@ impl BatchView {
         Err(BatchError::Checksum { stored: self.header.crc, computed })
     }
 
-    /// Walks the records, decompressing them first where needed.
+    /// Returns an iterator over the records, decompressing them first if needed.
     pub fn records(&self) -> Result<RecordIter, BatchError> {
         RecordIter::new(&self.header, self.decompressed_payload()?)
     }
 
-    /// The record bytes behind the header as they came.
+    /// Returns the bytes after the header, which may be compressed.
     pub(super) fn payload(&self) -> &[u8] {
         self.bytes.get(HEADER_BYTES..).unwrap_or_default()
     }
 
-    /// The record bytes behind the header, decompressed within bounds.
+    /// Returns the bytes after the header, decompressed. Fails if they exceed the size limit.
     pub(super) fn decompressed_payload(&self) -> Result<Bytes, BatchError> {
         let payload = self.bytes.slice(HEADER_BYTES.min(self.bytes.len())..);
         self.header.attributes.compression()?.decompress(&payload)
     }
 }
 
-/// The checksum over a whole batch's bytes: CRC32C from the attributes on.
+/// Computes the CRC32C of a batch, from the attributes to the end.
 pub(super) fn checksum(batch: &[u8]) -> u32 {
     let checked = batch.get(CRC_COVERS_FROM..).unwrap_or_default();
     crc32c::crc32c(checked)
 }
 
-/// Cuts a records field into its batches.
+/// Splits a records field into its batches.
 pub fn split_batches(records: Bytes) -> SplitBatches {
     SplitBatches { rest: records }
 }
 
-/// The batches of a records field. After an error it ends.
+/// An iterator over the batches of a records field. It ends after the first error.
 #[derive(Clone, Debug)]
 pub struct SplitBatches {
     rest: Bytes,

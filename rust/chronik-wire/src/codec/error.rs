@@ -1,125 +1,87 @@
-//! What can be wrong with bytes, and with values that have no bytes.
+//! The errors of decoding and encoding.
 
 use thiserror::Error;
 
-/// Bytes that are not the message they claim to be.
+/// An error from decoding malformed input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("{at}: {kind}; the writer runs another version, or the bytes are damaged")]
 pub struct DecodeError {
-    /// Structure and field that was being read.
+    /// The structure and field that was being read.
     pub at: &'static str,
-    /// What is wrong there.
     pub kind: DecodeErrorKind,
 }
 
 impl DecodeError {
-    /// A value that no writer of this version writes.
+    /// Creates the error for a value that this release does not know, such as an unknown enum discriminant.
     pub fn unknown(at: &'static str, value: impl Into<u64>) -> DecodeError {
         DecodeError { at, kind: DecodeErrorKind::Unknown { value: value.into() } }
     }
 
-    /// Values that are sound one by one, and what is wrong with them together.
+    /// Creates the error for values that are valid individually but contradict each other.
     pub fn inconsistent(what: &'static str) -> DecodeError {
         DecodeError { at: "contradiction", kind: DecodeErrorKind::Inconsistent(what) }
     }
 }
 
-/// The ways in which bytes can be wrong.
+/// The cause of a [`DecodeError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum DecodeErrorKind {
-    /// The bytes end inside a value.
+    /// The input ends in the middle of a value.
     #[error("{needed} bytes needed, {remaining} left")]
-    Truncated {
-        /// Bytes the value takes.
-        needed: usize,
-        /// Bytes that are left.
-        remaining: usize,
-    },
-    /// An array claims more elements than the remaining bytes can hold.
+    Truncated { needed: usize, remaining: usize },
+    /// An array declares more elements than the remaining bytes can hold.
     #[error("array of {count} elements does not fit the {remaining} bytes left")]
-    ArrayTooLong {
-        /// Elements claimed.
-        count: usize,
-        /// Bytes that are left.
-        remaining: usize,
-    },
-    /// A length below -1.
+    ArrayTooLong { count: usize, remaining: usize },
+    /// A length is below -1, the value that means null.
     #[error("negative length {length}")]
-    NegativeLength {
-        /// The length received.
-        length: i32,
-    },
-    /// Null where the version does not allow it.
+    NegativeLength { length: i32 },
+    /// A field is null, but is not nullable in this version.
     #[error("null is not allowed here")]
     UnexpectedNull,
-    /// A string that is no UTF-8.
     #[error("string is not UTF-8")]
     NotUtf8,
-    /// A variable-length integer beyond its type.
+    /// A varint does not fit its integer type.
     #[error("varint is longer than its type allows")]
     VarintOverflow,
-    /// More tagged fields than [`crate::limits::MAX_TAGGED_FIELDS`].
+    /// A structure has more than [`crate::limits::MAX_TAGGED_FIELDS`] tagged fields.
     #[error("{count} tagged fields are more than the allowed 1024")]
-    TooManyTaggedFields {
-        /// Tagged fields claimed.
-        count: u32,
-    },
-    /// The decoded form would take more memory than [`crate::limits`] allows for a frame of this size.
+    TooManyTaggedFields { count: u32 },
+    /// The decoded message would take more memory than [`crate::limits`] allows for a frame of this size.
     #[error("decoding would take {needed} bytes of memory, {allowed} are left for this frame")]
     TooMuchMemory {
-        /// Bytes asked for.
+        /// The size of the allocation, in bytes.
         needed: usize,
-        /// Bytes left of the frame's budget.
+        /// The remaining memory budget of the frame, in bytes.
         allowed: usize,
     },
-    /// Bytes after the end of the message, or of a tagged field.
+    /// Bytes remain after the end of the message or of a tagged field.
     #[error("{surplus} surplus bytes at the end")]
-    SurplusBytes {
-        /// How many.
-        surplus: usize,
-    },
-    /// A version without a known layout.
+    SurplusBytes { surplus: usize },
+    /// The message has no declaration for this version.
     #[error("version {version} is not supported")]
-    UnsupportedVersion {
-        /// The version asked for.
-        version: i16,
-    },
-    /// A kind, flag or number without meaning.
+    UnsupportedVersion { version: i16 },
+    /// An enum discriminant, flag or other code is unknown.
     #[error("{value} is unknown")]
-    Unknown {
-        /// The value found.
-        value: u64,
-    },
-    /// A number above its bound.
+    Unknown { value: u64 },
+    /// A number exceeds its maximum.
     #[error("{value} is above the bound of {max}")]
-    TooLarge {
-        /// The number found.
-        value: u64,
-        /// The largest that is read.
-        max: u64,
-    },
+    TooLarge { value: u64, max: u64 },
     /// Values that contradict each other.
     #[error("{0}")]
     Inconsistent(&'static str),
 }
 
-/// A value that has no encoding in the version asked for.
+/// An error from encoding a value that the requested version cannot represent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum EncodeError {
-    /// A version without a known layout.
+    /// The message has no declaration for this version.
     #[error("{message} has no version {version}")]
     UnsupportedVersion {
-        /// The message's name.
+        /// The name of the message.
         message: &'static str,
-        /// The version asked for.
         version: i16,
     },
-    /// A string, array, frame or message longer than it may be, or than its length field can say.
+    /// A string, array, frame or message exceeds its size limit or the range of its length field.
     #[error("length {length} is above the maximum of {max}; send less at a time")]
-    TooLong {
-        /// The length.
-        length: usize,
-        /// The largest length.
-        max: usize,
-    },
+    TooLong { length: usize, max: usize },
 }

@@ -1,6 +1,7 @@
-//! How each primitive type reads and writes itself.
+//! The encoding and decoding of each primitive field type.
 //!
-//! None of it is inlined: there would be a copy for each of some thousand fields.
+//! The non-generic functions are `#[inline(never)]` to keep the binary small. Otherwise every field of every
+//! message would get its own copy.
 
 use bytes::Bytes;
 
@@ -98,7 +99,7 @@ impl Field for TopicId {
     }
 }
 
-/// Turns null into an error, for fields that cannot be null.
+/// Returns an error if the value of a non-nullable field is null.
 fn require_non_null<T>(value: Option<T>, reader: &Reader) -> Result<T, DecodeError> {
     value.ok_or_else(|| reader.error(DecodeErrorKind::UnexpectedNull))
 }
@@ -229,7 +230,8 @@ impl<T: Nullable> Field for Option<T> {
         Ok(value)
     }
 
-    /// Where the version knows no null, `None` is written as the type's default, which is the empty value.
+    /// Writes the value. If the field is not nullable in this version, `None` is written as the type's
+    /// default, which is the empty value.
     fn write(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
         match self {
             Some(value) => value.write_non_null(writer, layout),

@@ -1,8 +1,8 @@
-//! The primitives of the Kafka protocol: how each field type looks on the wire, in the old and in the flexible
-//! encoding.
+//! The primitive types of the Kafka protocol, in the classic and in the flexible encoding (KIP-482).
 //!
-//! Owns [`Reader`] (bounded, zero-copy), [`Writer`] (a rope of pieces) and the two traits through which the `message!`
-//! declarations reach them. Must not know any message.
+//! This module provides [`Reader`], which is bounds-checked and zero-copy, [`Writer`], which produces a list
+//! of chunks, and the traits that the `message!` declarations implement. It must not depend on any specific
+//! message.
 
 mod error;
 mod fields;
@@ -17,58 +17,58 @@ pub use records::Records;
 pub use schema::{DefaultWriter, FieldSchema, Kind, Schema};
 pub use writer::{Writer, put_unsigned_varlong, put_varlong};
 
-/// For a message whose versions are all inflexible: `flexible NEVER..`.
+/// The first flexible version of a message that has none. Declarations write `flexible NEVER..`.
 pub const NEVER: i16 = i16::MAX;
 
-/// Which of a message's layouts is being read or written.
+/// The message version and encoding with which a value is read or written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
-    /// The message's version.
     pub version: i16,
-    /// Whether strings and arrays are compact and structures end in tagged fields.
+    /// Whether strings and arrays use compact lengths and structures end with tagged fields.
     pub flexible: bool,
-    /// Whether the field at hand may be null in this version.
+    /// Whether the current field may be null in this version.
     pub nullable: bool,
 }
 
 impl Layout {
-    /// The layout of `version`, for a message that is flexible from `flexible_from` on.
+    /// Returns the layout of `version` for a message whose first flexible version is `flexible_from`.
     pub const fn new(version: i16, flexible_from: i16) -> Self {
         Layout { version, flexible: version >= flexible_from, nullable: true }
     }
 
-    /// The same layout for a field whose null is allowed or refused.
+    /// Returns this layout with the nullability of the current field set.
     pub const fn with_nullable(self, nullable: bool) -> Self {
         Layout { nullable, ..self }
     }
 }
 
-/// A type that can stand in a message.
+/// A type that can be a field of a message.
 pub trait Field: Sized {
-    /// What `read` and `write` do, as data.
+    /// The wire type, for code that encodes and decodes by schema at run time.
     const KIND: Kind;
 
-    /// Bytes of the shortest encoding. An array of n elements cannot be shorter than n times this.
+    /// Returns the size in bytes of the shortest encoding. It bounds the number of array elements that the
+    /// remaining input can hold.
     fn min_encoded_len(layout: Layout) -> usize;
 
-    /// Reads one value. Allocates nothing before the length was checked against the bytes that are left.
+    /// Reads one value. Lengths are checked against the remaining input before memory is allocated.
     fn read(reader: &mut Reader, layout: Layout) -> Result<Self, DecodeError>;
 
     /// Appends one value.
     fn write(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError>;
 }
 
-/// A type whose encoding has room for null; gives `Option<Self>` its [`Field`].
+/// A type whose encoding can represent null. `Option<Self>` then implements [`Field`].
 pub trait Nullable: Field + Default {
-    /// Bytes of the shortest encoding, null included.
+    /// Returns the size in bytes of the shortest encoding, including that of null.
     fn min_nullable_len(layout: Layout) -> usize {
         Self::min_encoded_len(layout)
     }
 
-    /// Reads one value, `None` for null.
+    /// Reads one value. Returns `None` for null.
     fn read_nullable(reader: &mut Reader, layout: Layout) -> Result<Option<Self>, DecodeError>;
 
-    /// Appends a value that is there.
+    /// Appends a non-null value.
     fn write_non_null(&self, writer: &mut Writer, layout: Layout) -> Result<(), EncodeError> {
         self.write(writer, layout)
     }
@@ -77,16 +77,16 @@ pub trait Nullable: Field + Default {
     fn write_null(writer: &mut Writer, layout: Layout);
 }
 
-/// A whole request or response body.
+/// A top-level structure with its own versions, such as a request or response body.
 pub trait Message: Field + Clone + std::fmt::Debug + PartialEq + Default {
-    /// The structure's name, as Kafka's schema has it.
+    /// The name of the structure in Kafka's schema.
     const NAME: &'static str;
-    /// The versions whose layout is known.
+    /// The versions that can be encoded and decoded.
     const VERSIONS: std::ops::RangeInclusive<i16>;
     /// The first flexible version, or [`NEVER`].
     const FLEXIBLE_FROM: i16;
 
-    /// Reads the body. Leaves surplus bytes in the reader: the caller decides about them with [`Reader::finish`].
+    /// Reads the body. Trailing bytes stay in the reader; the caller can reject them with [`Reader::finish`].
     fn decode(reader: &mut Reader, version: i16) -> Result<Self, DecodeError> {
         if !Self::VERSIONS.contains(&version) {
             return Err(DecodeError {
@@ -97,7 +97,7 @@ pub trait Message: Field + Clone + std::fmt::Debug + PartialEq + Default {
         Self::read(reader, Layout::new(version, Self::FLEXIBLE_FROM))
     }
 
-    /// Appends the body. A field the version does not have is left out, whatever its value.
+    /// Appends the body. Fields that do not exist in `version` are omitted, even if they are set.
     fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError> {
         if !Self::VERSIONS.contains(&version) {
             return Err(EncodeError::UnsupportedVersion { message: Self::NAME, version });

@@ -1,21 +1,22 @@
-//! The bounded reader: every length is checked against the bytes that are left before anything is allocated. Kafka's
-//! messages are read with it, and so is what nodes write for themselves and for each other.
+//! A bounds-checked reader for untrusted input. It decodes Kafka messages as well as chronik's own disk and
+//! peer formats.
 //!
-//! Owns the unread rest of one frame and the frame's memory budget. Byte fields come out as slices that share the
-//! frame's buffer. Must not trust any number it reads.
+//! Every length is checked against the remaining input before memory is allocated, and arrays are charged to
+//! a memory budget that is proportional to the size of the frame. Byte fields are returned as slices that
+//! share the frame's buffer.
 
 use bytes::{Buf, Bytes};
 
 use super::{DecodeError, DecodeErrorKind};
 use crate::limits::{DECODE_BYTES_FLOOR, DECODE_BYTES_PER_FRAME_BYTE, MAX_TAGGED_FIELDS};
 
-/// Reads one frame from front to back.
+/// Reads one frame sequentially.
 #[derive(Debug, Clone)]
 pub struct Reader {
     rest: Bytes,
-    /// Bytes of memory that decoded arrays and strings may still take.
+    /// The remaining bytes of memory that decoded arrays may allocate.
     budget: usize,
-    /// Structure and field being read, for error texts.
+    /// The structure and field being read, for error messages.
     at: &'static str,
 }
 
@@ -32,29 +33,29 @@ macro_rules! fixed_width {
 }
 
 impl Reader {
-    /// A reader over a frame, with the memory budget of a frame of this size.
+    /// Creates a reader whose memory budget is derived from the size of `frame`.
     pub fn new(frame: Bytes) -> Self {
         let budget =
             frame.len().saturating_mul(DECODE_BYTES_PER_FRAME_BYTE).saturating_add(DECODE_BYTES_FLOOR);
         Reader { rest: frame, budget, at: "frame" }
     }
 
-    /// Bytes not read yet.
+    /// Returns the number of unread bytes.
     pub fn remaining(&self) -> usize {
         self.rest.len()
     }
 
-    /// Names the structure and field read next, for error texts.
+    /// Sets the structure and field name that subsequent errors report.
     pub fn set_context(&mut self, at: &'static str) {
         self.at = at;
     }
 
-    /// An error at the present field.
+    /// Creates an error for the field being read.
     pub fn error(&self, kind: DecodeErrorKind) -> DecodeError {
         DecodeError { at: self.at, kind }
     }
 
-    /// Fails if bytes are left: a message must fill its frame.
+    /// Returns an error if unread bytes remain.
     pub fn finish(&self) -> Result<(), DecodeError> {
         match self.rest.len() {
             0 => Ok(()),
@@ -79,7 +80,7 @@ impl Reader {
         read_i64 -> i64, try_get_i64;
         /// Reads an unsigned 64-bit integer.
         read_u64 -> u64, try_get_u64;
-        /// Reads a 128-bit integer, the form of a UUID.
+        /// Reads a 128-bit integer, which is how UUIDs are encoded.
         read_u128 -> u128, try_get_u128;
         /// Reads a 64-bit floating point number.
         read_f64 -> f64, try_get_f64;
@@ -95,13 +96,13 @@ impl Reader {
         self.read_varint_with_width(u64::BITS)
     }
 
-    /// Reads a signed varint of up to 64 bits, which is small in either direction.
+    /// Reads a zigzag-encoded varint of up to 64 bits.
     pub fn read_varlong(&mut self) -> Result<i64, DecodeError> {
         let value = self.read_unsigned_varlong()?;
         Ok((value >> 1) as i64 ^ -((value & 1) as i64))
     }
 
-    /// Reads an unsigned varint of at most `max`.
+    /// Reads an unsigned varint, and fails if it exceeds `max`.
     pub fn read_bounded(&mut self, max: usize) -> Result<usize, DecodeError> {
         let (value, max) = (self.read_unsigned_varlong()?, max as u64);
         if value > max {
@@ -110,8 +111,8 @@ impl Reader {
         Ok(value as usize)
     }
 
-    /// Reads the number of elements that follow, as an unsigned varint: at most `max`, and no more than the bytes left
-    /// can hold if each takes at least `min_element_bytes`.
+    /// Reads an element count, encoded as an unsigned varint. Fails if it exceeds `max`, or if the remaining
+    /// input cannot hold that many elements of `min_element_bytes` each.
     pub fn read_count(&mut self, max: usize, min_element_bytes: usize) -> Result<usize, DecodeError> {
         let count = self.read_bounded(max)?;
         self.check_count(count, min_element_bytes)?;
@@ -136,7 +137,8 @@ impl Reader {
         Ok(text)
     }
 
-    /// Reads the length of a string: 16 bits, or a varint of length + 1. `None` is null.
+    /// Reads the length of a string: 16 bits, or in flexible versions a varint of length + 1. Returns `None`
+    /// for null.
     pub fn read_string_length(&mut self, flexible: bool) -> Result<Option<usize>, DecodeError> {
         if flexible {
             return self.read_compact_length();
@@ -145,7 +147,8 @@ impl Reader {
         self.check_length(i32::from(length))
     }
 
-    /// Reads the length of an array or byte string: 32 bits, or a varint of length + 1. `None` is null.
+    /// Reads the length of an array or byte string: 32 bits, or in flexible versions a varint of length + 1.
+    /// Returns `None` for null.
     #[inline(never)]
     pub fn read_length(&mut self, flexible: bool) -> Result<Option<usize>, DecodeError> {
         if flexible {
@@ -155,9 +158,9 @@ impl Reader {
         self.check_length(length)
     }
 
-    /// Makes room for `count` elements, after checking that the bytes left can hold them (`min_element_bytes` bytes each) and
-    /// that the frame's memory budget pays for them. The capacity given out therefore depends on bytes received, not
-    /// on a number claimed.
+    /// Allocates an empty vector with capacity for `count` elements. Fails if the remaining input cannot hold
+    /// that many elements of `min_element_bytes` each, or if they exceed the memory budget. The allocation is
+    /// therefore bounded by the bytes received, not by the declared count.
     pub fn allocate_array<T>(
         &mut self,
         count: usize,
@@ -167,10 +170,11 @@ impl Reader {
         Ok(Vec::with_capacity(count))
     }
 
-    /// Reads the tagged fields at the end of a flexible structure. `field` gets each tag with a reader over its bytes
-    /// and says whether it knows the tag; unknown ones are skipped, known ones must be read to their end.
+    /// Reads the tagged fields at the end of a flexible structure. Calls `field` with each tag and a reader
+    /// over its content. `field` returns true for a known tag, which it must read completely; unknown tags
+    /// are skipped.
     ///
-    /// `dyn`, or every structure of the protocol would have a copy of this loop.
+    /// The callback is `dyn` so that this loop is not instantiated for every structure of the protocol.
     #[inline(never)]
     pub fn read_tagged_fields(
         &mut self,
@@ -192,7 +196,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Checks that the bytes left can hold `count` elements of at least `min_element_bytes` bytes each.
+    /// Checks that the remaining input can hold `count` elements of at least `min_element_bytes` each.
     pub fn check_count(&self, count: usize, min_element_bytes: usize) -> Result<(), DecodeError> {
         let remaining = self.rest.len();
         if count > remaining / min_element_bytes.max(1) {
@@ -201,7 +205,8 @@ impl Reader {
         Ok(())
     }
 
-    /// The checks of [`Reader::allocate_array`], which are the same for elements of every type.
+    /// Performs the checks of [`Reader::allocate_array`] and deducts the array from the budget. It is not
+    /// generic, so that all element types share one copy.
     #[inline(never)]
     fn charge_memory_budget(
         &mut self,
@@ -226,7 +231,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Seven bits a byte, the lowest first; the last byte has room for what is left of `bits`.
+    /// Reads an unsigned varint: seven bits per byte, least significant first. Fails if the value needs more
+    /// than `bits` bits.
     #[inline]
     fn read_varint_with_width(&mut self, bits: u32) -> Result<u64, DecodeError> {
         let mut value = 0;

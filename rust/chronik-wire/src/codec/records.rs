@@ -1,4 +1,4 @@
-//! The records of one partition in a Fetch response: pieces that are shared, not joined.
+//! The records field of a fetch response, held as shared chunks so that batches need not be concatenated.
 
 use std::fmt;
 
@@ -6,8 +6,8 @@ use bytes::{Bytes, BytesMut};
 
 use super::{DecodeError, EncodeError, Field, Kind, Layout, Reader, Writer};
 
-/// Record batches as a rope. Cloning copies no record bytes. Encoded as empty, never as null, when nothing is in it:
-/// null records crash clients.
+/// Record batches as a list of shared chunks. Cloning does not copy record data. An empty list is encoded
+/// with length 0 rather than as null, because null records crash some clients.
 #[derive(Clone, Default)]
 pub struct Records {
     chunks: Vec<Bytes>,
@@ -15,10 +15,9 @@ pub struct Records {
 }
 
 impl Records {
-    /// No records.
     pub const EMPTY: Records = Records { chunks: Vec::new(), byte_count: 0 };
 
-    /// Appends whole batches. Empty pieces are dropped.
+    /// Appends a chunk of complete batches. An empty chunk is ignored.
     pub fn push(&mut self, chunk: Bytes) {
         if !chunk.is_empty() {
             self.byte_count += chunk.len();
@@ -26,22 +25,21 @@ impl Records {
         }
     }
 
-    /// Bytes in all pieces together.
+    /// Returns the total size in bytes.
     pub fn len(&self) -> usize {
         self.byte_count
     }
 
-    /// Whether there are no bytes.
     pub fn is_empty(&self) -> bool {
         self.byte_count == 0
     }
 
-    /// The pieces in order.
+    /// Returns the chunks in order.
     pub fn chunks(&self) -> &[Bytes] {
         &self.chunks
     }
 
-    /// All bytes in one piece; copies only when there are several.
+    /// Returns the records as one contiguous buffer. Copies only if there are several chunks.
     pub fn to_bytes(&self) -> Bytes {
         if let [only] = self.chunks.as_slice() {
             return only.clone();
@@ -73,7 +71,7 @@ impl FromIterator<Bytes> for Records {
 }
 
 impl PartialEq for Records {
-    /// Equal bytes, however they are cut into pieces.
+    /// Compares the bytes, ignoring chunk boundaries.
     fn eq(&self, other: &Self) -> bool {
         fn bytes(records: &Records) -> impl Iterator<Item = &u8> {
             records.chunks.iter().flatten()

@@ -1,6 +1,8 @@
-//! The writer: a list of pieces, so that record bytes leave by vectored write without having been copied.
+//! Encodes messages into a list of chunks, so that record data can be sent with a vectored write without
+//! being copied.
 //!
-//! Small fields gather in one buffer; byte strings of [`ZERO_COPY_MIN_BYTES`] and more are appended as shared handles.
+//! Small fields are copied into a common buffer. Byte strings of at least [`ZERO_COPY_MIN_BYTES`] become
+//! chunks of their own that share the caller's memory.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -10,18 +12,18 @@ use crate::limits::{SMALL_MESSAGE_BYTES, ZERO_COPY_MIN_BYTES};
 
 const LENGTH_PREFIX_BYTES: usize = 4;
 
-/// Writes one message, or one frame, from front to back.
+/// Writes one message or one frame sequentially.
 #[derive(Debug, Default)]
 pub struct Writer {
-    /// Finished pieces. While `head` is set, the first is a placeholder for it.
+    /// The finished chunks. While `head` is set, the first element is a placeholder for it.
     chunks: Vec<Bytes>,
-    /// Bytes in `chunks` and `head`.
+    /// The total size of `chunks` and `head`.
     finished_bytes: usize,
-    /// Small fields since the last shared piece.
+    /// The small fields written since the last shared chunk.
     tail: BytesMut,
-    /// Whether the first four bytes are a frame length that is filled in at the end.
+    /// Whether the output starts with a 4-byte frame length, which `finish_frame` fills in.
     framed: bool,
-    /// The first small piece of a frame, kept writable for its length.
+    /// The first chunk of a frame, kept mutable so that the frame length can be filled in.
     head: Option<BytesMut>,
     first_error: ErrorCode,
 }
@@ -36,24 +38,24 @@ macro_rules! fixed_width {
 }
 
 impl Writer {
-    /// A writer for bytes without a frame around them.
+    /// Creates a writer without a frame length prefix.
     pub fn new() -> Self {
         Writer::default()
     }
 
-    /// A writer that need not grow until it holds so many small fields.
+    /// Creates a writer with `bytes` of capacity for small fields.
     pub fn with_capacity(bytes: usize) -> Self {
         Writer { tail: BytesMut::with_capacity(bytes), ..Writer::default() }
     }
 
-    /// A writer whose pieces begin with a 4-byte frame length.
+    /// Creates a writer whose output starts with a 4-byte frame length.
     pub fn framed() -> Self {
         let mut writer = Writer { framed: true, ..Writer::with_capacity(SMALL_MESSAGE_BYTES) };
         writer.tail.put_bytes(0, LENGTH_PREFIX_BYTES);
         writer
     }
 
-    /// Bytes written, a frame's length field included.
+    /// Returns the number of bytes written, including the frame length prefix.
     pub fn len(&self) -> usize {
         self.finished_bytes + self.tail.len()
     }
@@ -63,7 +65,7 @@ impl Writer {
         self.len() == 0
     }
 
-    /// Appends an error code.
+    /// Appends an error code, and remembers it if it is the first error in the message.
     pub fn put_error_code(&mut self, code: ErrorCode) {
         if !self.first_error.is_error() {
             self.first_error = code;
@@ -71,7 +73,8 @@ impl Writer {
         self.put_i16(code.0);
     }
 
-    /// The first error among the codes written, however deep in the message it stood; NONE without one.
+    /// Returns the first error code other than NONE that was written at any nesting level, or NONE. Tagged
+    /// fields are not considered.
     pub fn first_error(&self) -> ErrorCode {
         self.first_error
     }
@@ -91,7 +94,7 @@ impl Writer {
         put_u32(u32);
         /// Appends a 64-bit integer.
         put_i64(i64);
-        /// Appends a 128-bit integer, the form of a UUID.
+        /// Appends a 128-bit integer, which is how UUIDs are encoded.
         put_u128(u128);
         /// Appends a 64-bit floating point number.
         put_f64(f64);
@@ -102,7 +105,7 @@ impl Writer {
         self.tail.put_slice(bytes);
     }
 
-    /// Appends bytes, sharing them from [`ZERO_COPY_MIN_BYTES`] on.
+    /// Appends bytes. They are shared instead of copied if there are at least [`ZERO_COPY_MIN_BYTES`].
     pub fn put_bytes(&mut self, bytes: &Bytes) {
         if bytes.len() < ZERO_COPY_MIN_BYTES {
             self.tail.put_slice(bytes);
@@ -119,7 +122,7 @@ impl Writer {
         put_unsigned_varlong(&mut self.tail, value.into());
     }
 
-    /// Appends the length of a string that is there: 16 bits, or a varint of length + 1.
+    /// Appends the length of a non-null string: 16 bits, or in flexible versions a varint of length + 1.
     pub fn put_string_length(&mut self, length: usize, flexible: bool) -> Result<(), EncodeError> {
         if flexible {
             return self.put_compact_length(length);
@@ -130,7 +133,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Appends the length of an array or byte string that is there: 32 bits, or a varint of length + 1.
+    /// Appends the length of a non-null array or byte string: 32 bits, or in flexible versions a varint of
+    /// length + 1.
     #[inline(never)]
     pub fn put_length(&mut self, length: usize, flexible: bool) -> Result<(), EncodeError> {
         if flexible {
@@ -140,7 +144,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Appends one tagged field: tag, size and what `content` writes.
+    /// Appends one tagged field: the tag, the size, and the bytes that `content` writes.
     pub fn put_tagged(
         &mut self,
         tag: u32,
@@ -156,13 +160,13 @@ impl Writer {
         Ok(())
     }
 
-    /// The pieces of a writer made by [`Writer::new`].
+    /// Returns the chunks. The writer must not have a frame length prefix.
     pub fn finish(mut self) -> Vec<Bytes> {
         self.close_tail();
         self.chunks
     }
 
-    /// The pieces of a writer made by [`Writer::framed`], with the frame's length filled in.
+    /// Fills in the frame length and returns the chunks. The writer must come from [`Writer::framed`].
     pub fn finish_frame(mut self) -> Result<Vec<Bytes>, EncodeError> {
         let length = i32_length(self.len().saturating_sub(LENGTH_PREFIX_BYTES))?;
         self.close_tail();
@@ -204,7 +208,7 @@ pub fn put_unsigned_varlong(out: &mut impl BufMut, mut value: u64) {
     out.put_u8(value as u8);
 }
 
-/// Appends a signed varint, which is small in either direction.
+/// Appends a zigzag-encoded varint.
 pub fn put_varlong(out: &mut BytesMut, value: i64) {
     put_unsigned_varlong(out, ((value << 1) ^ (value >> 63)) as u64);
 }

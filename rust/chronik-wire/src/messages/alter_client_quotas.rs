@@ -1,58 +1,46 @@
-//! AlterClientQuotas (key 49), versions 0-1: sets and removes quotas of clients. Versions: 1 flexible.
+//! AlterClientQuotas (key 49) sets and removes client quotas.
 
 use crate::error_code::ErrorCode;
 use crate::error_response::ErrorResponse;
 
 message! {
-    /// Asks to change quotas.
     pub struct AlterClientQuotasRequest [0..=1, flexible 1..] {
-        /// The quotas by entity.
         entries: Vec<EntryData> [0..],
-        /// Whether only to check the request.
+        /// If true, the request is validated but not applied.
         validate_only: bool [0..],
     }
 
-    /// The changes for one entity.
+    /// The quota changes for one entity.
     pub struct EntryData {
-        /// What the quotas are for.
         entity: Vec<EntityData> [0..],
-        /// The changes.
         ops: Vec<OpData> [0..],
     }
 
-    /// A part of an entity.
+    /// One component of a quota entity, such as the user of a user and client id pair.
     pub struct EntityData {
         /// `user`, `client-id` or `ip`.
         entity_type: String [0..],
-        /// The entity's name; null for the default.
+        /// Null for the default entity of this type.
         entity_name: Option<String> [0..],
     }
 
-    /// One change.
+    /// A change to one quota.
     pub struct OpData {
-        /// The quota's name.
+        /// The name of the quota, such as `producer_byte_rate`.
         key: String [0..],
-        /// What the quota shall allow.
+        /// The new limit. Ignored if `remove` is set.
         value: f64 [0..],
-        /// Whether to remove the quota.
         remove: bool [0..],
     }
 
-    /// What became of the changes.
     pub struct AlterClientQuotasResponse [0..=1, flexible 1..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [0..],
-        /// One result per entity.
         entries: Vec<EntryResult> [0..],
     }
 
-    /// What became of one entity.
     pub struct EntryResult {
-        /// An error of this entity.
         error_code: ErrorCode [0..],
-        /// The error in words.
         error_message: Option<String> [0..],
-        /// What the quotas are for.
         entity: Vec<EntityData> [0..],
     }
 }

@@ -1,4 +1,6 @@
-//! ConsumerGroupDescribe (key 69), versions 0-1: KIP-848 groups with their members. Versions: 1 types of members.
+//! ConsumerGroupDescribe (key 69) describes consumer groups (KIP-848) and their members.
+//!
+//! Version 1 adds the member type.
 
 use super::common::OPERATIONS_UNKNOWN;
 use crate::error_code::ErrorCode;
@@ -6,83 +8,56 @@ use crate::error_response::ErrorResponse;
 use crate::types::TopicId;
 
 message! {
-    /// Asks about groups.
     pub struct ConsumerGroupDescribeRequest [0..=1, flexible 0..] {
-        /// The groups asked about.
         group_ids: Vec<String> [0..],
-        /// Whether to say what the client may do.
         include_authorized_operations: bool [0..],
     }
 
-    /// The groups.
     pub struct ConsumerGroupDescribeResponse [0..=1, flexible 0..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [0..],
-        /// One result per group.
         groups: Vec<DescribedGroup> [0..],
     }
 
-    /// One group.
     pub struct DescribedGroup {
-        /// An error of this group.
         error_code: ErrorCode [0..],
-        /// The error in words.
         error_message: Option<String> [0..],
-        /// The group.
         group_id: String [0..],
-        /// Kafka's name of the group's state.
+        /// The name of the state, such as `Stable` or `Empty`.
         group_state: String [0..],
-        /// The group's epoch.
         group_epoch: i32 [0..],
-        /// The epoch of the target assignment.
+        /// The group epoch for which the target assignment was computed.
         assignment_epoch: i32 [0..],
-        /// The assignor in use.
         assignor_name: String [0..],
-        /// The members.
         members: Vec<Member> [0..],
-        /// The operations the client may do on the group, as a bit field.
+        /// A bit field of the ACL operations that the client is allowed on the group.
         authorized_operations: i32 [0..] = OPERATIONS_UNKNOWN,
     }
 
-    /// One member.
     pub struct Member {
-        /// The member's id.
         member_id: String [0..],
-        /// The name of a static member, or null.
+        /// The `group.instance.id` of a static member, or null.
         instance_id: Option<String> [0..],
-        /// The member's rack, or null.
         rack_id: Option<String> [0..],
-        /// The member's epoch.
         member_epoch: i32 [0..],
-        /// The client's id.
         client_id: String [0..],
-        /// The client's address.
         client_host: String [0..],
-        /// The topics subscribed to.
         subscribed_topic_names: Vec<String> [0..],
-        /// The regular expression subscribed to, or null.
         subscribed_topic_regex: Option<String> [0..],
-        /// What the member has.
+        /// The member's current assignment.
         assignment: Assignment [0..],
-        /// What the member shall have.
+        /// The assignment that the member is converging to.
         target_assignment: Assignment [0..],
-        /// -1 unknown, 0 classic, 1 consumer.
+        /// The member's protocol: -1 = unknown, 0 = classic, 1 = consumer.
         member_type: i8 [1..] = -1,
     }
 
-    /// Partitions given to a member.
     pub struct Assignment {
-        /// The partitions.
         topic_partitions: Vec<TopicPartitions> [0..],
     }
 
-    /// Partitions of one topic.
     pub struct TopicPartitions {
-        /// The topic's id.
         topic_id: TopicId [0..],
-        /// The topic's name.
         topic_name: String [0..],
-        /// The partitions' numbers.
         partitions: Vec<i32> [0..],
     }
 }

@@ -1,55 +1,47 @@
-//! What consumers of a classic group put into the opaque bytes of JoinGroup and SyncGroup, versions 0-3: their
-//! subscription and their assignment, each behind its version as a 16-bit number. Versions: 1 owned partitions · 2
-//! generation · 3 rack.
+//! The consumer protocol of classic groups: the subscription and assignment that consumers embed in the
+//! opaque bytes of JoinGroup and SyncGroup. Each is prefixed with its 16-bit version.
 //!
-//! These are no requests. The coordinator reads them where it must know what a consumer wants or owns, and bytes it
-//! cannot read are the members' own affair.
+//! Version 1 adds the owned partitions, version 2 the generation and version 3 the rack.
+//!
+//! These structures are not requests. The coordinator decodes them only when it needs a consumer's
+//! subscription or owned partitions. Other group protocols may use any encoding.
 
 use bytes::Bytes;
 
 use crate::codec::{DecodeError, EncodeError, Message, NEVER, Reader, Writer};
 
 message! {
-    /// What a consumer wishes to read.
     pub struct ConsumerProtocolSubscription [0..=3, flexible NEVER..] {
-        /// The topics' names.
         topics: Vec<String> [0..],
-        /// Whatever the assignor wishes to know.
+        /// Data for the client-side assignor, opaque to the broker.
         user_data: Option<Bytes> [0..],
-        /// The partitions the consumer holds.
         owned_partitions: Vec<TopicPartition> [1..],
-        /// The generation in which it got them, or -1.
+        /// The generation in which `owned_partitions` were assigned, or -1.
         generation_id: i32 [2..] = -1,
-        /// The consumer's rack, or null.
         rack_id: Option<String> [3..],
     }
 
-    /// The partitions of one topic.
     pub struct TopicPartition {
-        /// The topic's name.
         topic: String [0..],
-        /// The partitions' numbers.
         partitions: Vec<i32> [0..],
     }
 
-    /// What a consumer was given.
     pub struct ConsumerProtocolAssignment [0..=3, flexible NEVER..] {
-        /// The partitions.
         assigned_partitions: Vec<TopicPartition> [0..],
-        /// Whatever the assignor wishes to say.
+        /// Data from the client-side assignor, opaque to the broker.
         user_data: Option<Bytes> [0..],
     }
 }
 
-/// Reads the version and what follows. A version from the future is read as the newest known one, as Kafka does: new
-/// fields only ever come at the end.
+/// Decodes a version-prefixed structure. An unknown higher version is decoded as the latest known one, as in
+/// Kafka, because new fields are only ever appended.
 pub fn read_versioned<M: Message>(bytes: Bytes) -> Result<M, DecodeError> {
     let mut reader = Reader::new(bytes);
     let version = reader.read_i16()?.min(*M::VERSIONS.end());
     M::decode(&mut reader, version)
 }
 
-/// The version and what follows.
+/// Encodes a structure with its version prefix.
 pub fn write_versioned<M: Message>(message: &M, version: i16) -> Result<Bytes, EncodeError> {
     let mut writer = Writer::new();
     writer.put_i16(version);

@@ -1,4 +1,6 @@
-//! CreateDelegationToken (key 38), versions 1-3: makes a token to log in by. Versions: 2 flexible · 3 for others.
+//! CreateDelegationToken (key 38) creates a delegation token with which clients can authenticate (KIP-48).
+//!
+//! Version 3 allows creating a token for another owner.
 
 use bytes::Bytes;
 
@@ -6,49 +8,40 @@ use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    /// Asks for a token.
     pub struct CreateDelegationTokenRequest [1..=3, flexible 2..] {
-        /// The type of its owner.
         owner_principal_type: Option<String> [3..],
-        /// The name of its owner; null or empty for whoever asks.
+        /// Null or empty makes the requesting principal the owner.
         owner_principal_name: Option<String> [3..],
-        /// Who else may renew it.
+        /// The principals that may renew the token in addition to its owner.
         renewers: Vec<CreatableRenewers> [1..],
-        /// How long it can be renewed, in milliseconds; -1 for as long as the broker allows.
+        /// The lifetime up to which the token can be renewed, or -1 for the broker's maximum.
         max_lifetime_ms: i64 [1..],
     }
 
-    /// Somebody who may renew the token.
     pub struct CreatableRenewers {
-        /// The type, which is `User`.
+        /// `User` is the only supported type.
         principal_type: String [1..],
-        /// The name.
         principal_name: String [1..],
     }
 
-    /// The token.
     pub struct CreateDelegationTokenResponse [1..=3, flexible 2..] {
-        /// An error of the request.
         error_code: ErrorCode [1..],
-        /// The type of its owner.
+        /// The principal type of the token's owner.
         principal_type: String [1..],
-        /// The name of its owner.
+        /// The principal name of the token's owner.
         principal_name: String [1..],
-        /// The type of who asked for it.
         token_requester_principal_type: String [3..],
-        /// The name of who asked for it.
         token_requester_principal_name: String [3..],
-        /// When it was made.
+        /// In milliseconds since the Unix epoch.
         issue_timestamp_ms: i64 [1..],
-        /// When it expires unless it is renewed.
+        /// When the token expires unless it is renewed, in milliseconds since the Unix epoch.
         expiry_timestamp_ms: i64 [1..],
-        /// When it expires at the latest.
+        /// The time beyond which the token cannot be renewed, in milliseconds since the Unix epoch.
         max_timestamp_ms: i64 [1..],
-        /// Its id, the user name of a login.
+        /// The user name with which a client authenticates.
         token_id: String [1..],
-        /// Its secret; in base64 the password of a login.
+        /// The token's secret. Encoded in base64, it is the password with which a client authenticates.
         hmac: Bytes [1..],
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [1..],
     }
 }

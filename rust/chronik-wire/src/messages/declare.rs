@@ -1,23 +1,22 @@
-//! The `message!` declaration: a structure's fields as Kafka's schema states them, from which the Rust structure, its
-//! default, both directions of its codec and its [`Schema`](crate::codec::Schema) follow.
+//! The `message!` macro. From a declaration that mirrors Kafka's schema, it generates the Rust structure, its
+//! `Default`, its encoder and decoder, and its [`Schema`](crate::codec::Schema).
 //!
 //! ```text
 //! message! {
-//!     /// Asks for offsets.
-//!     pub struct ListOffsetsRequest [1..=11, flexible 6..] {     // a body: its versions
-//!         /// The broker that asks, or -1 for a client.
-//!         replica_id: i32 [1..] = -1,                            // present in these versions; default
-//!         /// What to look up.
+//!     pub struct ListOffsetsRequest [1..=11, flexible 6..] {     // a top-level message states its versions
+//!         /// The node id of a follower, or -1 for a client.
+//!         replica_id: i32 [1..] = -1,                            // the field's versions and default
 //!         topics: Vec<ListOffsetsTopic> [1..],
 //!     }
-//!     /// One topic.
-//!     pub struct ListOffsetsTopic { ... }                        // a part: versions of the body around it
+//!     pub struct ListOffsetsTopic { ... }                        // a nested structure uses the message's version
 //! }
 //! ```
 //!
-//! In the brackets of a field stand its versions, then `nullable RANGE` if an `Option` is not nullable in all of them,
-//! then `tag N` for a tagged field. A field absent from a version keeps its default when read and is left out when
-//! written; so is a tagged field that has its default.
+//! The brackets after a field's type hold the versions in which the field exists. They may be followed by
+//! `nullable RANGE`, if an `Option` is nullable in only some versions, or by `tag N` for a tagged field.
+//!
+//! A field that does not exist in a version is not written, and keeps its default when decoding. A tagged
+//! field is also omitted if it has its default value.
 
 macro_rules! message {
     ($(
@@ -200,7 +199,7 @@ macro_rules! message {
     (@layout $layout:ident, $nullable:expr) => { $layout.with_nullable(($nullable).contains(&$layout.version)) };
 }
 
-/// Gives a structure the form that may be null: one byte, -1 for null and 1 before the structure.
+/// Makes a structure nullable. The encoding is one marker byte: -1 for null, or 1 followed by the structure.
 macro_rules! nullable_struct {
     ($name:ident) => {
         impl $crate::codec::Nullable for $name {

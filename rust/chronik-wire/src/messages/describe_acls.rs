@@ -1,60 +1,52 @@
-//! DescribeAcls (key 29), versions 1-3: access control entries. Versions: 2 flexible · 3 user resources.
+//! DescribeAcls (key 29) lists the ACLs that match a filter.
+//!
+//! Version 3 adds the user resource type.
 
 use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    /// Asks for entries that match.
     pub struct DescribeAclsRequest [1..=3, flexible 2..] {
-        /// The kind of resource: 1 for any.
+        /// A resource type, or 1 to match any type.
         resource_type_filter: i8 [1..],
-        /// The resource's name; null for any.
+        /// Null matches any name.
         resource_name_filter: Option<String> [1..],
-        /// The kind of name: 1 any, 2 all that match the name, 3 literal, 4 prefix.
+        /// 1 = any pattern type, 2 = every pattern that applies to the name, 3 = literal, 4 = prefixed.
         pattern_type_filter: i8 [1..] = 3,
-        /// The principal; null for any.
+        /// Null matches any principal.
         principal_filter: Option<String> [1..],
-        /// The host; null for any.
+        /// Null matches any host.
         host_filter: Option<String> [1..],
-        /// The operation: 1 for any.
+        /// An ACL operation code, or 1 to match any operation.
         operation: i8 [1..],
-        /// The kind of permission: 1 any, 2 deny, 3 allow.
+        /// 1 = any, 2 = deny, 3 = allow.
         permission_type: i8 [1..],
     }
 
-    /// The entries.
     pub struct DescribeAclsResponse [1..=3, flexible 2..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [1..],
-        /// An error, or 0.
         error_code: ErrorCode [1..],
-        /// The error in words.
         error_message: Option<String> [1..],
-        /// The resources that have entries.
         resources: Vec<DescribeAclsResource> [1..],
     }
 
-    /// The entries of one resource.
     pub struct DescribeAclsResource {
-        /// 2 topic, 3 group, 4 cluster, 5 transactional id, 6 delegation token, 7 user.
+        /// 2 = topic, 3 = group, 4 = cluster, 5 = transactional id, 6 = delegation token, 7 = user.
         resource_type: i8 [1..],
-        /// The resource's name.
         resource_name: String [1..],
-        /// The kind of name: 3 literal, 4 prefix.
+        /// 3 = literal, 4 = prefixed.
         pattern_type: i8 [1..] = 3,
-        /// The entries.
         acls: Vec<AclDescription> [1..],
     }
 
-    /// One entry.
     pub struct AclDescription {
-        /// The principal, as `User:name`.
+        /// In the form `User:name`.
         principal: String [1..],
-        /// The host; `*` for any.
+        /// The client address, or `*` for any host.
         host: String [1..],
-        /// The operation.
+        /// Kafka's ACL operation code, such as 2 = all, 3 = read or 4 = write.
         operation: i8 [1..],
-        /// 2 denies, 3 allows.
+        /// 2 = deny, 3 = allow.
         permission_type: i8 [1..],
     }
 }

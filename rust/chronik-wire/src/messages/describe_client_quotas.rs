@@ -1,60 +1,50 @@
-//! DescribeClientQuotas (key 48), versions 0-1: quotas of clients. Versions: 1 flexible.
+//! DescribeClientQuotas (key 48) lists the client quotas that match a filter.
 
 use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    /// Asks for quotas that match.
     pub struct DescribeClientQuotasRequest [0..=1, flexible 1..] {
-        /// The parts of an entity that must match.
         components: Vec<ComponentData> [0..],
-        /// Whether an entity must have no other parts.
+        /// If true, entities that have components not listed in the filter are excluded.
         strict: bool [0..],
     }
 
-    /// A part of an entity that must match.
+    /// A filter on one component of a quota entity.
     pub struct ComponentData {
         /// `user`, `client-id` or `ip`.
         entity_type: String [0..],
-        /// 0 this name, 1 the default, 2 any name.
+        /// 0 = exactly `match_name`, 1 = the default entity, 2 = any name.
         match_type: i8 [0..],
-        /// The name, or null.
+        /// Null unless `match_type` is 0.
         match_name: Option<String> [0..],
     }
 
-    /// The quotas.
     pub struct DescribeClientQuotasResponse [0..=1, flexible 1..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [0..],
-        /// An error, or 0.
         error_code: ErrorCode [0..],
-        /// The error in words.
         error_message: Option<String> [0..],
-        /// The quotas by entity; null beside an error.
+        /// Null on error.
         entries: Option<Vec<EntryData>> [0..],
     }
 
     /// The quotas of one entity.
     pub struct EntryData {
-        /// What the quotas are for.
         entity: Vec<EntityData> [0..],
-        /// The quotas.
         values: Vec<ValueData> [0..],
     }
 
-    /// A part of an entity.
+    /// One component of a quota entity, such as the user of a user and client id pair.
     pub struct EntityData {
         /// `user`, `client-id` or `ip`.
         entity_type: String [0..],
-        /// The entity's name; null for the default.
+        /// Null for the default entity of this type.
         entity_name: Option<String> [0..],
     }
 
-    /// One quota.
     pub struct ValueData {
-        /// The quota's name.
+        /// The name of the quota, such as `producer_byte_rate`.
         key: String [0..],
-        /// What the quota allows.
         value: f64 [0..],
     }
 }

@@ -1,78 +1,63 @@
-//! DescribeConfigs (key 32), versions 1-4. Versions: 3 types and documentation · 4 flexible.
+//! DescribeConfigs (key 32) returns the configuration of resources.
+//!
+//! Version 3 adds the type and documentation of each entry.
 
 use crate::error_code::ErrorCode;
 use crate::error_response::{ErrorResponse, RequestedTopics};
 
 message! {
-    /// Asks for configuration.
     pub struct DescribeConfigsRequest [1..=4, flexible 4..] {
-        /// The resources asked about.
         resources: Vec<DescribeConfigsResource> [1..],
-        /// Whether to list where else each value could come from.
         include_synonyms: bool [1..],
-        /// Whether to explain each key.
         include_documentation: bool [3..],
     }
 
-    /// A resource asked about.
     pub struct DescribeConfigsResource {
-        /// 2 for a topic, 4 for a broker.
+        /// 2 = topic, 4 = broker, 8 = broker logger, 16 = client metrics, 32 = group.
         resource_type: i8 [1..],
-        /// The topic's name or the broker's id.
+        /// For example a topic name, or a broker id as text.
         resource_name: String [1..],
-        /// The keys asked about; null asks for all.
+        /// Null requests all keys.
         configuration_keys: Option<Vec<String>> [1..],
     }
 
-    /// The configuration asked for.
     pub struct DescribeConfigsResponse [1..=4, flexible 4..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [1..],
-        /// One result per resource.
         results: Vec<DescribeConfigsResult> [1..],
     }
 
-    /// The configuration of one resource.
     pub struct DescribeConfigsResult {
-        /// An error of this resource.
         error_code: ErrorCode [1..],
-        /// The error in words.
         error_message: Option<String> [1..],
-        /// 2 for a topic, 4 for a broker.
+        /// 2 = topic, 4 = broker, 8 = broker logger, 16 = client metrics, 32 = group.
         resource_type: i8 [1..],
-        /// The topic's name or the broker's id.
+        /// For example a topic name, or a broker id as text.
         resource_name: String [1..],
-        /// The entries.
         configs: Vec<DescribeConfigsResourceResult> [1..],
     }
 
-    /// One configuration entry.
     pub struct DescribeConfigsResourceResult {
-        /// The key.
         name: String [1..],
-        /// The value; null when it is secret.
+        /// Null if the value is sensitive.
         value: Option<String> [1..],
-        /// Whether it cannot be changed.
         read_only: bool [1..],
-        /// Where the value comes from: 1 topic, 2 broker, 4 static broker configuration, 5 default.
+        /// 1 = topic override, 2 = broker override, 3 = cluster-wide override, 4 = static broker
+        /// configuration, 5 = default.
         config_source: i8 [1..] = -1,
-        /// Whether the value is secret.
         is_sensitive: bool [1..],
-        /// Where else the value could come from.
+        /// The entries that the value can come from, in order of precedence.
         synonyms: Vec<DescribeConfigsSynonym> [1..],
-        /// The value's type: 1 boolean, 2 string, 3 int, 4 short, 5 long, 6 double, 7 list, 8 class, 9 password.
+        /// 1 = boolean, 2 = string, 3 = int, 4 = short, 5 = long, 6 = double, 7 = list, 8 = class, 9 =
+        /// password.
         config_type: i8 [3..],
-        /// What the key means.
         documentation: Option<String> [3..],
     }
 
-    /// Another source of a value.
+    /// An entry that can supply a configuration value, such as the broker default behind a topic setting.
     pub struct DescribeConfigsSynonym {
-        /// The key there.
         name: String [1..],
-        /// The value there.
         value: Option<String> [1..],
-        /// Which source it is.
+        /// Uses the same codes as `config_source`.
         source: i8 [1..],
     }
 }

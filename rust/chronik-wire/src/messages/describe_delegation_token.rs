@@ -1,4 +1,6 @@
-//! DescribeDelegationToken (key 41), versions 1-3: lists tokens. Versions: 2 flexible · 3 who asked for each.
+//! DescribeDelegationToken (key 41) lists delegation tokens.
+//!
+//! Version 3 adds the principal that requested each token.
 
 use bytes::Bytes;
 
@@ -6,59 +8,48 @@ use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    /// Asks about tokens.
     pub struct DescribeDelegationTokenRequest [1..=3, flexible 2..] {
-        /// Whose; null for everybody's.
+        /// Null requests the tokens of all owners.
         owners: Option<Vec<DescribeDelegationTokenOwner>> [1..],
     }
 
-    /// Somebody whose tokens are asked about.
     pub struct DescribeDelegationTokenOwner {
-        /// The type, which is `User`.
+        /// `User` is the only supported type.
         principal_type: String [1..],
-        /// The name.
         principal_name: String [1..],
     }
 
-    /// The tokens.
     pub struct DescribeDelegationTokenResponse [1..=3, flexible 2..] {
-        /// An error of the request.
         error_code: ErrorCode [1..],
-        /// Those that the client may see.
+        /// Only the tokens that the client is authorized to see.
         tokens: Vec<DescribedDelegationToken> [1..],
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [1..],
     }
 
-    /// One token.
     pub struct DescribedDelegationToken {
-        /// The type of its owner.
+        /// The principal type of the token's owner.
         principal_type: String [1..],
-        /// The name of its owner.
+        /// The principal name of the token's owner.
         principal_name: String [1..],
-        /// The type of who asked for it.
         token_requester_principal_type: String [3..],
-        /// The name of who asked for it.
         token_requester_principal_name: String [3..],
-        /// When it was made.
+        /// In milliseconds since the Unix epoch.
         issue_timestamp: i64 [1..],
-        /// When it expires unless it is renewed.
+        /// When the token expires unless it is renewed, in milliseconds since the Unix epoch.
         expiry_timestamp: i64 [1..],
-        /// When it expires at the latest.
+        /// The time beyond which the token cannot be renewed, in milliseconds since the Unix epoch.
         max_timestamp: i64 [1..],
-        /// Its id, the user name of a login.
+        /// The user name with which a client authenticates.
         token_id: String [1..],
-        /// Its secret; in base64 the password of a login.
+        /// The token's secret. Encoded in base64, it is the password with which a client authenticates.
         hmac: Bytes [1..],
-        /// Who else may renew it.
+        /// The principals that may renew the token in addition to its owner.
         renewers: Vec<DescribedDelegationTokenRenewer> [1..],
     }
 
-    /// Somebody who may renew a token.
     pub struct DescribedDelegationTokenRenewer {
-        /// The type, which is `User`.
+        /// `User` is the only supported type.
         principal_type: String [1..],
-        /// The name.
         principal_name: String [1..],
     }
 }

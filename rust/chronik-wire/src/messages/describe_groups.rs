@@ -1,5 +1,7 @@
-//! DescribeGroups (key 15), versions 0-6: classic groups with their members. Versions: 3 authorized operations · 4
-//! static members · 5 flexible · 6 an unknown group is GROUP_ID_NOT_FOUND, with a message.
+//! DescribeGroups (key 15) describes classic groups and their members.
+//!
+//! Version 3 adds authorized operations and version 4 static members. From version 6, an unknown group gets
+//! GROUP_ID_NOT_FOUND and an error message.
 
 use bytes::Bytes;
 
@@ -8,55 +10,39 @@ use crate::error_code::ErrorCode;
 use crate::error_response::ErrorResponse;
 
 message! {
-    /// Asks about groups.
     pub struct DescribeGroupsRequest [0..=6, flexible 5..] {
-        /// The groups asked about.
         groups: Vec<String> [0..],
-        /// Whether to say what the client may do.
         include_authorized_operations: bool [3..],
     }
 
-    /// The groups.
     pub struct DescribeGroupsResponse [0..=6, flexible 5..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [1..],
-        /// One result per group.
         groups: Vec<DescribedGroup> [0..],
     }
 
-    /// One group.
     pub struct DescribedGroup {
-        /// An error of this group.
         error_code: ErrorCode [0..],
-        /// The error in words.
         error_message: Option<String> [6..],
-        /// The group.
         group_id: String [0..],
-        /// Kafka's name of the group's state.
+        /// The name of the state, such as `Stable` or `Empty`.
         group_state: String [0..],
-        /// The kind of protocol, `consumer` for consumers.
+        /// `consumer` for consumer groups.
         protocol_type: String [0..],
-        /// The chosen protocol, or empty.
+        /// The name of the selected protocol, such as `range`, or empty.
         protocol_data: String [0..],
-        /// The members.
         members: Vec<DescribedGroupMember> [0..],
-        /// The operations the client may do on the group, as a bit field.
+        /// A bit field of the ACL operations that the client is allowed on the group.
         authorized_operations: i32 [3..] = OPERATIONS_UNKNOWN,
     }
 
-    /// One member.
     pub struct DescribedGroupMember {
-        /// The member's id.
         member_id: String [0..],
-        /// The name of a static member; null for a dynamic one.
+        /// Null unless the member is static (KIP-345).
         group_instance_id: Option<String> [4..],
-        /// The client's id.
         client_id: String [0..],
-        /// The client's address.
         client_host: String [0..],
-        /// What the member sent with the chosen protocol.
+        /// The metadata that the member sent for the selected protocol.
         member_metadata: Bytes [0..],
-        /// What the member was given.
         member_assignment: Bytes [0..],
     }
 }

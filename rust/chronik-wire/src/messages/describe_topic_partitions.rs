@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions (key 75), version 0: topics with their partitions, page by page.
+//! DescribeTopicPartitions (key 75) describes topics and their partitions, with pagination.
 
 use super::common::OPERATIONS_UNKNOWN;
 use crate::error_code::ErrorCode;
@@ -6,75 +6,55 @@ use crate::error_response::{ErrorResponse, RequestedTopics};
 use crate::types::TopicId;
 
 message! {
-    /// Asks about topics.
     pub struct DescribeTopicPartitionsRequest [0..=0, flexible 0..] {
-        /// The topics asked about; none asks for all.
+        /// Empty requests all topics.
         topics: Vec<TopicRequest> [0..],
-        /// Most partitions in one response.
+        /// The maximum number of partitions in one response.
         response_partition_limit: i32 [0..] = 2_000,
-        /// Where to go on, as the last response said.
+        /// The `next_cursor` of the previous response, or null for the first page.
         cursor: Option<Cursor> [0..],
     }
 
-    /// A topic asked about.
     pub struct TopicRequest {
-        /// The topic's name.
         name: String [0..],
     }
 
-    /// The first partition of the next page.
+    /// The topic and partition at which a page starts.
     pub struct Cursor {
-        /// The topic's name.
         topic_name: String [0..],
-        /// The partition's number.
         partition_index: i32 [0..],
     }
 
-    /// One page of topics.
     pub struct DescribeTopicPartitionsResponse [0..=0, flexible 0..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [0..],
-        /// The topics of this page.
         topics: Vec<DescribeTopicPartitionsResponseTopic> [0..],
-        /// Where the next page begins; null on the last.
+        /// Null on the last page.
         next_cursor: Option<Cursor> [0..],
     }
 
-    /// One topic.
     pub struct DescribeTopicPartitionsResponseTopic {
-        /// An error of this topic.
         error_code: ErrorCode [0..],
-        /// The topic's name.
         name: Option<String> [0..],
-        /// The topic's id.
         topic_id: TopicId [0..],
-        /// Whether the topic belongs to the broker itself.
+        /// Whether this is an internal topic, such as `__consumer_offsets`.
         is_internal: bool [0..],
-        /// The partitions of this page.
         partitions: Vec<DescribeTopicPartitionsResponsePartition> [0..],
-        /// The operations the client may do on the topic, as a bit field.
+        /// A bit field of the ACL operations that the client is allowed on the topic.
         topic_authorized_operations: i32 [0..] = OPERATIONS_UNKNOWN,
     }
 
-    /// One partition.
     pub struct DescribeTopicPartitionsResponsePartition {
-        /// An error of this partition.
         error_code: ErrorCode [0..],
-        /// The partition's number.
         partition_index: i32 [0..],
-        /// The leader's node id, or -1 if there is none.
+        /// -1 if the partition has no leader.
         leader_id: i32 [0..],
-        /// The leader's epoch.
         leader_epoch: i32 [0..] = -1,
-        /// All nodes that hold a replica.
         replica_nodes: Vec<i32> [0..],
-        /// The nodes whose replica is in sync.
         isr_nodes: Vec<i32> [0..],
-        /// Nodes that could lead although they are out of sync.
+        /// The replicas outside the ISR that may become leader (ELR, KIP-966).
         eligible_leader_replicas: Option<Vec<i32>> [0..],
-        /// The last known such nodes.
+        /// The last known eligible leader replicas.
         last_known_elr: Option<Vec<i32>> [0..],
-        /// The nodes whose replica is offline.
         offline_replicas: Vec<i32> [0..],
     }
 }
@@ -83,7 +63,7 @@ nullable_struct!(Cursor);
 
 impl ErrorResponse for DescribeTopicPartitionsRequest {
     fn requested_topics(&self, _version: i16) -> RequestedTopics {
-        // No names ask for all.
+        // An empty list requests all topics.
         if self.topics.is_empty() {
             return RequestedTopics::AllTopics;
         }

@@ -1,8 +1,17 @@
-//! Fetch (key 1), versions 4-18.
+//! Fetch (key 1) reads record batches from partitions.
 //!
-//! Versions: 5 log start · 7 sessions (KIP-227) · 9 leader epoch · 11 rack (KIP-392) · 12 flexible, divergence, leader
-//! hint · 13 topic ids instead of names · 15 replica state instead of replica id · 16 node endpoints · 17 replica
-//! directory · 18 replica's high watermark.
+//! | version | change |
+//! |---|---|
+//! | 5 | log start offset |
+//! | 7 | fetch sessions (KIP-227) |
+//! | 9 | current leader epoch |
+//! | 11 | rack id, for fetching from followers (KIP-392) |
+//! | 12 | diverging epoch and current leader |
+//! | 13 | topic ids replace topic names |
+//! | 15 | `replica_state` replaces `replica_id` |
+//! | 16 | node endpoints |
+//! | 17 | the replica's directory id |
+//! | 18 | the replica's high watermark |
 
 use super::common::{LeaderIdAndEpoch, NodeEndpoint};
 use crate::codec::Records;
@@ -11,153 +20,125 @@ use crate::error_response::impl_top_level_error_response;
 use crate::types::TopicId;
 
 message! {
-    /// Asks for records.
     pub struct FetchRequest [4..=18, flexible 12..] {
-        /// The cluster the sender believes to be in.
+        /// The cluster id that the sender expects, or null.
         cluster_id: Option<String> [12.., tag 0],
-        /// The node id of a replica, or -1 for a consumer.
+        /// The node id of a follower, or -1 for a consumer.
         replica_id: i32 [4..=14] = -1,
-        /// The same from version 15 on.
+        /// Replaces `replica_id` from version 15 on.
         replica_state: ReplicaState [15.., tag 1],
-        /// How long to wait for records, in milliseconds.
+        /// The maximum time to wait for `min_bytes` to become available.
         max_wait_ms: i32 [4..],
-        /// Bytes to wait for.
         min_bytes: i32 [4..],
-        /// Most bytes to send, over all partitions; the first batch is sent whatever its size.
+        /// The size limit across all partitions. The first batch is returned even if it exceeds the limit.
         max_bytes: i32 [4..] = i32::MAX,
-        /// 0 reads uncommitted, 1 only committed transactions.
+        /// 0 = READ_UNCOMMITTED, 1 = READ_COMMITTED.
         isolation_level: i8 [4..],
-        /// The fetch session, or 0.
+        /// 0 if the request is not part of a fetch session.
         session_id: i32 [7..],
-        /// The session's epoch: -1 no session, 0 a new one.
+        /// The sequence number within the session, or 0 to create a session and -1 to fetch without one.
         session_epoch: i32 [7..] = -1,
-        /// What to fetch; in a session, what changed.
+        /// In an incremental fetch, only the partitions that were added or changed.
         topics: Vec<FetchTopic> [4..],
-        /// What to drop from the session.
+        /// The partitions to remove from the fetch session.
         forgotten_topics_data: Vec<ForgottenTopic> [7..],
-        /// The consumer's rack, or empty.
+        /// The consumer's `client.rack`, or empty.
         rack_id: String [11..],
     }
 
-    /// The replica that asks.
+    /// Identifies the sender of the request.
     pub struct ReplicaState {
-        /// The node id of a replica, or -1 for a consumer.
+        /// The node id of a follower, or -1 for a consumer.
         replica_id: i32 [15..] = -1,
-        /// The replica's epoch, or -1.
+        /// The broker epoch of the follower, or -1.
         replica_epoch: i64 [15..] = -1,
     }
 
-    /// The partitions of one topic.
     pub struct FetchTopic {
-        /// The topic's name, up to version 12.
         topic: String [4..=12],
-        /// The topic's id, from version 13 on.
         topic_id: TopicId [13..],
-        /// The partitions.
         partitions: Vec<FetchPartition> [4..],
     }
 
-    /// One partition to fetch from.
     pub struct FetchPartition {
-        /// The partition's number.
         partition: i32 [4..],
-        /// The leader epoch the client knows, or -1.
+        /// The leader epoch that the client knows, used for fencing (KIP-320). -1 skips the check.
         current_leader_epoch: i32 [9..] = -1,
-        /// The first offset wanted.
         fetch_offset: i64 [4..],
-        /// The epoch of the last record fetched, or -1.
+        /// The leader epoch of the last fetched record, or -1 if unknown.
         last_fetched_epoch: i32 [12..] = -1,
-        /// The first offset of a replica's log, or -1 from a consumer.
+        /// The follower's log start offset, or -1 for a consumer.
         log_start_offset: i64 [5..] = -1,
-        /// Most bytes to send for this partition.
         partition_max_bytes: i32 [4..],
-        /// The directory of the replica that asks, or zero.
+        /// The id of the follower's log directory, or zero.
         replica_directory_id: TopicId [17.., tag 0],
-        /// The high watermark the replica knows; the largest number if it does not take part.
+        /// The high watermark that the follower knows, or `i64::MAX` if the sender does not report one.
         high_watermark: i64 [18.., tag 1] = i64::MAX,
     }
 
-    /// Partitions to drop from a session.
     pub struct ForgottenTopic {
-        /// The topic's name, up to version 12.
         topic: String [7..=12],
-        /// The topic's id, from version 13 on.
         topic_id: TopicId [13..],
-        /// The partitions' numbers.
         partitions: Vec<i32> [7..],
     }
 
-    /// Brings records.
     pub struct FetchResponse [4..=18, flexible 12..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [4..],
-        /// An error of the whole request, such as 70 or 71.
+        /// A top-level error, such as FETCH_SESSION_ID_NOT_FOUND or INVALID_FETCH_SESSION_EPOCH.
         error_code: ErrorCode [7..],
-        /// The fetch session, or 0.
+        /// 0 if the response is not part of a fetch session.
         session_id: i32 [7..],
-        /// The results by topic.
         responses: Vec<FetchableTopicResponse> [4..],
-        /// Where the leaders named in the results can be reached.
+        /// The endpoints of the leaders that the `current_leader` fields refer to.
         node_endpoints: Vec<NodeEndpoint> [16.., tag 0],
     }
 
-    /// The results of one topic.
     pub struct FetchableTopicResponse {
-        /// The topic's name, up to version 12.
         topic: String [4..=12],
-        /// The topic's id, from version 13 on.
         topic_id: TopicId [13..],
-        /// The results by partition.
         partitions: Vec<PartitionData> [4..],
     }
 
-    /// The result of one partition.
     pub struct PartitionData {
-        /// The partition's number.
         partition_index: i32 [4..],
-        /// An error of this partition.
         error_code: ErrorCode [4..],
-        /// The high watermark; -1 beside an error.
+        /// -1 on error.
         high_watermark: i64 [4..] = -1,
-        /// The end of the decided transactions; -1 beside an error.
+        /// The offset below which all transactions are committed or aborted, or -1 on error.
         last_stable_offset: i64 [4..] = -1,
-        /// The first offset of the log; -1 beside an error.
+        /// -1 on error.
         log_start_offset: i64 [5..] = -1,
-        /// Where the client's log and this one part, if they do.
+        /// Set if the client's log has diverged from this one, to indicate where.
         diverging_epoch: EpochEndOffset [12.., tag 0],
-        /// The leader to turn to.
+        /// The current leader, so that the client can retry there after a leadership error.
         current_leader: LeaderIdAndEpoch [12.., tag 1],
-        /// The snapshot to fetch instead.
+        /// The snapshot that a KRaft follower must fetch instead of records.
         snapshot_id: SnapshotId [12.., tag 2],
-        /// The aborted transactions within the records; null when reading uncommitted.
+        /// The aborted transactions that overlap the returned records. Null for READ_UNCOMMITTED.
         aborted_transactions: Option<Vec<AbortedTransaction>> [4..] = Some(Vec::new()),
-        /// The node to read from instead, or -1.
+        /// The node that the consumer should fetch from instead (KIP-392), or -1.
         preferred_read_replica: i32 [11..] = -1,
-        /// The record batches: empty rather than null when there are none.
+        /// Empty rather than null if there are no records.
         records: Records [4..],
     }
 
-    /// The end of an epoch in this log.
+    /// The point at which two logs diverge.
     pub struct EpochEndOffset {
-        /// The largest epoch in common, or -1.
+        /// The largest leader epoch that both logs contain, or -1.
         epoch: i32 [12..] = -1,
-        /// Its end offset, or -1.
+        /// The end offset of that epoch, or -1.
         end_offset: i64 [12..] = -1,
     }
 
-    /// A snapshot of the log.
     pub struct SnapshotId {
-        /// The offset after its last record, or -1.
+        /// The offset after the last record in the snapshot, or -1.
         end_offset: i64 [12..] = -1,
-        /// The epoch of its last record, or -1.
+        /// The leader epoch of the last record in the snapshot, or -1.
         epoch: i32 [12..] = -1,
     }
 
-    /// One aborted transaction.
     pub struct AbortedTransaction {
-        /// The producer's id.
         producer_id: i64 [4..],
-        /// The transaction's first offset.
         first_offset: i64 [4..],
     }
 }

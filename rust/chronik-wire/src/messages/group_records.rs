@@ -1,8 +1,8 @@
-//! The records of `__consumer_offsets`, as Kafka's coordinator writes them: the keys and values that group coordinators
-//! and tools which read that topic agree on.
+//! The keys and values of the records in `__consumer_offsets`. They follow Kafka's format, so that tools that
+//! read the topic can decode them.
 //!
-//! A key begins with a 16-bit record type, a value with its 16-bit version; both stand outside the structures here. Keys
-//! have one layout each, so their version is always 0.
+//! A key is prefixed with a 16-bit record type and a value with a 16-bit version; the prefixes are not part
+//! of these structures. Each key has a single layout, declared as version 0.
 
 use bytes::Bytes;
 
@@ -12,280 +12,234 @@ use crate::types::TopicId;
 message! {
     /// Key of a committed offset (record types 0 and 1).
     pub struct OffsetCommitKey [0..=0, flexible NEVER..] {
-        /// The group.
         group: String [0..],
-        /// The topic's name.
         topic: String [0..],
-        /// The partition.
         partition: i32 [0..],
     }
 
-    /// A committed offset. Versions: 1 expiry of its own · 3 leader epoch · 4 flexible, topic id.
+    /// A committed offset. Only version 1 has an expiry time. Version 3 adds the leader epoch and version 4
+    /// the topic id.
     pub struct OffsetCommitValue [0..=4, flexible 4..] {
-        /// The next offset to read.
         offset: i64 [0..],
-        /// The leader epoch of the last record read, or -1.
+        /// The leader epoch of the last consumed record, or -1 if unknown.
         leader_epoch: i32 [3..] = -1,
-        /// What the client wanted to remember.
+        /// An arbitrary string that the client stores with the offset.
         metadata: String [0..],
-        /// When it was committed, in milliseconds since the Unix epoch.
+        /// In milliseconds since the Unix epoch.
         commit_timestamp: i64 [0..],
-        /// When it expires whatever the broker's retention says, or -1.
+        /// An explicit expiry time that overrides the broker's offset retention, or -1.
         expire_timestamp: i64 [1..=1] = -1,
-        /// The id of the topic, if the coordinator knew it.
+        /// Zero if the coordinator did not know the topic's id.
         topic_id: TopicId [4.., tag 0],
     }
 
     /// Key of a classic group (record type 2).
     pub struct GroupMetadataKey [0..=0, flexible NEVER..] {
-        /// The group.
         group: String [0..],
     }
 
-    /// A classic group at one generation. Versions: 1 rebalance time-outs · 2 time of the state · 3 static members ·
-    /// 4 flexible.
+    /// The state of a classic group in one generation. Version 1 adds rebalance timeouts, version 2 the state
+    /// timestamp and version 3 static members.
     pub struct GroupMetadataValue [0..=4, flexible 4..] {
-        /// What kind of clients these are, "consumer" for consumers.
+        /// `consumer` for consumer groups.
         protocol_type: String [0..],
-        /// The generation.
         generation: i32 [0..],
-        /// The protocol chosen, null without members.
+        /// The selected protocol, or null if the group is empty.
         protocol: Option<String> [0..],
-        /// The leading member's id, null without members.
+        /// The member id of the group leader, or null if the group is empty.
         leader: Option<String> [0..],
-        /// Since when the group is in its state, in milliseconds since the Unix epoch, or -1.
+        /// When the group entered its current state, in milliseconds since the Unix epoch, or -1.
         current_state_timestamp: i64 [2..] = -1,
-        /// The members.
         members: Vec<GroupMetadataMember> [0..],
     }
 
     /// A member of a classic group.
     pub struct GroupMetadataMember {
-        /// Its id.
         member_id: String [0..],
-        /// Its static id.
+        /// Null unless the member is static (KIP-345).
         group_instance_id: Option<String> [3..],
-        /// The client's name for itself.
         client_id: String [0..],
-        /// The client's address.
         client_host: String [0..],
-        /// How long it may take to rejoin, in milliseconds.
+        /// In milliseconds.
         rebalance_timeout: i32 [1..],
-        /// How long it may be silent, in milliseconds.
+        /// In milliseconds.
         session_timeout: i32 [0..],
-        /// Its metadata for the chosen protocol.
+        /// The metadata that the member sent for the selected protocol.
         subscription: Bytes [0..],
-        /// Its assignment.
         assignment: Bytes [0..],
     }
 
-    /// Key of a consumer group's epoch, target epoch or partition metadata (record types 3, 4 and 6).
+    /// Key of a consumer group's metadata, partition metadata or target assignment epoch (record types 3, 4
+    /// and 6).
     pub struct ConsumerGroupKey [0..=0, flexible NEVER..] {
-        /// The group.
         group_id: String [0..],
     }
 
-    /// Key of what is recorded about one member of a consumer group (record types 5, 7 and 8).
+    /// Key of a consumer group member's metadata, target assignment or current assignment (record types 5, 7
+    /// and 8).
     pub struct ConsumerGroupMemberKey [0..=0, flexible NEVER..] {
-        /// The group.
         group_id: String [0..],
-        /// The member.
         member_id: String [0..],
     }
 
-    /// A consumer group's epoch.
+    /// The group epoch of a consumer group.
     pub struct ConsumerGroupMetadataValue [0..=0, flexible 0..] {
-        /// The epoch.
         epoch: i32 [0..],
-        /// A hash over the topics the group is subscribed to.
+        /// A hash of the metadata of the subscribed topics, used to detect changes.
         metadata_hash: i64 [0.., tag 0],
     }
 
-    /// What a member of a consumer group says of itself.
+    /// The identity, subscription and settings that a member of a consumer group sent.
     pub struct ConsumerGroupMemberMetadataValue [0..=0, flexible 0..] {
-        /// Its static id.
+        /// Null unless the member is static (KIP-345).
         instance_id: Option<String> [0..],
-        /// Its rack.
         rack_id: Option<String> [0..],
-        /// The client's name for itself.
         client_id: String [0..],
-        /// The client's address.
         client_host: String [0..],
-        /// The topics it names.
         subscribed_topic_names: Vec<String> [0..],
-        /// The pattern of topic names it subscribes to.
         subscribed_topic_regex: Option<String> [0..],
-        /// How long it may take to give up partitions, in milliseconds, or -1.
+        /// The time that the member may take to revoke partitions, or -1 if unknown.
         rebalance_timeout_ms: i32 [0..] = -1,
-        /// The assignor it prefers.
+        /// The member's preferred server-side assignor.
         server_assignor: Option<String> [0..],
-        /// What it says as a member that speaks the classic protocol.
+        /// Null unless the member uses the classic protocol.
         classic_member_metadata: Option<ClassicMemberMetadata> [0.., tag 0],
     }
 
-    /// A member of a consumer group that speaks the classic protocol.
+    /// The settings of a consumer group member that uses the classic protocol.
     pub struct ClassicMemberMetadata {
-        /// How long it may be silent, in milliseconds.
         session_timeout_ms: i32 [0..],
-        /// The protocols it supports, the preferred one first.
+        /// In order of preference.
         supported_protocols: Vec<ClassicProtocol> [0..],
     }
 
     /// A classic protocol and a member's metadata for it.
     pub struct ClassicProtocol {
-        /// Its name.
         name: String [0..],
-        /// The metadata.
         metadata: Bytes [0..],
     }
 
     /// The epoch of a consumer group's target assignment.
     pub struct ConsumerGroupTargetAssignmentMetadataValue [0..=0, flexible 0..] {
-        /// The group epoch it was computed at.
+        /// The group epoch for which the target assignment was computed.
         assignment_epoch: i32 [0..],
     }
 
-    /// A member's target assignment.
+    /// The target assignment of a consumer group member.
     pub struct ConsumerGroupTargetAssignmentMemberValue [0..=0, flexible 0..] {
-        /// The partitions it shall have.
         topic_partitions: Vec<AssignedTopicPartitions> [0..],
     }
 
-    /// A member's present assignment.
+    /// The current assignment of a consumer group member.
     pub struct ConsumerGroupCurrentMemberAssignmentValue [0..=0, flexible 0..] {
-        /// The epoch it is expected to send.
+        /// The epoch that the member must send in its next heartbeat.
         member_epoch: i32 [0..],
-        /// The epoch before, which it sends if an answer was lost.
+        /// The member's previous epoch, which it still sends if the last response was lost.
         previous_member_epoch: i32 [0..],
-        /// How far it is on its way to the target.
+        /// 0 = stable, 1 = has partitions to revoke, 2 = waits for other members to release partitions.
         state: i8 [0..],
-        /// The partitions it has.
         assigned_partitions: Vec<OwnedTopicPartitions> [0..],
-        /// The partitions it has to give up.
         partitions_pending_revocation: Vec<OwnedTopicPartitions> [0..],
     }
 
-    /// Partitions of one topic that a member has, or has yet to give up.
+    /// The partitions of one topic that a member owns or must still revoke.
     pub struct OwnedTopicPartitions {
-        /// The topic.
         topic_id: TopicId [0..],
-        /// The partitions.
         partitions: Vec<i32> [0..],
-        /// The member epoch at which each of them was assigned; none in records of Kafka before 4.3.
+        /// The member epoch at which each partition was assigned. Empty in records from Kafka before 4.3.
         assignment_epochs: Vec<i32> [0.., tag 0],
     }
 
-    /// Partitions of one topic.
     pub struct AssignedTopicPartitions {
-        /// The topic.
         topic_id: TopicId [0..],
-        /// The partitions.
         partitions: Vec<i32> [0..],
     }
 
-    /// Key of a pattern some member of a consumer group subscribes to (record type 16).
+    /// Key of a regular expression that members of a consumer group subscribe to (record type 16).
     pub struct ConsumerGroupRegularExpressionKey [0..=0, flexible NEVER..] {
-        /// The group.
         group_id: String [0..],
-        /// The pattern.
         regular_expression: String [0..],
     }
 
-    /// The topics a pattern matches.
+    /// The topics that a regular expression resolved to.
     pub struct ConsumerGroupRegularExpressionValue [0..=0, flexible 0..] {
-        /// Their names.
         topics: Vec<String> [0..],
-        /// The version of the cluster's metadata they were found in.
+        /// The version of the cluster metadata against which the expression was resolved.
         version: i64 [0..],
-        /// When, in milliseconds since the Unix epoch.
+        /// When the expression was resolved, in milliseconds since the Unix epoch.
         timestamp: i64 [0..],
     }
 
-    /// Key of a share group's epoch, target epoch or known share partitions (record types 11, 12 and 15).
+    /// Key of a share group's metadata, target assignment epoch or share partition list (record types 11, 12
+    /// and 15).
     pub struct ShareGroupKey [0..=0, flexible NEVER..] {
-        /// The group.
         group_id: String [0..],
     }
 
-    /// Key of what is recorded about one member of a share group (record types 10, 13 and 14).
+    /// Key of a share group member's metadata, target assignment or current assignment (record types 10, 13
+    /// and 14).
     pub struct ShareGroupMemberKey [0..=0, flexible NEVER..] {
-        /// The group.
         group_id: String [0..],
-        /// The member.
         member_id: String [0..],
     }
 
-    /// What a member of a share group says of itself.
+    /// The identity and subscription that a member of a share group sent.
     pub struct ShareGroupMemberMetadataValue [0..=0, flexible 0..] {
-        /// Its rack.
         rack_id: Option<String> [0..],
-        /// The client's name for itself.
         client_id: String [0..],
-        /// The client's address.
         client_host: String [0..],
-        /// The topics it names.
         subscribed_topic_names: Vec<String> [0..],
     }
 
-    /// A share group's epoch.
+    /// The group epoch of a share group.
     pub struct ShareGroupMetadataValue [0..=0, flexible 0..] {
-        /// The epoch.
         epoch: i32 [0..],
-        /// A hash over the topics the group is subscribed to.
+        /// A hash of the metadata of the subscribed topics, used to detect changes.
         metadata_hash: i64 [0..],
     }
 
     /// The epoch of a share group's target assignment.
     pub struct ShareGroupTargetAssignmentMetadataValue [0..=0, flexible 0..] {
-        /// The group epoch it was computed at.
+        /// The group epoch for which the target assignment was computed.
         assignment_epoch: i32 [0..],
-        /// When it was computed, in milliseconds since the Unix epoch.
+        /// In milliseconds since the Unix epoch.
         assignment_timestamp: i64 [0.., tag 0],
     }
 
-    /// A member's target assignment.
+    /// The target assignment of a share group member.
     pub struct ShareGroupTargetAssignmentMemberValue [0..=0, flexible 0..] {
-        /// The partitions it shall have.
         topic_partitions: Vec<AssignedTopicPartitions> [0..],
     }
 
-    /// A member's present assignment.
+    /// The current assignment of a share group member.
     pub struct ShareGroupCurrentMemberAssignmentValue [0..=0, flexible 0..] {
-        /// The epoch it is expected to send.
+        /// The epoch that the member must send in its next heartbeat.
         member_epoch: i32 [0..],
-        /// The epoch before, which it sends if an answer was lost.
+        /// The member's previous epoch, which it still sends if the last response was lost.
         previous_member_epoch: i32 [0..],
-        /// How far it is on its way to the target.
+        /// Always 0 (stable), because members of a share group do not revoke partitions.
         state: i8 [0..],
-        /// The partitions it has.
         assigned_partitions: Vec<AssignedTopicPartitions> [0..],
     }
 
-    /// The share partitions of a share group whose state the share coordinator has, is to have and is to lose.
+    /// Tracks which partitions of a share group have state at the share coordinator.
     pub struct ShareGroupStatePartitionMetadataValue [0..=0, flexible 0..] {
-        /// The partitions whose state is about to begin.
+        /// The partitions whose state is being initialized.
         initializing_topics: Vec<ShareTopicPartitions> [0..],
-        /// The partitions whose state has begun.
+        /// The partitions whose state is initialized.
         initialized_topics: Vec<ShareTopicPartitions> [0..],
-        /// The topics whose state is about to be forgotten.
+        /// The topics whose state is being deleted.
         deleting_topics: Vec<ShareTopic> [0..],
     }
 
-    /// Partitions of one topic.
     pub struct ShareTopicPartitions {
-        /// The topic.
         topic_id: TopicId [0..],
-        /// Its name.
         topic_name: String [0..],
-        /// The partitions.
         partitions: Vec<i32> [0..],
     }
 
-    /// A topic.
     pub struct ShareTopic {
-        /// The topic.
         topic_id: TopicId [0..],
-        /// Its name.
         topic_name: String [0..],
     }
 }

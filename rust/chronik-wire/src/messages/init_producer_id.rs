@@ -1,31 +1,28 @@
-//! InitProducerId (key 22), versions 0-5. Versions: 2 flexible · 3 bumps a known producer's epoch (KIP-360) · 5 for
-//! transactions that bump the epoch themselves (KIP-890).
+//! InitProducerId (key 22) allocates a producer id and epoch for an idempotent or transactional producer.
+//!
+//! Version 3 can bump the epoch of an existing producer (KIP-360). Version 5 adds the TRANSACTION_ABORTABLE
+//! error (KIP-890).
 
 use crate::error_code::ErrorCode;
 use crate::error_response::ErrorResponse;
 
 message! {
-    /// Asks for a producer id.
     pub struct InitProducerIdRequest [0..=5, flexible 2..] {
-        /// The transactional id, or null for a producer that is only idempotent.
+        /// Null for a producer that is idempotent but not transactional.
         transactional_id: Option<String> [0..],
-        /// When an open transaction is to be aborted, in milliseconds.
+        /// The time after which the coordinator aborts an open transaction.
         transaction_timeout_ms: i32 [0..],
-        /// The id whose epoch is to be bumped, or -1.
+        /// The producer's current id if it requests an epoch bump, otherwise -1.
         producer_id: i64 [3..] = -1,
-        /// The epoch known so far, or -1.
+        /// The producer's current epoch if it requests an epoch bump, otherwise -1.
         producer_epoch: i16 [3..] = -1,
     }
 
-    /// A producer id and its epoch.
     pub struct InitProducerIdResponse [0..=5, flexible 2..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [0..],
-        /// An error of the request.
         error_code: ErrorCode [0..],
-        /// The producer id, or -1.
+        /// -1 on error.
         producer_id: i64 [0..] = -1,
-        /// Its epoch.
         producer_epoch: i16 [0..],
     }
 }

@@ -1,80 +1,73 @@
-//! ListOffsets (key 2), versions 1-11. Versions: 2 isolation · 4 leader epochs · 6 flexible · 7 timestamp -3 · 8 -4 ·
-//! 9 -5 · 10 timeout · 11 -6.
+//! ListOffsets (key 2) looks up offsets by timestamp, or by one of the special negative timestamps below.
+//!
+//! | version | change |
+//! |---|---|
+//! | 2 | isolation level |
+//! | 4 | leader epochs |
+//! | 7 | [`MAX_TIMESTAMP`] |
+//! | 8 | [`EARLIEST_LOCAL_TIMESTAMP`] |
+//! | 9 | [`LATEST_TIERED_TIMESTAMP`] |
+//! | 10 | timeout |
+//! | 11 | [`EARLIEST_PENDING_UPLOAD_TIMESTAMP`] |
 
 use crate::error_code::ErrorCode;
 use crate::error_response::{ErrorResponse, RequestedTopics};
 
-/// Timestamp that asks for the end of the partition.
+/// Requests the end offset of the partition.
 pub const LATEST_TIMESTAMP: i64 = -1;
-/// Timestamp that asks for the first offset.
+/// Requests the log start offset.
 pub const EARLIEST_TIMESTAMP: i64 = -2;
-/// Timestamp that asks for the record with the largest timestamp.
+/// Requests the offset of the record with the largest timestamp.
 pub const MAX_TIMESTAMP: i64 = -3;
-/// Timestamp that asks for the first offset in local storage.
+/// Requests the first offset in local storage.
 pub const EARLIEST_LOCAL_TIMESTAMP: i64 = -4;
-/// Timestamp that asks for the last offset in tiered storage.
+/// Requests the last offset in tiered storage.
 pub const LATEST_TIERED_TIMESTAMP: i64 = -5;
-/// Timestamp that asks for the first offset not yet in tiered storage.
+/// Requests the first offset that is not yet in tiered storage.
 pub const EARLIEST_PENDING_UPLOAD_TIMESTAMP: i64 = -6;
 
 message! {
-    /// Asks for offsets by timestamp.
     pub struct ListOffsetsRequest [1..=11, flexible 6..] {
-        /// The node id of a replica, or -1 for a client.
+        /// The node id of a follower, or -1 for a client.
         replica_id: i32 [1..] = -1,
-        /// 0 reads uncommitted, 1 only committed transactions.
+        /// 0 = READ_UNCOMMITTED, 1 = READ_COMMITTED.
         isolation_level: i8 [2..],
-        /// What to look up.
         topics: Vec<ListOffsetsTopic> [1..],
-        /// How long to wait for tiered storage, in milliseconds.
+        /// The maximum time to wait for a lookup in tiered storage.
         timeout_ms: i32 [10..],
     }
 
-    /// The partitions of one topic.
     pub struct ListOffsetsTopic {
-        /// The topic's name.
         name: String [1..],
-        /// The partitions.
         partitions: Vec<ListOffsetsPartition> [1..],
     }
 
-    /// One partition to look up.
     pub struct ListOffsetsPartition {
-        /// The partition's number.
         partition_index: i32 [1..],
-        /// The leader epoch the client knows, or -1.
+        /// The leader epoch that the client knows, used for fencing (KIP-320). -1 skips the check.
         current_leader_epoch: i32 [4..] = -1,
-        /// The timestamp in milliseconds, or one of the negative constants.
+        /// In milliseconds since the Unix epoch, or one of the negative constants of this module.
         timestamp: i64 [1..],
     }
 
-    /// The offsets asked for.
     pub struct ListOffsetsResponse [1..=11, flexible 6..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [2..],
-        /// The results by topic.
         topics: Vec<ListOffsetsTopicResponse> [1..],
     }
 
-    /// The results of one topic.
     pub struct ListOffsetsTopicResponse {
-        /// The topic's name.
         name: String [1..],
-        /// The results by partition.
         partitions: Vec<ListOffsetsPartitionResponse> [1..],
     }
 
-    /// The result of one partition.
     pub struct ListOffsetsPartitionResponse {
-        /// The partition's number.
         partition_index: i32 [1..],
-        /// An error of this partition.
         error_code: ErrorCode [1..],
-        /// The timestamp of the record found, or -1.
+        /// The timestamp of the record that was found, or -1.
         timestamp: i64 [1..] = -1,
-        /// The offset found, or -1.
+        /// -1 if no record matches.
         offset: i64 [1..] = -1,
-        /// The leader epoch of the record found, or -1.
+        /// The leader epoch of the record that was found, or -1.
         leader_epoch: i32 [4..] = -1,
     }
 }

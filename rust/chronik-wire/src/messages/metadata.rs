@@ -1,7 +1,15 @@
-//! Metadata (key 3), versions 0-13: brokers, topics, partitions and their leaders.
+//! Metadata (key 3) describes brokers, topics, partitions and their leaders.
 //!
-//! Versions: 1 racks, controller · 4 auto-create flag (true before) · 5 offline replicas · 7 leader epochs · 8
-//! authorized operations · 9 flexible · 10 topic ids · 12 topics by id, null names · 13 top-level error.
+//! | version | change |
+//! |---|---|
+//! | 1 | racks and controller id |
+//! | 4 | `allow_auto_topic_creation`, which is implicitly true in earlier versions |
+//! | 5 | offline replicas |
+//! | 7 | leader epochs |
+//! | 8 | authorized operations |
+//! | 10 | topic ids |
+//! | 12 | lookup by topic id, null topic names |
+//! | 13 | top-level error |
 
 use super::common::OPERATIONS_UNKNOWN;
 use crate::error_code::ErrorCode;
@@ -9,87 +17,61 @@ use crate::error_response::ErrorResponse;
 use crate::types::TopicId;
 
 message! {
-    /// Asks about topics and brokers.
     pub struct MetadataRequest [0..=13, flexible 9..] {
-        /// The topics asked about. Null asks for all; in version 0, which knows no null, the empty list does.
+        /// Null requests all topics. In version 0, which has no null, the empty list requests all topics.
         topics: Option<Vec<MetadataRequestTopic>> [0.., nullable 1..],
-        /// Whether a topic that does not exist may be created.
         allow_auto_topic_creation: bool [4..] = true,
-        /// Whether to list the operations the client may do on the cluster.
         include_cluster_authorized_operations: bool [8..=10],
-        /// Whether to list the operations the client may do on each topic.
         include_topic_authorized_operations: bool [8..],
     }
 
-    /// A topic asked about, by name or by id.
     pub struct MetadataRequestTopic {
-        /// The topic's id, or zero.
+        /// Zero if the topic is identified by name.
         topic_id: TopicId [10..],
-        /// The topic's name; null to ask by id.
+        /// Null if the topic is identified by id.
         name: Option<String> [0.., nullable 10..],
     }
 
-    /// Brokers and topics as this broker knows them.
     pub struct MetadataResponse [0..=13, flexible 9..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [3..],
-        /// The live brokers.
+        /// Only the brokers that are alive.
         brokers: Vec<MetadataResponseBroker> [0..],
-        /// The cluster's id.
         cluster_id: Option<String> [2..],
-        /// The controller's node id, or -1 if unknown.
+        /// -1 if the controller is unknown.
         controller_id: i32 [1..] = -1,
-        /// The topics asked about.
         topics: Vec<MetadataResponseTopic> [0..],
-        /// The operations the client may do on the cluster, as a bit field.
+        /// A bit field of the ACL operations that the client is allowed on the cluster.
         cluster_authorized_operations: i32 [8..=10] = OPERATIONS_UNKNOWN,
-        /// An error of the whole request.
         error_code: ErrorCode [13..],
     }
 
-    /// One live broker.
     pub struct MetadataResponseBroker {
-        /// The broker's node id.
         node_id: i32 [0..],
-        /// Its advertised host.
         host: String [0..],
-        /// Its advertised port.
         port: i32 [0..],
-        /// Its rack, if it has one.
         rack: Option<String> [1..],
     }
 
-    /// One topic.
     pub struct MetadataResponseTopic {
-        /// An error of this topic.
         error_code: ErrorCode [0..],
-        /// The topic's name; null when an unknown id was asked for.
+        /// Null if the request identified the topic by an unknown id.
         name: Option<String> [0.., nullable 12..],
-        /// The topic's id.
         topic_id: TopicId [10..],
-        /// Whether the topic belongs to the broker itself.
+        /// Whether this is an internal topic, such as `__consumer_offsets`.
         is_internal: bool [1..],
-        /// The topic's partitions.
         partitions: Vec<MetadataResponsePartition> [0..],
-        /// The operations the client may do on the topic, as a bit field.
+        /// A bit field of the ACL operations that the client is allowed on the topic.
         topic_authorized_operations: i32 [8..] = OPERATIONS_UNKNOWN,
     }
 
-    /// One partition.
     pub struct MetadataResponsePartition {
-        /// An error of this partition.
         error_code: ErrorCode [0..],
-        /// The partition's number.
         partition_index: i32 [0..],
-        /// The leader's node id, or -1 if there is none.
+        /// -1 if the partition has no leader.
         leader_id: i32 [0..],
-        /// The leader's epoch.
         leader_epoch: i32 [7..] = -1,
-        /// All nodes that hold a replica.
         replica_nodes: Vec<i32> [0..],
-        /// The nodes whose replica is in sync.
         isr_nodes: Vec<i32> [0..],
-        /// The nodes whose replica is offline.
         offline_replicas: Vec<i32> [5..],
     }
 }

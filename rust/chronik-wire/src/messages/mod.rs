@@ -1,7 +1,9 @@
-//! The messages: one file per API, holding its request and its response.
+//! The Kafka messages, with one file per API that declares its request and response.
 //!
-//! A file is a declaration in the language of the `message!` macro, which `declare.rs` explains, and little else. Names and field order are those of Kafka's
-//! schema; fields hold what the client sent, unchecked. Adding an API: a file here and a row in [`crate::api`].
+//! The declarations use the `message!` macro, which `declare.rs` explains. Names and field order follow
+//! Kafka's schema, and a field has a comment only where its name and type leave something open. Decoding
+//! checks the encoding but does not validate values. To add an API, add a file here and a row in
+//! [`crate::api`].
 
 #[macro_use]
 mod declare;

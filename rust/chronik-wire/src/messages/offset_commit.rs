@@ -1,5 +1,7 @@
-//! OffsetCommit (key 8), versions 2-10: keeps how far a group has read. Versions: 5 without retention time · 6 leader
-//! epoch · 7 static members · 8 flexible · 9 member epochs of KIP-848 · 10 topic ids instead of names.
+//! OffsetCommit (key 8) stores the consumed offsets of a group.
+//!
+//! Version 5 removes the retention time. Version 6 adds the leader epoch, version 7 static members and
+//! version 9 the member epochs of KIP-848. Version 10 replaces topic names with topic ids.
 
 use crate::error_code::ErrorCode;
 use crate::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
@@ -8,67 +10,49 @@ use crate::types::TopicId;
 const TOPIC_IDS_FROM: i16 = 10;
 
 message! {
-    /// Asks to keep offsets.
     pub struct OffsetCommitRequest [2..=10, flexible 8..] {
-        /// The group.
         group_id: String [2..],
-        /// The generation of a classic group or the member's epoch; -1 from a client that is no member.
+        /// The generation of a classic group or the member epoch of KIP-848. -1 if the client is not a
+        /// member.
         generation_id_or_member_epoch: i32 [2..] = -1,
-        /// The member, or empty.
+        /// Empty if the client is not a member.
         member_id: String [2..],
-        /// The name of a static member; null for a dynamic one.
+        /// Null unless the member is static (KIP-345).
         group_instance_id: Option<String> [7..],
-        /// How long to keep the offsets, in milliseconds; -1 for the default. Up to version 4.
+        /// How long to retain the offsets, or -1 for the broker's default.
         retention_time_ms: i64 [2..=4] = -1,
-        /// The topics.
         topics: Vec<OffsetCommitRequestTopic> [2..],
     }
 
-    /// The offsets of one topic.
     pub struct OffsetCommitRequestTopic {
-        /// The topic's name, up to version 9.
         name: String [2..=9],
-        /// The topic's id, from version 10 on.
         topic_id: TopicId [10..],
-        /// The partitions.
         partitions: Vec<OffsetCommitRequestPartition> [2..],
     }
 
-    /// The offset of one partition.
     pub struct OffsetCommitRequestPartition {
-        /// The partition's number.
         partition_index: i32 [2..],
-        /// The offset of the next record to read.
+        /// The offset of the next record to consume.
         committed_offset: i64 [2..],
-        /// The epoch of the last record read, or -1.
+        /// The leader epoch of the last consumed record, or -1 if unknown.
         committed_leader_epoch: i32 [6..] = -1,
-        /// What the client wishes to keep beside the offset.
+        /// An arbitrary string that the client stores with the offset.
         committed_metadata: Option<String> [2..],
     }
 
-    /// What became of the offsets.
     pub struct OffsetCommitResponse [2..=10, flexible 8..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [3..],
-        /// The topics.
         topics: Vec<OffsetCommitResponseTopic> [2..],
     }
 
-    /// The results of one topic.
     pub struct OffsetCommitResponseTopic {
-        /// The topic's name, up to version 9.
         name: String [2..=9],
-        /// The topic's id, from version 10 on.
         topic_id: TopicId [10..],
-        /// The partitions.
         partitions: Vec<OffsetCommitResponsePartition> [2..],
     }
 
-    /// The result of one partition.
     pub struct OffsetCommitResponsePartition {
-        /// The partition's number.
         partition_index: i32 [2..],
-        /// An error of this partition.
         error_code: ErrorCode [2..],
     }
 }

@@ -1,4 +1,4 @@
-//! RenewDelegationToken (key 39), versions 1-2: lets a token count for longer. Versions: 2 flexible.
+//! RenewDelegationToken (key 39) extends the expiry time of a delegation token.
 
 use bytes::Bytes;
 
@@ -6,21 +6,17 @@ use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    /// Names a token.
     pub struct RenewDelegationTokenRequest [1..=2, flexible 2..] {
-        /// Its secret.
+        /// The token's secret, which identifies the token.
         hmac: Bytes [1..],
-        /// How long it is to count from now, in milliseconds; -1 for as long as the broker allows.
+        /// The new validity, counted from now, or -1 for the longest that the broker allows.
         renew_period_ms: i64 [1..],
     }
 
-    /// What became of it.
     pub struct RenewDelegationTokenResponse [1..=2, flexible 2..] {
-        /// An error of the request.
         error_code: ErrorCode [1..],
-        /// When it expires.
+        /// The new expiry time, in milliseconds since the Unix epoch.
         expiry_timestamp_ms: i64 [1..],
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [1..],
     }
 }

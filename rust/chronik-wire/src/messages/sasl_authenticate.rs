@@ -1,6 +1,6 @@
-//! SaslAuthenticate (key 36), versions 0-2: carries the tokens of the mechanism that SaslHandshake has chosen.
+//! SaslAuthenticate (key 36) exchanges the tokens of the SASL mechanism that SaslHandshake selected.
 //!
-//! Versions: 1 session lifetime (KIP-368) · 2 flexible.
+//! Version 1 adds the session lifetime (KIP-368).
 
 use bytes::Bytes;
 
@@ -8,21 +8,17 @@ use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    /// Brings the client's next token.
     pub struct SaslAuthenticateRequest [0..=2, flexible 2..] {
-        /// The token.
+        /// The client's next SASL token.
         auth_bytes: Bytes [0..],
     }
 
-    /// The broker's next token.
     pub struct SaslAuthenticateResponse [0..=2, flexible 2..] {
-        /// An error of the login.
         error_code: ErrorCode [0..],
-        /// The error in words.
         error_message: Option<String> [0..],
-        /// The token.
+        /// The broker's next SASL token.
         auth_bytes: Bytes [0..],
-        /// How long the login counts, in milliseconds; 0 for as long as the connection lives.
+        /// The time within which the client must re-authenticate, or 0 if the session does not expire.
         session_lifetime_ms: i64 [1..],
     }
 }

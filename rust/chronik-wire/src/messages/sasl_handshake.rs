@@ -1,23 +1,21 @@
-//! SaslHandshake (key 17), versions 0-1: chooses how a client proves who it is.
+//! SaslHandshake (key 17) selects the SASL mechanism for a connection.
 //!
-//! Versions: 1 the tokens follow in SaslAuthenticate requests; after 0 they follow as frames without a header.
+//! After a version 1 handshake, the tokens are sent in SaslAuthenticate requests. After version 0, they are
+//! sent as raw frames without a Kafka header.
 
 use crate::codec::NEVER;
 use crate::error_code::ErrorCode;
 use crate::error_response::impl_top_level_error_response;
 
 message! {
-    /// Names a mechanism.
     pub struct SaslHandshakeRequest [0..=1, flexible NEVER..] {
-        /// The mechanism, such as PLAIN.
+        /// The name of the mechanism, such as PLAIN.
         mechanism: String [0..],
     }
 
-    /// Whether the mechanism may be used.
     pub struct SaslHandshakeResponse [0..=1, flexible NEVER..] {
-        /// An error of the request.
         error_code: ErrorCode [0..],
-        /// The mechanisms that may be used.
+        /// The mechanisms that the broker has enabled.
         mechanisms: Vec<String> [0..],
     }
 }

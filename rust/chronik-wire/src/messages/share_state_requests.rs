@@ -1,30 +1,31 @@
-//! What the five messages about the state of share partitions have in common: questions about partitions, by topic, and
-//! a result for each.
+//! A common interface for the five APIs of the share coordinator. Each request lists partitions grouped by
+//! topic, and each response has one result per partition.
 
 use crate::api::Request;
 use crate::types::TopicId;
 
-/// A request about the state of share partitions.
+/// A request to the share coordinator about the state of share partitions.
 pub trait ShareStateRequest: Request {
-    /// What it asks of one partition.
+    /// The request data for one partition.
     type PartitionRequest;
-    /// What it is answered for one partition.
+    /// The result for one partition.
     type Result;
 
-    /// A request about one partition.
+    /// Creates a request for a single partition.
     fn for_partition(group_id: String, topic_id: TopicId, partition: Self::PartitionRequest) -> Self;
 
-    /// The group, and what is asked, in order.
+    /// Splits the request into the group id and its partitions, in request order.
     fn into_partitions(self) -> (String, Vec<(TopicId, Self::PartitionRequest)>);
 
-    /// The response with these results, in order.
+    /// Builds the response from per-partition results, preserving their order.
     fn build_response(results: Vec<(TopicId, Self::Result)>) -> Self::Response;
 
-    /// The results of a response, in order.
+    /// Extracts the per-partition results from a response, in order.
     fn partition_results(response: Self::Response) -> Vec<Self::Result>;
 }
 
-/// Implements [`ShareStateRequest`] and the error response for a message with Kafka's names.
+/// Implements [`ShareStateRequest`] and `ErrorResponse` for a message. The calling module must declare
+/// `PartitionData` and `PartitionResult`.
 macro_rules! share_state_request {
     ($request:ident, $topic:ident => $response:ident, $result:ident) => {
         impl $crate::messages::share_state_requests::ShareStateRequest for $request {

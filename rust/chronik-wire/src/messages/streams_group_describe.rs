@@ -1,4 +1,4 @@
-//! StreamsGroupDescribe (key 89), version 0: streams groups with their topologies and members.
+//! StreamsGroupDescribe (key 89) describes streams groups with their topologies and members.
 
 use super::common::OPERATIONS_UNKNOWN;
 use super::streams_common::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo};
@@ -6,107 +6,83 @@ use crate::error_code::ErrorCode;
 use crate::error_response::ErrorResponse;
 
 message! {
-    /// Asks about streams groups.
     pub struct StreamsGroupDescribeRequest [0..=0, flexible 0..] {
-        /// The groups asked about.
         group_ids: Vec<String> [0..],
-        /// Whether to say what the client may do.
         include_authorized_operations: bool [0..],
     }
 
-    /// The groups.
     pub struct StreamsGroupDescribeResponse [0..=0, flexible 0..] {
-        /// How long the client should wait before it sends again, in milliseconds.
         throttle_time_ms: i32 [0..],
-        /// One result per group.
         groups: Vec<DescribedGroup> [0..],
     }
 
-    /// One group.
     pub struct DescribedGroup {
-        /// An error of this group.
         error_code: ErrorCode [0..],
-        /// The error in words.
         error_message: Option<String> [0..],
-        /// The group.
         group_id: String [0..],
-        /// Kafka's name of the group's state.
+        /// The name of the state, such as `Stable` or `Empty`.
         group_state: String [0..],
-        /// The group's epoch.
         group_epoch: i32 [0..],
-        /// The epoch of the target assignment.
+        /// The group epoch for which the target assignment was computed.
         assignment_epoch: i32 [0..],
-        /// The topology of the application; null beside an error.
+        /// Null on error.
         topology: Option<DescribedTopology> [0..],
-        /// The members.
         members: Vec<Member> [0..],
-        /// The operations the client may do on the group, as a bit field.
+        /// A bit field of the ACL operations that the client is allowed on the group.
         authorized_operations: i32 [0..] = OPERATIONS_UNKNOWN,
     }
 
-    /// The topology of an application.
     pub struct DescribedTopology {
-        /// The version that the application gives it.
+        /// The version of the topology, set by the application.
         epoch: i32 [0..],
-        /// Its parts, with the numbers of partitions that their internal topics have.
+        /// The subtopologies, with the partition counts of their internal topics resolved.
         subtopologies: Option<Vec<DescribedSubtopology>> [0..],
     }
 
-    /// A part of a topology.
     pub struct DescribedSubtopology {
-        /// Its name within the topology.
         subtopology_id: String [0..],
-        /// The topics it reads.
         source_topics: Vec<String> [0..],
-        /// The repartition topics it writes.
+        /// The repartition topics that the subtopology writes to.
         repartition_sink_topics: Vec<String> [0..],
-        /// The topics that keep its state.
         state_changelog_topics: Vec<TopicInfo> [0..],
-        /// The repartition topics it reads.
+        /// The repartition topics that the subtopology reads from.
         repartition_source_topics: Vec<TopicInfo> [0..],
     }
 
-    /// One member.
     pub struct Member {
-        /// The member's id.
         member_id: String [0..],
-        /// The member's epoch.
         member_epoch: i32 [0..],
-        /// The member's static id, or null.
+        /// The `group.instance.id` of a static member, or null.
         instance_id: Option<String> [0..],
-        /// The member's rack, or null.
         rack_id: Option<String> [0..],
-        /// The client's id.
         client_id: String [0..],
-        /// The client's address.
         client_host: String [0..],
-        /// The version of the topology that the member has.
+        /// The epoch of the topology that the member runs.
         topology_epoch: i32 [0..],
-        /// The process the member is a thread of.
+        /// Identifies the application instance in which the member is a thread.
         process_id: String [0..],
-        /// Where the process answers queries about its state, or null.
+        /// The instance's endpoint for interactive queries, or null.
         user_endpoint: Option<Endpoint> [0..],
-        /// Tags that tell where the process runs.
+        /// Tags that describe the instance's location, for rack-aware assignment.
         client_tags: Vec<KeyValue> [0..],
-        /// How far the state of its tasks has come.
+        /// The changelog offsets that the member's tasks have reached.
         task_offsets: Vec<TaskOffset> [0..],
-        /// Where the state of its tasks ends.
+        /// The end offsets of those changelogs.
         task_end_offsets: Vec<TaskOffset> [0..],
-        /// What the member has.
+        /// The member's current assignment.
         assignment: Assignment [0..],
-        /// What the member shall have.
+        /// The assignment that the member is converging to.
         target_assignment: Assignment [0..],
-        /// Whether the member speaks the classic protocol.
+        /// Whether the member uses the classic group protocol.
         is_classic: bool [0..],
     }
 
-    /// Tasks given to a member.
     pub struct Assignment {
-        /// Those that process records.
+        /// The tasks that process records.
         active_tasks: Vec<TaskIds> [0..],
-        /// Those that keep a copy of the state of others.
+        /// The tasks that maintain a replica of an active task's state.
         standby_tasks: Vec<TaskIds> [0..],
-        /// Those that fetch state which they are to take over.
+        /// The tasks that restore state before they become active on this member.
         warmup_tasks: Vec<TaskIds> [0..],
     }
 }

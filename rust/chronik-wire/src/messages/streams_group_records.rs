@@ -1,105 +1,90 @@
-//! The records of `__consumer_offsets` about streams groups, as Kafka's coordinator writes them. The group's topology is
-//! a [`Topology`](super::streams_common::Topology). Types and versions stand outside, as in [`super::group_records`].
+//! The records of streams groups in `__consumer_offsets`, in Kafka's format. The value of the topology record
+//! is a [`Topology`](super::streams_common::Topology). The type and version prefixes are as described in
+//! [`super::group_records`].
 
 use super::streams_common::{Endpoint, KeyValue, TaskIds};
 use crate::codec::NEVER;
 
 message! {
-    /// Key of a streams group's epoch, target epoch or topology (record types 17, 20 and 23).
+    /// Key of a streams group's metadata, target assignment epoch or topology (record types 17, 20 and 23).
     pub struct StreamsGroupKey [0..=0, flexible NEVER..] {
-        /// The group.
         group_id: String [0..],
     }
 
-    /// Key of what is recorded about one member of a streams group (record types 19, 21 and 22).
+    /// Key of a streams group member's metadata, target assignment or current assignment (record types 19, 21
+    /// and 22).
     pub struct StreamsGroupMemberKey [0..=0, flexible NEVER..] {
-        /// The group.
         group_id: String [0..],
-        /// The member.
         member_id: String [0..],
     }
 
-    /// A streams group's epoch.
+    /// The group epoch of a streams group.
     pub struct StreamsGroupMetadataValue [0..=0, flexible 0..] {
-        /// The epoch.
         epoch: i32 [0..],
-        /// A hash over the topics of the application.
+        /// A hash of the metadata of the application's topics, used to detect changes.
         metadata_hash: i64 [0..],
-        /// The epoch of the topology whose topics were all found as they should be, or -1.
+        /// The epoch of the topology whose topics all exist and are correctly partitioned, or -1.
         validated_topology_epoch: i32 [0.., tag 0] = -1,
-        /// The settings that the assignment was computed with.
+        /// The settings with which the assignment was computed.
         last_assignment_configs: Option<Vec<KeyValue>> [0.., tag 1] = Some(Vec::new()),
     }
 
-    /// What a member of a streams group says of itself.
+    /// The identity and settings that a member of a streams group sent.
     pub struct StreamsGroupMemberMetadataValue [0..=0, flexible 0..] {
-        /// Its static id.
+        /// Null unless the member is static (KIP-345).
         instance_id: Option<String> [0..],
-        /// Its rack.
         rack_id: Option<String> [0..],
-        /// The client's name for itself.
         client_id: String [0..],
-        /// The client's address.
         client_host: String [0..],
-        /// How long it may take to give up tasks, in milliseconds.
+        /// The time that the member may take to revoke tasks.
         rebalance_timeout_ms: i32 [0..] = -1,
-        /// The version of the topology it has.
+        /// The epoch of the topology that the member runs.
         topology_epoch: i32 [0..],
-        /// The process it is a thread of.
+        /// Identifies the application instance in which the member is a thread.
         process_id: String [0..],
-        /// Where the process answers queries about its state.
+        /// The instance's endpoint for interactive queries.
         user_endpoint: Option<Endpoint> [0..],
-        /// Tags that tell where the process runs.
+        /// Tags that describe the instance's location, for rack-aware assignment.
         client_tags: Vec<KeyValue> [0..],
     }
 
     /// The epoch of a streams group's target assignment.
     pub struct StreamsGroupTargetAssignmentMetadataValue [0..=0, flexible 0..] {
-        /// The group epoch it was computed at.
+        /// The group epoch for which the target assignment was computed.
         assignment_epoch: i32 [0..],
-        /// When it was computed, in milliseconds since the Unix epoch.
+        /// In milliseconds since the Unix epoch.
         assignment_timestamp: i64 [0.., tag 0],
     }
 
-    /// A member's target assignment.
+    /// The target assignment of a streams group member.
     pub struct StreamsGroupTargetAssignmentMemberValue [0..=0, flexible 0..] {
-        /// The active tasks it shall have.
         active_tasks: Vec<TaskIds> [0..],
-        /// The standby tasks it shall have.
         standby_tasks: Vec<TaskIds> [0..],
-        /// The warm-up tasks it shall have.
         warmup_tasks: Vec<TaskIds> [0..],
     }
 
-    /// A member's present assignment.
+    /// The current assignment of a streams group member.
     pub struct StreamsGroupCurrentMemberAssignmentValue [0..=0, flexible 0..] {
-        /// The epoch it is expected to send.
+        /// The epoch that the member must send in its next heartbeat.
         member_epoch: i32 [0..],
-        /// The epoch before, which it sends if an answer was lost.
+        /// The member's previous epoch, which it still sends if the last response was lost.
         previous_member_epoch: i32 [0..],
-        /// How far it is on its way to the target.
+        /// 1 = stable, 2 = has tasks to revoke, 3 = waits for other members to release tasks.
         state: i8 [0..],
-        /// The active tasks it has.
         active_tasks: Vec<OwnedTaskIds> [0..],
-        /// The standby tasks it has.
         standby_tasks: Vec<OwnedTaskIds> [0..],
-        /// The warm-up tasks it has.
         warmup_tasks: Vec<OwnedTaskIds> [0..],
-        /// The active tasks it has yet to give up.
         active_tasks_pending_revocation: Vec<OwnedTaskIds> [0..],
-        /// The standby tasks it has yet to give up.
         standby_tasks_pending_revocation: Vec<OwnedTaskIds> [0..],
-        /// The warm-up tasks it has yet to give up.
         warmup_tasks_pending_revocation: Vec<OwnedTaskIds> [0..],
     }
 
-    /// Tasks of one subtopology that a member has.
+    /// The tasks of one subtopology that a member owns.
     pub struct OwnedTaskIds {
-        /// The subtopology.
         subtopology_id: String [0..],
-        /// The partitions of its sources that the tasks read.
+        /// The source partitions that the tasks process, one per task.
         partitions: Vec<i32> [0..],
-        /// The epoch at which each was assigned; for active tasks only.
+        /// The member epoch at which each task was assigned. Used for active tasks only.
         assignment_epochs: Option<Vec<i32>> [0.., tag 0] = Some(Vec::new()),
     }
 }

@@ -1,49 +1,45 @@
-//! The records of `__transaction_state`, as Kafka lays them out: a 16-bit version, then the structure. No API: nobody
-//! sends these as a request.
+//! The keys and values of the records in `__transaction_state`, in Kafka's format. Each is prefixed with a
+//! 16-bit version, which is not part of these structures.
 //!
-//! Key version 0 is the only one. Value versions: 1 flexible, with tagged fields.
+//! Keys have only version 0. Value version 1 is flexible and adds the tagged fields.
 
 use crate::codec::NEVER;
 
 message! {
-    /// Which transactional id a record is about.
     pub struct TransactionLogKey [0..=0, flexible NEVER..] {
-        /// The transactional id.
         transactional_id: String [0..],
     }
 
-    /// What is so of a transactional id.
+    /// The state of a transactional id.
     pub struct TransactionLogValue [0..=1, flexible 1..] {
-        /// The producer id in use.
         producer_id: i64 [0..],
-        /// The producer id before the last change, or -1.
+        /// The producer id that was in use before the current one, or -1.
         previous_producer_id: i64 [1.., tag 0] = -1,
-        /// The producer id that follows once the transaction has ended, or -1.
+        /// The producer id to switch to when the transaction completes, or -1.
         next_producer_id: i64 [1.., tag 1] = -1,
-        /// The epoch of the producer id.
         producer_epoch: i16 [0..],
-        /// When an open transaction is to be aborted, in milliseconds after its start.
+        /// The time after its start at which an open transaction is aborted.
         transaction_timeout_ms: i32 [0..],
-        /// The number of the transaction's state.
+        /// 0 = Empty, 1 = Ongoing, 2 = PrepareCommit, 3 = PrepareAbort, 4 = CompleteCommit, 5 =
+        /// CompleteAbort.
         transaction_status: i8 [0..],
-        /// The partitions of the transaction; null while there is none.
+        /// Null if no transaction is open.
         transaction_partitions: Option<Vec<PartitionsSchema>> [0..],
-        /// When the transactional id was last touched, in milliseconds since 1970.
+        /// In milliseconds since the Unix epoch.
         transaction_last_update_timestamp_ms: i64 [0..],
-        /// When the transaction began, in milliseconds since 1970, or -1.
+        /// In milliseconds since the Unix epoch, or -1.
         transaction_start_timestamp_ms: i64 [0..],
-        /// The transaction version of the producer: from 2 on every end raises the epoch.
+        /// The transaction protocol version of the producer. From version 2 on, every commit or abort bumps
+        /// the epoch (KIP-890).
         client_transaction_version: i16 [1.., tag 2],
-        /// The epoch before the last change, or -1. Ours: Kafka forgets it when a coordinator moves, and then refuses the
-        /// repetition of an InitProducerId whose answer was lost. Kafka's tools skip the field.
+        /// The producer epoch before the last bump, or -1. This is a chronik extension, which Kafka's tools
+        /// skip. Kafka does not persist the value, so after a coordinator change it rejects the retry of an
+        /// InitProducerId whose response was lost.
         last_producer_epoch: i16 [1.., tag 1000] = -1,
     }
 
-    /// The partitions of one topic.
     pub struct PartitionsSchema {
-        /// The topic's name.
         topic: String [0..],
-        /// The partitions' numbers.
         partition_ids: Vec<i32> [0..],
     }
 }

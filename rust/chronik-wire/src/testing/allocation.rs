@@ -1,6 +1,6 @@
-//! A counting allocator: how many bytes a piece of code held at its peak, on its own thread.
+//! An allocator that measures the peak memory use of a closure on the current thread.
 //!
-//! Counts only in a program that names [`CountingAllocator`] its `#[global_allocator]`.
+//! It only has an effect in a program that installs [`CountingAllocator`] as its `#[global_allocator]`.
 
 #![allow(unsafe_code)]
 
@@ -12,23 +12,23 @@ thread_local! {
     static PEAK: Cell<isize> = const { Cell::new(0) };
 }
 
-/// The system's allocator, with a count per thread.
+/// Wraps the system allocator and counts the allocated bytes per thread.
 #[derive(Debug)]
 pub struct CountingAllocator;
 
 fn record_allocation(bytes: isize) {
-    // A thread that ends may free after its counters are gone.
+    // An exiting thread may free memory after its thread-local counters are destroyed.
     let _ = ALLOCATED.try_with(|allocated| {
         allocated.set(allocated.get() + bytes);
         let _ = PEAK.try_with(|peak| peak.set(peak.get().max(allocated.get())));
     });
 }
 
-// SAFETY: every call is handed to the system allocator unchanged; counting allocates nothing.
+// SAFETY: every call is forwarded to the system allocator unchanged, and counting does not allocate.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         record_allocation(layout.size() as isize);
-        // SAFETY: the caller keeps the contract of `alloc`.
+        // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { System.alloc(layout) }
     }
 
@@ -39,7 +39,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
     }
 }
 
-/// The most bytes that were held at one time while `work` ran, beyond those held before.
+/// Runs `work` and returns the peak number of bytes that it had allocated at one time on this thread.
 pub fn peak_bytes(work: impl FnOnce()) -> usize {
     let before = ALLOCATED.get();
     PEAK.set(before);

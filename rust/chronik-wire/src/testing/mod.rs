@@ -1,11 +1,11 @@
-//! What tests of this crate and of others need to try all messages: values made from bytes, the list of all messages,
-//! a counter of memory. Compiled into tests only, and with the feature `testing`.
+//! Test support for this crate and others: a generator of sample messages, macros that enumerate all
+//! messages, and an allocation counter. It is compiled only for tests and with the `testing` feature.
 
 pub mod allocation;
 pub mod sample;
 
-/// Calls `$check!(RequestName, ResponseName)` for every API; the names are those of [`messages`](crate::messages). A
-/// test of this crate checks that none is missing.
+/// Calls `$check!(RequestName, ResponseName)` for every API, with the type names from
+/// [`messages`](crate::messages). A test in this crate checks that the list is complete.
 #[macro_export]
 macro_rules! for_each_api {
     ($check:ident) => {
@@ -88,7 +88,7 @@ macro_rules! for_each_api {
     (@each $check:ident: $($request:ident $response:ident,)*) => { $($check!($request, $response);)* };
 }
 
-/// Calls `$function::<Message>(arguments)` for both messages of every API.
+/// Calls `$function::<Message>(arguments)` for the request and the response of every API.
 #[macro_export]
 macro_rules! for_each_message {
     ($function:ident($($argument:expr),*)) => {{

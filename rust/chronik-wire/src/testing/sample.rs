@@ -1,5 +1,5 @@
-//! Values made from a string of random bytes. When the bytes run out every value is the smallest, so that a failing
-//! case shrinks by shortening the string.
+//! Generates sample values from a string of random bytes. Once the bytes run out, every value is minimal, so
+//! a failing case shrinks by shortening the string.
 
 use bytes::Bytes;
 
@@ -7,7 +7,7 @@ use crate::codec::{Layout, Records};
 use crate::error_code::ErrorCode;
 use crate::types::TopicId;
 
-/// The random bytes.
+/// The random bytes from which samples are generated.
 #[derive(Debug, Clone)]
 pub struct SampleSource {
     bytes: Vec<u8>,
@@ -15,12 +15,11 @@ pub struct SampleSource {
 }
 
 impl SampleSource {
-    /// Draws from the front of these bytes.
     pub fn new(bytes: Vec<u8>) -> Self {
         SampleSource { bytes, used: 0 }
     }
 
-    /// The next byte; 0 when none is left.
+    /// Returns the next byte, or 0 if none is left.
     pub fn byte(&mut self) -> u8 {
         let byte = self.bytes.get(self.used).copied().unwrap_or(0);
         self.used += 1;
@@ -31,16 +30,16 @@ impl SampleSource {
         std::array::from_fn(|_| self.byte())
     }
 
-    /// A small count, so that nested arrays stay small.
+    /// Returns a count from 0 to 3, so that nested arrays stay small.
     fn small_count(&mut self) -> usize {
         usize::from(self.byte() % 4)
     }
 }
 
-/// A type with random values that survive a round trip in the given layout: fields the version lacks keep their
-/// default, and null occurs only where it is allowed.
+/// A type that can generate values which survive a round trip in a given layout. Fields that the version
+/// lacks keep their default, and null occurs only where it is allowed.
 pub trait Sample {
-    /// Draws a value that the layout can carry.
+    /// Generates a value that `layout` can represent.
     fn sample(source: &mut SampleSource, layout: Layout) -> Self;
 }
 
@@ -57,7 +56,7 @@ macro_rules! numbers {
 numbers!(i8, i16, u16, i32, u32, i64);
 
 impl Sample for f64 {
-    /// Never a NaN, which is not equal to itself.
+    /// Never generates NaN, which would not compare equal after a round trip.
     fn sample(source: &mut SampleSource, layout: Layout) -> Self {
         f64::from(i32::sample(source, layout)) / 8.0
     }
@@ -84,7 +83,7 @@ impl Sample for TopicId {
 impl Sample for String {
     fn sample(source: &mut SampleSource, _: Layout) -> Self {
         let alphabet = ['a', 'Z', '7', '.', '_', 'ä', '\u{1f980}'];
-        // Now and then longer than one byte of varint can say.
+        // Occasionally generate a string whose length needs a two-byte varint.
         let length = match source.byte() {
             250.. => 200,
             other => usize::from(other % 6),
@@ -95,7 +94,7 @@ impl Sample for String {
 
 impl Sample for Bytes {
     fn sample(source: &mut SampleSource, _: Layout) -> Self {
-        // Now and then long enough to be shared instead of copied.
+        // Occasionally generate enough bytes for the writer to share them instead of copying.
         let length = match source.byte() {
             240.. => 700,
             other => usize::from(other % 9),

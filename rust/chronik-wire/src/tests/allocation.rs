@@ -1,4 +1,4 @@
-//! The counting allocator of these tests counts.
+//! Installs the counting allocator for this crate's tests, and tests it.
 
 use crate::testing::allocation::{CountingAllocator, peak_bytes};
 

@@ -1,4 +1,4 @@
-//! The table of APIs agrees with the messages and with the other implementation.
+//! Tests the API table and the error codes against the message declarations and the `kafka-protocol` crate.
 
 use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::HeaderVersion;
@@ -7,7 +7,7 @@ use crate::api::{ApiKey, Request};
 use crate::for_each_api;
 use crate::messages::*;
 
-/// What the other implementation does not have yet.
+/// The APIs that the `kafka-protocol` crate does not support yet.
 const APIS_UNKNOWN_TO_ORACLE: [ApiKey; 2] = [ApiKey::StreamsGroupHeartbeat, ApiKey::StreamsGroupDescribe];
 
 #[test]
@@ -79,7 +79,7 @@ fn error_codes_match_kafka_schema() {
     assert_eq!(ErrorCode::OFFSET_NOT_AVAILABLE.to_string(), "OFFSET_NOT_AVAILABLE (78)");
 }
 
-/// `NotLeaderOrFollower` as `NOT_LEADER_OR_FOLLOWER`.
+/// Converts `NotLeaderOrFollower` to `NOT_LEADER_OR_FOLLOWER`.
 fn to_upper_snake_case(name: &str) -> String {
     let mut converted = String::new();
     for (at, letter) in name.char_indices() {

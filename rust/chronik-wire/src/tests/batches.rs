@@ -1,4 +1,5 @@
-//! Record batches: round trips, the comparison with another implementation, damage and bombs.
+//! Tests of record batches: round trips, a comparison with the `kafka-protocol` crate, corrupt input and
+//! decompression bombs.
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::records as theirs;
@@ -46,7 +47,7 @@ fn one_record(value: &[u8], codec: Compression) -> Bytes {
     BatchBuilder::new().compression(codec).record(1, Some(b"k"), Some(value)).build().unwrap()
 }
 
-/// The records of a batch by the rules that every topic has.
+/// Validates the records of a batch without topic-specific rules.
 fn validate_with_default_rules(batch: &BatchView) -> Result<RecordsSummary, BatchError> {
     validate_records(batch, &RecordRules::default())
 }
@@ -55,7 +56,7 @@ fn validate(batch: &Bytes) -> Result<BatchView, BatchError> {
     validate_produced(batch, &BatchLimits::default())
 }
 
-/// Changes a batch and makes its checksum fit again.
+/// Applies `change` to a copy of the batch and recomputes its CRC.
 fn modify_and_fix_crc(batch: &Bytes, change: impl FnOnce(&mut [u8])) -> Bytes {
     let mut batch = BytesMut::from(&batch[..]);
     change(&mut batch);
@@ -89,7 +90,7 @@ proptest! {
         prop_assert_eq!(read.into_iter().map(to_test_record).collect::<Vec<_>>(), records);
     }
 
-    /// The oracle is built without codecs, so that it reads and writes plain batches.
+    /// Uses uncompressed batches only, because `kafka-protocol` is built without its compression features.
     #[test]
     fn kafka_protocol_crate_decodes_our_batches(records in test_records(), transactional in any::<bool>()) {
         let mut builder = BatchBuilder::new().base_offset(Offset(3)).leader_epoch(LeaderEpoch(8)).producer(9, 2, 77);
@@ -105,7 +106,7 @@ proptest! {
             prop_assert_eq!((record.partition_leader_epoch, record.transactional), (8, transactional));
             prop_assert_eq!(record.key.as_deref(), key.as_deref());
             prop_assert_eq!(record.value.as_deref(), value.as_deref());
-            // Their map keeps only the last of equal keys.
+            // `kafka-protocol` stores headers in a map, which keeps only the last of several equal keys.
             for (key, value) in &record.headers {
                 prop_assert!(headers.iter().any(|(k, v)| k.as_str() == &**key && v.as_deref() == value.as_deref()));
             }
@@ -121,10 +122,11 @@ proptest! {
         let at = at.index(corrupt.len());
         corrupt[at] ^= flip;
         let corrupt = Bytes::from(corrupt);
-        // The leader epoch is outside the checksum: it is the broker's to write. So is the offset, which must be 0.
+        // Only a change to the leader epoch is accepted: the CRC does not cover it, and the broker overwrites
+        // it. The CRC does not cover the base offset either, but that must be 0.
         let unchecked = (12..16).contains(&at);
         prop_assert_eq!(validate(&corrupt).is_ok(), unchecked, "byte {}", at);
-        // The same damage under a checksum that fits reaches the decoders.
+        // With a valid CRC, the same corruption reaches the decompressors and the record parser.
         let with_valid_crc = modify_and_fix_crc(&batch, |bytes| bytes[at] ^= flip);
         if let Ok(view) = BatchView::parse(with_valid_crc) {
             let _ = validate_with_default_rules(&view);
@@ -149,7 +151,7 @@ proptest! {
             let _ = validate_with_default_rules(&view);
             let _ = view.records().map(|records| records.flatten().count());
         });
-        // Codecs have windows and tables of a fixed size.
+        // The limit allows for the fixed-size windows and tables of the codecs.
         prop_assert!(peak < 10 << 20, "{} took {} bytes", codec, peak);
     }
 
@@ -311,7 +313,7 @@ fn an_empty_batch_is_not_built() {
     assert!(matches!(BatchBuilder::new().build(), Err(BuildError::Empty)));
 }
 
-/// A batch whose records are these bytes, as they are.
+/// Builds a batch with `payload` verbatim after a header that declares one record and `codec`.
 fn with_payload(codec: Compression, payload: &[u8]) -> BatchView {
     let mut batch = BytesMut::from(&one_record(b"", Compression::None)[..HEADER_BYTES]);
     batch.extend_from_slice(payload);
@@ -321,18 +323,19 @@ fn with_payload(codec: Compression, payload: &[u8]) -> BatchView {
     BatchView::parse(batch.freeze()).unwrap()
 }
 
-/// Compressed zeros that fill the size bound and a little more, made by repeating one compressed piece.
+/// Returns compressed zeros that expand to slightly more than the size limit, built by repeating one
+/// compressed chunk.
 fn decompression_bomb(codec: Compression) -> Vec<u8> {
     let chunk_bytes = if codec == Compression::Snappy { 32_000 } else { 64_000 };
     let chunk = one_record(&vec![0; chunk_bytes], codec).slice(HEADER_BYTES..);
     let chunk_count = MAX_DECOMPRESSED_BYTES / chunk_bytes + 1;
     match codec {
         Compression::None => vec![0; MAX_DECOMPRESSED_BYTES],
-        // Members and frames may follow each other.
+        // Gzip members and zstd frames can be concatenated.
         Compression::Gzip | Compression::Zstd => chunk.repeat(chunk_count),
-        // Sixteen bytes of header, then blocks.
+        // A 16-byte header, followed by blocks.
         Compression::Snappy => [&chunk[..16], &chunk[16..].repeat(chunk_count)].concat(),
-        // Seven bytes of header, blocks, and four bytes of end mark.
+        // A 7-byte header, blocks, and a 4-byte end mark.
         Compression::Lz4 => [&chunk[..7], &chunk[7..chunk.len() - 4].repeat(chunk_count), &[0; 4]].concat(),
     }
 }
@@ -345,7 +348,7 @@ fn large_compressible_value_is_validated_in_bounded_memory() {
         let mut result = None;
         let peak = peak_bytes(|| result = Some(validate_with_default_rules(&view)));
         result.unwrap().unwrap_or_else(|error| panic!("{codec}: {error}"));
-        // Windows and blocks, not the value.
+        // Memory is needed for the codec's windows and blocks, but not for the 16 MiB value.
         assert!(peak < 5 << 20, "{codec} took {peak} bytes");
     }
 }
@@ -359,14 +362,14 @@ fn decompression_bombs_are_rejected_within_bounded_memory() {
         let error = result.unwrap().unwrap_err();
         assert_eq!(error, BatchError::DecompressionBomb { codec, limit: MAX_DECOMPRESSED_BYTES });
         assert_eq!(error.error_code(), ErrorCode::INVALID_RECORD);
-        // A vector that grows holds its old and its new self for a moment.
+        // A growing vector briefly holds both its old and its new allocation.
         assert!(peak <= 4 * MAX_DECOMPRESSED_BYTES, "{codec} took {peak} bytes");
     }
 }
 
 #[test]
 fn record_above_decompressed_limit_is_rejected_before_it_is_read() {
-    // A length of 512 MiB and one byte more, then nothing.
+    // A record length of 512 MiB + 1, with no data after it.
     let length = [0x82, 0x80, 0x80, 0x80, 0x04];
     let compressed = zstd::stream::encode_all(&length[..], 1).unwrap();
     let view = with_payload(Compression::Zstd, &compressed);
@@ -380,7 +383,7 @@ fn record_above_decompressed_limit_is_rejected_before_it_is_read() {
 
 #[test]
 fn snappy_block_with_impossible_size_is_rejected_before_allocating() {
-    // The varint claims 2 GiB; nothing follows.
+    // The varint declares 2 GiB, with no data after it.
     let view = with_payload(Compression::Snappy, &[0xff, 0xff, 0xff, 0xff, 0x07]);
     let mut error = None;
     let peak = peak_bytes(|| error = validate_with_default_rules(&view).err());
@@ -400,7 +403,7 @@ fn validation_lists_the_records_that_violate_topic_rules() {
     let rejected = |requires_key, allowed_timestamps| {
         validate_records(&view, &RecordRules { requires_key, allowed_timestamps }).unwrap().rejected
     };
-    // A record without a timestamp is in no bounds and out of none.
+    // The first record has no timestamp, so the timestamp bounds do not apply to it.
     let late = (2, RecordViolation::TimestampOutOfRange(50));
     assert_eq!(rejected(false, Some(5..=20)), [late]);
     assert_eq!(
@@ -438,7 +441,7 @@ fn zstd_window_above_the_limit_is_rejected() {
     };
     let error = validate_with_default_rules(&with_payload(Compression::Zstd, &compress(28))).unwrap_err();
     assert!(matches!(error, BatchError::Decompress { codec: Compression::Zstd, .. }), "{error}");
-    // At the bound the frame opens; that its content is no record is another matter.
+    // At the limit, decompression succeeds. The error comes from the content, which is not a valid record.
     let error = validate_with_default_rules(&with_payload(Compression::Zstd, &compress(27))).unwrap_err();
     assert!(matches!(error, BatchError::Record { .. }), "{error}");
 }

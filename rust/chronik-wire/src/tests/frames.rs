@@ -1,4 +1,4 @@
-//! Framing, at each limit and one past it.
+//! Tests of framing, including frame lengths at and just above the limit.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use proptest::collection::vec;
@@ -22,7 +22,7 @@ fn encode_frames(frames: &[Vec<u8>]) -> BytesMut {
 proptest! {
     #![proptest_config(config_with_cases(200))]
 
-    /// However the stream is cut into reads, the same frames come out.
+    /// The same frames are returned however the stream is split into reads.
     #[test]
     fn frames_do_not_depend_on_how_bytes_arrive(
         frames in vec(vec(any::<u8>(), 0..200), 0..8),
@@ -84,7 +84,7 @@ fn other_protocols_are_recognised() {
     }
     let client_hello = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
     assert_eq!(next_frame(&mut BytesMut::from(&client_hello[..]), &LIMITS), Err(FrameError::Tls));
-    // Both are recognised although their lengths exceed no limit a user could set.
+    // Detection does not depend on the frame limit: it also works if the prefix would be a valid length.
     let unlimited = FrameLimits { max_frame_bytes: i32::MAX as usize };
     assert_eq!(next_frame(&mut BytesMut::from("GET /"), &unlimited), Err(FrameError::Http));
 }

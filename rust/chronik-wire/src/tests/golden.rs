@@ -1,4 +1,5 @@
-//! Versions that the `kafka-protocol` crate does not know, against bytes that another client's encoder wrote.
+//! Tests the versions that the `kafka-protocol` crate does not support against golden bytes from another
+//! client's encoder.
 
 use bytes::Bytes;
 
@@ -10,7 +11,7 @@ use crate::types::TopicId;
 
 pub(super) const TOPIC: TopicId = TopicId(0x0102_0304_0506_0708_090a_0b0c_0d0e_0f10);
 
-/// Both directions agree with the bytes.
+/// Asserts that `message` encodes to the concatenation of `bytes`, and decodes from it.
 pub(super) fn assert_encoding<M: Message>(message: &M, version: i16, bytes: &[&[u8]]) {
     let bytes = Bytes::from(bytes.concat());
     assert_eq!(encode_body(message, version), bytes, "{} version {version}", M::NAME);
@@ -19,7 +20,7 @@ pub(super) fn assert_encoding<M: Message>(message: &M, version: i16, bytes: &[&[
     assert_eq!(reader.remaining(), 0, "{} version {version}", M::NAME);
 }
 
-/// [`TOPIC`] as it travels.
+/// The wire encoding of [`TOPIC`].
 pub(super) const TOPIC_ID_BYTES: &[u8] = &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16];
 
 #[test]

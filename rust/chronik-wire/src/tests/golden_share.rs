@@ -1,5 +1,5 @@
-//! Share groups: versions and records that the `kafka-protocol` crate does not know, against bytes that Kafka's own
-//! encoder wrote.
+//! Tests the share group messages and records that the `kafka-protocol` crate does not support against golden
+//! bytes from Kafka's own encoder.
 
 use super::golden::{TOPIC, TOPIC_ID_BYTES, assert_encoding};
 use crate::error_code::ErrorCode;
@@ -22,7 +22,7 @@ fn state_batches() -> Vec<StateBatch> {
     vec![StateBatch { first_offset: 7, last_offset: 8, delivery_state: 2, delivery_count: 1 }]
 }
 
-/// [`state_batches`] as they travel.
+/// The wire encoding of [`state_batches`].
 const STATE_BATCHES_BYTES: &[u8] = &[2, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 8, 2, 0, 1, 0];
 
 #[test]

@@ -1,5 +1,5 @@
-//! Streams groups: messages and records that the `kafka-protocol` crate does not know, against bytes that Kafka's own
-//! encoder wrote.
+//! Tests the messages and records of streams groups, which the `kafka-protocol` crate does not support,
+//! against golden bytes from Kafka's own encoder.
 
 use super::golden::assert_encoding;
 use crate::error_code::ErrorCode;

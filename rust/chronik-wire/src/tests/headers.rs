@@ -1,4 +1,4 @@
-//! Headers and whole frames, from both sides.
+//! Tests of headers and complete frames, on the broker side and the client side.
 
 use bytes::{Buf, Bytes};
 use kafka_protocol::messages::{RequestHeader as TheirHeader, ResponseHeader as TheirResponseHeader};
@@ -13,7 +13,7 @@ use crate::header::*;
 use crate::messages::api_versions::ApiVersion;
 use crate::messages::*;
 
-/// A frame without its length, which is checked.
+/// Joins the chunks of a frame, checks its length field and removes it.
 fn strip_length_prefix(chunks: Vec<Bytes>) -> Bytes {
     let mut frame = concat_chunks(chunks);
     assert_eq!(frame.get_i32() as usize, frame.len());
@@ -69,7 +69,7 @@ fn unknown_apis_and_versions_keep_the_correlation_id() {
     let mut reader = Reader::new(Bytes::from_static(&[0x7f, 0xff, 0, 1, 0, 0, 0, 9]));
     let error = RequestHeader::read(&mut reader).unwrap_err();
     assert_eq!(error, HeaderError::UnknownApi { key: 0x7fff, version: 1, correlation_id: 9 });
-    // A version from the future may have any header behind the correlation id.
+    // In an unknown version, anything may follow the correlation id.
     let mut reader = Reader::new(Bytes::from_static(&[0, 18, 0, 99, 0, 0, 0, 9, 0xff]));
     let error = RequestHeader::read(&mut reader).unwrap_err();
     let api = ApiKey::ApiVersions;
@@ -94,7 +94,8 @@ fn unsupported_api_versions_request_gets_a_version_0_response() {
 fn trailing_bytes_after_a_request_are_ignored() {
     let surplus = Bytes::from_static(&[1, 1, 0, 0xde, 0xad]);
     decode_request::<ApiVersionsRequest>(Reader::new(surplus), 3).unwrap();
-    // All topics, as librdkafka 2.15 asks for them: a count of four bytes where a compact one has a single byte.
+    // A request for all topics as librdkafka 2.15 encodes it, with a 4-byte count instead of the 1-byte
+    // compact count.
     let all_topics = Bytes::from_static(&[0, 0, 0, 0, 1, 0, 0]);
     let request = decode_request::<MetadataRequest>(Reader::new(all_topics), 13).unwrap();
     assert_eq!(request.topics, None);

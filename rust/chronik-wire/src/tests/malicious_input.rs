@@ -1,4 +1,5 @@
-//! Bytes of an attacker: no panic, and memory in proportion to what was received.
+//! Tests that malicious input causes no panic, and that decoding uses memory proportional to the size of the
+//! input.
 
 use bytes::{Bytes, BytesMut};
 use proptest::collection::vec;
@@ -12,7 +13,8 @@ use crate::messages::*;
 use crate::testing::allocation::peak_bytes;
 use crate::testing::sample::{Sample, SampleSource};
 
-/// Decodes and checks the memory taken on the way, successful or not.
+/// Decodes `bytes` and asserts the memory bound, whether or not decoding succeeds. Returns whether the bytes
+/// were exactly one valid message.
 fn decode_bounded<M: Message>(bytes: &Bytes, version: i16) -> bool {
     let frame = bytes.clone();
     let mut complete = false;
@@ -39,10 +41,11 @@ fn for_each_encoded_version<M: Message + Sample>(source: &SampleSource, check: i
     }
 }
 
-/// Overwrites every byte, and every four bytes, with numbers that make bad lengths.
+/// Overwrites single bytes and groups of four bytes with values that make invalid lengths, and decodes each
+/// result.
 fn check_mutations<M: Message + Sample>(source: &SampleSource) {
     for_each_encoded_version::<M>(source, |bytes, version| {
-        // Long samples take turns, so that the test stays fast.
+        // In long samples, mutate only some positions, so that the test stays fast.
         let step = 1 + bytes.len() / 100;
         for at in (0..bytes.len()).step_by(step) {
             for byte in [0x00, 0x01, 0x7f, 0x80, 0xff] {
@@ -98,7 +101,8 @@ proptest! {
     }
 }
 
-/// Frames that only repeat one byte reach the worst ratio of memory to input: arrays of the smallest elements.
+/// A frame of one repeated byte decodes to arrays of minimal elements, which is the worst ratio of memory to
+/// input.
 #[test]
 fn large_frames_of_a_repeated_byte_decode_within_bounded_memory() {
     for byte in [0x00, 0x01, 0x02, 0x03, 0x10, 0x7f, 0xff] {

@@ -1,4 +1,5 @@
-//! Tests over all messages at once: round trips, the comparison with another implementation, hostile bytes.
+//! Tests that cover all messages: round trips, a comparison with the `kafka-protocol` crate, and malicious
+//! input.
 
 mod allocation;
 mod api;
@@ -20,19 +21,18 @@ use proptest::test_runner::Config;
 use crate::codec::{Message, Writer};
 use crate::testing::sample::SampleSource;
 
-/// Random bytes for a few structures.
+/// Returns a strategy that generates enough random bytes to sample a few structures.
 pub(crate) fn sample_sources() -> impl Strategy<Value = SampleSource> {
     vec(any::<u8>(), 0..600).prop_map(SampleSource::new)
 }
 
-/// The bytes of a body in one piece.
+/// Encodes a message body into one contiguous buffer.
 pub(crate) fn encode_body<M: Message>(message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     message.encode(&mut writer, version).unwrap();
     concat_chunks(writer.finish())
 }
 
-/// Pieces as one.
 pub(crate) fn concat_chunks(chunks: Vec<Bytes>) -> Bytes {
     chunks
         .iter()
@@ -43,7 +43,8 @@ pub(crate) fn concat_chunks(chunks: Vec<Bytes>) -> Bytes {
         .freeze()
 }
 
-/// A number of cases that keeps each test within a few seconds, and leaves no files behind.
+/// Returns a proptest configuration that runs `cases` cases and writes no regression files. Callers choose a
+/// number that keeps the test within a few seconds.
 pub(crate) fn config_with_cases(cases: u32) -> Config {
     Config { cases, failure_persistence: None, ..Config::default() }
 }

@@ -1,8 +1,9 @@
-//! The comparison with the `kafka-protocol` crate, which is generated from Kafka's own schema.
+//! Differential tests with the `kafka-protocol` crate as the oracle. That crate is generated from Kafka's own
+//! schema.
 //!
-//! Our bytes must decode there and come back identical; and what both sides print must agree field by field, by name
-//! and value, or two fields of one type could be swapped unnoticed. Its decoder aborts on absurd lengths, so that it
-//! only gets valid bytes.
+//! The oracle must decode our bytes and encode them back identically. The `Debug` output of both sides must
+//! also agree in field names and values, because otherwise two fields of the same type could be swapped
+//! unnoticed. The oracle gets only valid input, because its decoder aborts on huge lengths.
 
 use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
@@ -43,7 +44,8 @@ where
     }
 }
 
-/// Versions that Kafka has and their crate does not yet: `newer` compares those with fixed bytes.
+/// The versions that Kafka has but the oracle does not support yet. `golden.rs` and `golden_share.rs` test
+/// them.
 const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 10] = [
     ("ListOffsets", 11),
     ("OffsetCommit", 10),
@@ -57,8 +59,9 @@ const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 10] = [
     ("DescribeShareGroupOffsets", 1),
 ];
 
-/// What only one side's structures have, by the beginning of the message's name: the bin for unknown tags, fields of
-/// versions that are not offered, fields of versions that the other side lacks, and chronik's own tags.
+/// The fields that only one side has, as pairs of message name prefix and field name. They are the oracle's
+/// container for unknown tags, fields of versions that one side does not support, and chronik's extension
+/// tags.
 const IGNORED_FIELDS: [(&str, &str); 16] = [
     ("", "unknown_tagged_fields"),
     ("InitProducerId", "enable_2_pc"),
@@ -78,14 +81,15 @@ const IGNORED_FIELDS: [(&str, &str); 16] = [
     ("DescribeShareGroupOffsetsResponse", "lag"),
 ];
 
-/// Field names and scalars of a debug text, in order, without the wrappers that differ between the two. Null and empty
-/// are left out: the bytes tell them apart, and the two disagree about some defaults of fields a version lacks.
+/// Extracts the field names and scalar values from `Debug` output, in order, without the wrapper types that
+/// differ between the two sides. Null and empty values are omitted: the byte comparison covers them, and the
+/// two sides disagree on some defaults of fields that a version lacks.
 fn comparable_tokens(message: &str, debug: &str) -> Vec<String> {
     let is_ignored =
         |name| IGNORED_FIELDS.iter().any(|(prefix, field)| message.starts_with(prefix) && *field == name);
     let mut tokens = Vec::new();
     let mut skipping = false;
-    // The last field of its message, and chronik's own.
+    // Cut off `progress`, a chronik extension that is the last field of its message.
     let debug = debug.split(", progress: [").next().unwrap_or_default();
     for word in
         without_byte_strings(&normalize_extension_tags(debug)).split([' ', ',', '(', ')', '[', ']', '{', '}'])
@@ -94,7 +98,7 @@ fn comparable_tokens(message: &str, debug: &str) -> Vec<String> {
         if let Some(name) = name {
             skipping = is_ignored(name) || name == "records";
             if !is_ignored(name) {
-                // `match` is a word of the language, and the two sides got around it differently.
+                // `match` is a Rust keyword, so each side renamed that field differently.
                 tokens.push(if name == "_match" { "match_name" } else { name }.to_owned());
             }
         } else if !skipping && is_scalar(word) {
@@ -104,12 +108,14 @@ fn comparable_tokens(message: &str, debug: &str) -> Vec<String> {
     tokens
 }
 
-/// Has the bytes of tags that the other side does not know look like other byte strings, without their numbers.
+/// Rewrites chronik's extension tags, which the oracle prints as `tag: bytes`, into plain byte strings, so
+/// that `without_byte_strings` removes them.
 fn normalize_extension_tags(debug: &str) -> String {
     debug.replace("10000: b\"", "(b\"").replace("10001: b\"", "(b\"")
 }
 
-/// Cuts out `b"..."`: such fields print differently on the two sides, and their bytes were compared already.
+/// Removes `b"..."` literals. The two sides print byte fields differently, and the byte comparison covers
+/// them.
 fn without_byte_strings(debug: &str) -> String {
     let mut kept = String::new();
     let mut rest = debug;
@@ -141,7 +147,7 @@ proptest! {
     #[test]
     fn every_message_matches_the_kafka_protocol_crate(source in sample_sources()) {
         macro_rules! each {
-            // Their crate does not know streams groups: `golden_streams` compares those with fixed bytes.
+            // The oracle does not support streams groups; `golden_streams.rs` tests them.
             (StreamsGroupHeartbeatRequest, $response:ident) => {};
             (StreamsGroupDescribeRequest, $response:ident) => {};
             ($request:ident, $response:ident) => {

@@ -1,4 +1,4 @@
-//! Every message in every version comes back as it was.
+//! Tests that every message survives encoding and decoding in every version.
 
 use proptest::prelude::*;
 
@@ -60,7 +60,8 @@ fn fetch_without_records_is_empty_and_not_null() {
     let response = FetchResponse { responses, ..FetchResponse::default() };
     let old = encode_body(&response, 11);
     assert_eq!(old[old.len() - 4..], [0, 0, 0, 0], "length 0, not -1");
-    // Compact length 1, then the empty tags of partition, topic and response.
+    // Compact length 1, which means empty, followed by the empty tag sections of the partition, topic and
+    // response.
     let new = encode_body(&response, 12);
     assert_eq!(new[new.len() - 4..], [1, 0, 0, 0]);
 }

@@ -1,4 +1,5 @@
-//! The declarations as data say the same as the codecs: whoever walks a message by its schema ends where it ends.
+//! Tests that the run-time schemas agree with the codecs: reading an encoded message by its schema consumes
+//! exactly its bytes.
 
 use proptest::prelude::*;
 
