@@ -1,4 +1,5 @@
-//! Who asks: as on the Kafka listener, by a password or a token where that has SASL, else by a certificate.
+//! Authenticates HTTP clients with a password or a bearer token if the Kafka listener uses SASL. Without
+//! SASL, `site` takes the principal from the client's certificate, as the Kafka listener does.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::node::LocalNode;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
 
-/// The principal that the request's `Authorization` proves.
+/// Verifies the request's `Authorization` header and returns the client's principal.
 pub(crate) async fn authenticate_client(
     request: &Request,
     client: IpAddr,
@@ -28,7 +29,7 @@ pub(crate) async fn authenticate_client(
             "authentication required; send a Kafka user's name and password, or a bearer token",
         ));
     };
-    // By older metadata it would let in who has been removed.
+    // With stale metadata, the node could accept a user who has since been removed.
     if !node.state().membership.has_caught_up() {
         return Err(health::unavailable_error(node.state()));
     }
@@ -43,7 +44,8 @@ pub(crate) async fn authenticate_client(
     }
 }
 
-/// What a Kafka client would send in place of the header, if the listener takes that kind of proof.
+/// Converts an `Authorization` header into the equivalent SASL mechanism and client message. Returns `None`
+/// if the header is malformed or no enabled mechanism supports its scheme.
 fn sasl_token(header: &str, enabled: &[Mechanism]) -> Option<(Mechanism, Vec<u8>)> {
     let (scheme, credentials) = header.split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") && enabled.contains(&Mechanism::OauthBearer) {
@@ -52,7 +54,8 @@ fn sasl_token(header: &str, enabled: &[Mechanism]) -> Option<(Mechanism, Vec<u8>
             format!("n,,\x01auth=Bearer {}\x01\x01", credentials.trim()).into(),
         ));
     }
-    // Browsers have no SCRAM; PLAIN checks a password against the credentials of the enabled mechanisms.
+    // Browsers do not support SCRAM, so a password is always verified as PLAIN, which checks it against the
+    // credentials of all enabled mechanisms.
     if !scheme.eq_ignore_ascii_case("basic")
         || enabled.iter().all(|mechanism| *mechanism == Mechanism::OauthBearer)
     {

@@ -1,4 +1,5 @@
-//! One client at one node: what it may see there, and Kafka requests in its name.
+//! The context of one HTTP request: the serving node, the client's principal and ACLs, and a way to send
+//! Kafka requests on the client's behalf.
 
 use std::sync::Arc;
 
@@ -27,7 +28,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) node: &'a dyn LocalNode,
     pub(crate) client: ForwardedClient,
     pub(crate) visibility: Visibility,
-    /// The metadata as the node knows it. It is not confirmed: the page is needed most when there is no quorum.
+    /// The node's local metadata image. It is read without the read gate and may be stale, because the web UI
+    /// is needed most when there is no quorum.
     pub(crate) image: Arc<MetaImage>,
 }
 
@@ -54,12 +56,13 @@ impl<'a> RequestContext<'a> {
         self.state().view(|view| view.live_nodes())
     }
 
-    /// The topics that the client may know of, by name.
+    /// Returns the topics that the client is authorized to describe, ordered by name.
     pub(crate) fn visible_topics(&self) -> impl Iterator<Item = &Topic> {
         self.image.topics().map(Arc::as_ref).filter(|topic| self.visibility.may_describe_topic(&topic.name))
     }
 
-    /// One of them. Who has no right does not learn whether it exists.
+    /// Returns a topic if the client is authorized to describe it. Authorization is checked first, so an
+    /// unauthorized client cannot find out whether the topic exists.
     pub(crate) fn authorized_topic(&self, name: &str) -> Result<&Topic, HttpError> {
         let found = if self.visibility.authorize_topic(name) {
             self.image.topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
@@ -69,7 +72,7 @@ impl<'a> RequestContext<'a> {
         found.map(Arc::as_ref).map_err(|code| self.http_error(code, &format!("topic {name}")))
     }
 
-    /// Turns Kafka's error about something into a refusal.
+    /// Returns an HTTP error if `code` is a Kafka error. `what` names the requested resource in the message.
     pub(crate) fn check_error_code(&self, code: ErrorCode, what: &str) -> Result<(), HttpError> {
         if code.is_error() { Err(self.http_error(code, what)) } else { Ok(()) }
     }
@@ -91,7 +94,7 @@ impl<'a> RequestContext<'a> {
         }
     }
 
-    /// Has a node serve a request with the rights of the client.
+    /// Sends a Kafka request to a node, which authorizes it with the client's ACLs.
     pub(crate) async fn send_request<Q: Request>(
         &self,
         to: NodeId,
@@ -106,8 +109,8 @@ impl<'a> RequestContext<'a> {
             .map_err(|_| unresponsive_node_error(to))
     }
 
-    /// What a node says of these replicas and of its long work. Asked with all rights: the caller shows what the client
-    /// may see of it.
+    /// Requests the state of the given replicas and the progress of background tasks from a node. The request
+    /// bypasses the client's ACLs, so the caller must filter the result.
     pub(crate) async fn describe_log_dirs(
         &self,
         to: NodeId,

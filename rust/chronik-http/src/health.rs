@@ -1,4 +1,5 @@
-//! Whether a node lives, and whether clients should be sent to it.
+//! The liveness check `/healthz`, and the readiness check `/readyz`, which reports whether clients should be
+//! sent to the node.
 
 use chronik_broker::NodeState;
 
@@ -6,7 +7,7 @@ use crate::leaders::effective_controller;
 use crate::node::{LocalNode, run_on_shard};
 use crate::response::{HttpError, Response, Status};
 
-/// Why the node is not ready; `None` if it is.
+/// Returns the reason why the node is not ready, or `None` if it is ready.
 pub(crate) fn not_ready_reason(node: &NodeState) -> Option<String> {
     let id = node.config.node;
     if let Some(error) = node.undecodable.error() {
@@ -24,14 +25,14 @@ pub(crate) fn not_ready_reason(node: &NodeState) -> Option<String> {
     }
 }
 
-/// For a request that the node cannot serve at present.
+/// Returns the 503 error for a request that the node cannot serve at the moment.
 pub(crate) fn unavailable_error(node: &NodeState) -> HttpError {
     let cause = not_ready_reason(node)
         .unwrap_or_else(|| format!("node {} did not respond in time", node.config.node));
     Status::UNAVAILABLE.with_message(format!("{cause}; retry later"))
 }
 
-/// `/readyz`.
+/// Handles `/readyz`.
 pub(crate) fn check_readiness(node: &NodeState) -> Response {
     not_ready_reason(node).map_or_else(
         || Response::plain_text(Status::OK, "ready"),
@@ -39,7 +40,8 @@ pub(crate) fn check_readiness(node: &NodeState) -> Response {
     )
 }
 
-/// `/healthz`: fails only where a restart may help, so neither during a start nor for want of other nodes.
+/// Handles `/healthz`. It fails only if a shard thread does not respond, because a restart may fix that. It
+/// does not fail during startup or because other nodes are down.
 pub(crate) async fn check_liveness(node: &dyn LocalNode) -> Response {
     let state = node.state();
     let is_starting =

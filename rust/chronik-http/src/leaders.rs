@@ -1,17 +1,18 @@
-//! Leaders that can do something. An idle one whose followers have gone goes on believing that it leads, until somebody
-//! wants something of it.
+//! Finds the leaders that still have a quorum. An idle leader whose followers are down believes that it is
+//! the leader until it receives a request, so its own claim is not sufficient.
 
 use chronik_broker::{ClusterView, NodeState};
 use chronik_metadata::Assignment;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-/// The leader of a partition, while a majority of its voters lives.
+/// Returns the leader of a partition if a majority of the partition's voters is alive.
 pub(crate) fn effective_leader(
     view: &ClusterView,
     key: PartitionKey,
     assignment: &Assignment,
 ) -> Option<NodeId> {
-    // During a reassignment the voters are first the old replicas and then the new ones.
+    // During a reassignment, the voters are first the old replicas and later the new ones. A majority of
+    // either set is accepted.
     let has_majority_without = |others: &[NodeId]| {
         has_majority(view, assignment.replicas.iter().filter(|node| !others.contains(node)))
     };
@@ -19,7 +20,8 @@ pub(crate) fn effective_leader(
     (has_majority_without(&assignment.adding) || has_majority_without(&assignment.removing)).then_some(leader)
 }
 
-/// The same of the metadata.
+/// Returns the controller, which is the leader of the metadata partition, if a majority of that partition's
+/// voters is alive.
 pub(crate) fn effective_controller(node: &NodeState) -> Option<NodeId> {
     let quorum = node.image().target_quorum(&node.config.voters);
     let voters = quorum.iter().filter(|(_, votes)| *votes).map(|(member, _)| &member.node);

@@ -1,10 +1,13 @@
 //! A node's HTTP endpoints: the web UI and its JSON API, metrics and health checks.
 //!
-//! A [`Site`] serves one `request` on each connection: `origin` turns other sites away, `authentication` finds out who asks,
-//! and `assets`, `api`, `metrics` or `health` answers. What the metadata does not know they learn by Kafka requests in
-//! the name of who asks (`context`), so rights are judged where those of every client are.
+//! A [`Site`] serves one request per connection. `origin` rejects cross-origin requests, `authentication`
+//! determines the client's principal, and `assets`, `api` or `metrics` produces the response. The health
+//! checks in `health` skip the first two steps. For data that is not in the metadata image, the handlers send
+//! Kafka requests on the client's behalf (see `context`), so the broker applies the same ACLs as for a Kafka
+//! client.
 //!
-//! Must not: change anything, or open a socket or a thread. The I/O layer brings streams and [`LocalNodes`].
+//! This crate must not modify the cluster, open a socket or start a thread. The I/O layer provides the
+//! streams and the [`LocalNodes`].
 
 mod api;
 mod assets;

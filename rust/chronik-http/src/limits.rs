@@ -1,39 +1,40 @@
-//! Every bound of this crate.
+//! All size limits and timeouts of the HTTP endpoints.
 
 use std::time::Duration;
 
-/// Bytes of a request's line and headers: a token and the cookies of other programs on the same host fit.
+/// The maximum size of the request line and headers. It leaves space for a bearer token and for the cookies
+/// of other applications on the same host.
 pub(crate) const HEAD_BYTES_MAX: usize = 64 << 10;
-/// Headers of a request.
+/// The maximum number of headers in a request.
 pub(crate) const HEADERS_MAX: usize = 100;
 /// How long a client may take to send its request.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the making of an answer may take, and as long its sending.
+/// The timeout for producing a response. Sending it has a separate timeout of the same length.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long a client that has its answer may go on sending.
+/// How long the server discards further input after the response, before it closes the connection.
 pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a Kafka request may take, in milliseconds.
+/// The timeout of a Kafka request that a handler sends.
 pub(crate) const KAFKA_TIMEOUT_MS: u64 = 3_000;
-/// How long a scrape waits for the lag of a node's groups; Prometheus gives up after 10 s.
+/// How long a scrape waits for the lag of a node's groups. Prometheus times out after 10 s by default.
 pub(crate) const LAG_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long a shard may take to do anything.
+/// How long a handler waits for a task that it has submitted to a shard.
 pub(crate) const SHARD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Entries of a list in one answer.
+/// The maximum number of list entries in one response.
 pub(crate) const LIST_MAX: usize = 100;
-/// Records in one answer.
+/// The maximum number of records in one response.
 pub(crate) const RECORDS_MAX: usize = 50;
-/// Bytes of a key or a value that are shown.
+/// Keys and values are truncated to this length in a response.
 pub(crate) const SHOWN_BYTES_MAX: usize = 64 << 10;
-/// Headers of a record that are shown.
+/// The maximum number of headers per record in a response.
 pub(crate) const RECORD_HEADERS_MAX: usize = 32;
-/// Bytes of the name or the value of a record's header that are shown.
+/// The names and values of record headers are truncated to this length in a response.
 pub(crate) const RECORD_HEADER_BYTES_MAX: usize = 1 << 10;
-/// Bytes that one fetch asks for; a larger batch comes whole.
+/// The `partition_max_bytes` of each fetch. A larger batch is still returned in full.
 pub(crate) const FETCH_BYTES: i32 = 256 << 10;
-/// Bytes of records after which one answer reads no further batch.
+/// A request reads no further batch after it has decoded this many bytes of records.
 pub(crate) const READ_BYTES_MAX: usize = 32 << 20;
-/// Partitions that one scan merges. Their cursor must fit in [`HEAD_BYTES_MAX`].
+/// The maximum number of partitions that one scan merges. Their cursor must fit in [`HEAD_BYTES_MAX`].
 pub(crate) const SCAN_PARTITIONS_MAX: usize = 1_000;
 /// Time after which a scan stops fetching and returns a cursor.
 pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -41,14 +42,15 @@ pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const SCAN_RECORD_OVERHEAD_BYTES: usize = 32;
 /// Bytes at the beginning of a key or value that a search examines.
 pub(crate) const SEARCHED_BYTES_MAX: usize = 1 << 20;
-/// Partitions whose records and bytes one page of the topic list adds up.
+/// The maximum number of partitions whose record counts and sizes one page of the topic list adds up.
 pub(crate) const COUNTED_PARTITIONS_MAX: usize = 10_000;
-/// Bytes of a record that is looked at for a schema.
+/// Records in the schema registry's topic are ignored if their value is larger than this.
 pub(crate) const SCHEMA_BYTES_MAX: usize = 1 << 20;
 
-/// Partitions of a node that have series of their own.
+/// The maximum number of partitions per node that get their own metric series.
 pub(crate) const PARTITION_SERIES_MAX: usize = 500;
-/// Groups of a node that have series, and the series of each metric of groups.
+/// The maximum number of groups per node that get metric series, and the maximum number of series of each
+/// group metric.
 pub(crate) const GROUP_SERIES_MAX: usize = 1_000;
-/// Bytes of the name of a group that has series.
+/// A group with a longer name gets no metric series.
 pub(crate) const LABEL_BYTES_MAX: usize = 256;

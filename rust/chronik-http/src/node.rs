@@ -1,4 +1,4 @@
-//! The nodes of this process, as the I/O layer lends them.
+//! The interface through which the I/O layer gives this crate access to the nodes in this process.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,31 +9,33 @@ use tokio::sync::oneshot;
 
 use crate::limits;
 
-/// Work for a node's first shard.
+/// A task that runs on a node's first shard, with access to its broker.
 pub type BrokerTask = Box<dyn FnOnce(Rc<Broker>) -> LocalFuture<()> + Send>;
 
-/// Gives the nodes that run at this moment: one in a server, any number in the cluster of a test.
+/// Returns the nodes that are currently running: one in a server process, any number in an embedded cluster.
 pub type LocalNodes = Arc<dyn Fn() -> Vec<Box<dyn LocalNode>> + Send + Sync>;
 
 /// A node that runs in this process.
 pub trait LocalNode {
-    /// What its shards share.
+    /// Returns the state that the node's shards share.
     fn state(&self) -> &Arc<NodeState>;
-    /// Its counters by name.
+    /// Returns the node's counters by name.
     fn stats(&self) -> BTreeMap<String, u64>;
-    /// How long its disk takes to sync.
+    /// Returns the histogram of the node's disk sync durations.
     fn sync_timings(&self) -> &Histogram;
-    /// By listener and kind of store: when the first certificate expires, in seconds since the Unix epoch.
+    /// Returns the earliest certificate expiry time, in seconds since the Unix epoch, for each listener and
+    /// kind of store.
     fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {
         BTreeMap::new()
     }
-    /// Its broker clock, in milliseconds since the Unix epoch.
+    /// Returns the time of the node's broker clock, in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> i64;
-    /// Hands work to its first shard, which drops it if the node does not run there.
+    /// Submits a task to the node's first shard. The shard drops the task if the node is not running on it.
     fn run(&self, task: BrokerTask);
 }
 
-/// What work on the node's first shard comes to; `None` if the node is gone or has no time.
+/// Runs `task` on the node's first shard and returns its result. Returns `None` if the node has stopped or
+/// the task does not finish within [`limits::SHARD_TIMEOUT`].
 pub(crate) async fn run_on_shard<T: Send + 'static>(
     node: &dyn LocalNode,
     task: impl AsyncFnOnce(Rc<Broker>) -> T + Send + 'static,
@@ -42,7 +44,7 @@ pub(crate) async fn run_on_shard<T: Send + 'static>(
     node.run(Box::new(|broker| {
         Box::pin(async move {
             if !sender.is_closed() {
-                // Whoever asked may have given up meanwhile.
+                // The caller may have timed out while the task ran.
                 let _ = sender.send(task(broker).await);
             }
         })

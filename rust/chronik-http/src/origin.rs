@@ -1,15 +1,17 @@
-//! Keeps pages of other sites from reading through the browser of somebody who can reach this one.
+//! Prevents other websites from reading data through the browser of a user who can reach this server, whether
+//! by cross-origin requests or by DNS rebinding.
 
 use std::net::IpAddr;
 
 use crate::request::Request;
 use crate::response::{HttpError, Status};
 
-/// Refuses what another site may have caused. `hosts` are the names that this one is known by.
+/// Rejects a request that another website may have caused. `hosts` are the allowed host names of this server.
 pub(crate) fn check_same_origin(request: &Request, hosts: &[String]) -> Result<(), HttpError> {
     let authority = request.header("host").unwrap_or_default();
     let host = without_port(authority);
-    // A site can have its own name resolve to this address, and would then be the same origin.
+    // DNS rebinding: an attacker can make their own domain resolve to this address, and the browser then
+    // treats both as the same origin.
     if is_public_name(host) && !hosts.iter().any(|known| known.eq_ignore_ascii_case(host)) {
         let text = format!(
             "host name {host} is not allowed; use the node's IP address, or start it with --http-hosts {host}"
@@ -20,7 +22,7 @@ pub(crate) fn check_same_origin(request: &Request, hosts: &[String]) -> Result<(
         Some(site) => !matches!(site, "same-origin" | "none"),
         None => request.header("origin").is_some_and(|origin| origin.split("://").nth(1) != Some(authority)),
     };
-    // Anybody may link to the page itself, which holds no data.
+    // Other sites may link to the index page, because it contains no data.
     if is_cross_origin && request.path != "/" {
         return Err(
             Status::FORBIDDEN.with_message("cross-origin requests are not allowed; open the URL directly")
@@ -37,7 +39,8 @@ fn without_port(authority: &str) -> &str {
     .unwrap_or_default()
 }
 
-/// Whether a stranger could own the name. One without a dot is `localhost`, a container or a service.
+/// Whether the host could be a public domain name that an attacker controls. A name without a dot is
+/// `localhost`, a container or a service.
 fn is_public_name(host: &str) -> bool {
     host.contains('.') && host.parse::<IpAddr>().is_err()
 }

@@ -1,4 +1,4 @@
-//! Who leads partitions, and how far their replicas are.
+//! Looks up the leaders and ISRs of partitions, and the offsets and sizes of their replicas.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 use crate::context::RequestContext;
 use crate::leaders::effective_leader;
 
-/// A partition, as the node believes it to be.
+/// The assignment, leader and ISR of a partition, according to the local node's view.
 pub(crate) struct PartitionStatus<'a> {
     pub(crate) key: PartitionKey,
     pub(crate) assignment: &'a Assignment,
@@ -19,15 +19,16 @@ pub(crate) struct PartitionStatus<'a> {
 }
 
 impl PartitionStatus<'_> {
-    /// As in Kafka a replica that is being added is not missed, unless it fills a vacancy.
+    /// Whether the partition has a leader and its ISR is smaller than its replication factor. As in Kafka, a
+    /// replica that a reassignment is adding does not count as missing, unless it fills a vacancy.
     pub(crate) fn is_under_replicated(&self) -> bool {
         self.leader.is_some() && self.isr.len() < self.assignment.replication_factor()
     }
 }
 
-/// The partitions of a topic.
+/// Returns the status of each partition of a topic.
 pub(crate) fn for_topic<'a>(context: &RequestContext<'_>, topic: &'a Topic) -> Vec<PartitionStatus<'a>> {
-    // The shards need the view too, so it is held for one partition at a time.
+    // The shards need the view too, so it is locked for only one partition at a time.
     let status_of = |(key, assignment)| {
         context.state().view(|view| {
             let (leadership, leader) = (view.leadership(key), effective_leader(view, key, assignment));
@@ -44,10 +45,11 @@ pub(crate) fn for_topic<'a>(context: &RequestContext<'_>, topic: &'a Topic) -> V
     topic.keyed_partitions().map(status_of).collect()
 }
 
-/// A replica: where it is, and of which partition.
+/// Identifies a replica by its node and its partition.
 pub(crate) type ReplicaKey = (NodeId, PartitionKey);
 
-/// What replicas say of themselves; those that cannot be asked are missing. Unlike ListOffsets this wakes none.
+/// Returns the offsets and sizes that the replicas report through DescribeLogDirs. Replicas on unreachable
+/// nodes are omitted. Unlike ListOffsets, this does not wake hibernating Raft groups.
 pub(crate) async fn describe_replicas(
     context: &RequestContext<'_>,
     mut keys: Vec<ReplicaKey>,
@@ -79,7 +81,8 @@ pub(crate) async fn describe_replicas(
     found
 }
 
-/// The replica that leads a partition.
+/// Returns the leader replica of a partition according to the local node's view, without checking that it
+/// still has a quorum.
 pub(crate) fn leader_replica(
     context: &RequestContext<'_>,
     topic: &str,

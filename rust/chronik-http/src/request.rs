@@ -1,4 +1,5 @@
-//! A request's line and headers. No request has a body: nothing can be changed.
+//! Parses the request line, headers and query parameters of an HTTP request. The API is read-only, so request
+//! bodies are ignored.
 
 use percent_encoding::percent_decode_str;
 
@@ -13,7 +14,7 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// The request that these bytes begin with; `None` while it is not whole.
+    /// Parses the request at the beginning of `bytes`. Returns `None` if its headers are not complete yet.
     pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Request>, HttpError> {
         let mut headers = [httparse::EMPTY_HEADER; limits::HEADERS_MAX];
         let mut parsed = httparse::Request::new(&mut headers);
@@ -43,19 +44,19 @@ impl Request {
         }))
     }
 
-    /// The header of this name, which is in lower case.
+    /// Returns the value of a header. `name` must be in lower case.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// A parameter of the query.
+    /// Returns the percent-decoded value of a query parameter.
     pub(crate) fn query_param(&self, name: &str) -> Option<String> {
         let mut pairs = self.query.split('&').filter_map(|pair| pair.split_once('='));
         let (_, value) = pairs.find(|(known, _)| *known == name)?;
         Some(percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned())
     }
 
-    /// One that must be there.
+    /// Returns the value of a query parameter, or a 400 error if it is missing.
     pub(crate) fn required_param(&self, name: &str) -> Result<String, HttpError> {
         self.query_param(name).ok_or_else(|| {
             Status::BAD_REQUEST
@@ -63,7 +64,7 @@ impl Request {
         })
     }
 
-    /// One that is a number from 0 up.
+    /// Parses a query parameter as a non-negative integer. Returns `None` if it is missing or empty.
     pub(crate) fn number_param(&self, name: &str) -> Result<Option<i64>, HttpError> {
         let Some(text) = self.query_param(name).filter(|text| !text.is_empty()) else { return Ok(None) };
         match text.parse() {
@@ -73,14 +74,15 @@ impl Request {
         }
     }
 
-    /// The part of a list that begins at `start`.
+    /// Returns up to [`limits::LIST_MAX`] entries of a list, beginning at the index in the query parameter
+    /// `start`.
     pub(crate) fn paginate<'a, T>(&self, all: &'a [T]) -> Result<&'a [T], HttpError> {
         let start = usize::try_from(self.number_param("start")?.unwrap_or(0)).unwrap_or(usize::MAX);
         let rest = all.get(start..).unwrap_or_default();
         Ok(rest.get(..limits::LIST_MAX).unwrap_or(rest))
     }
 
-    /// Tells whether a name contains `search`, in whichever case.
+    /// Returns a predicate that tests whether a name contains the query parameter `search`, ignoring case.
     pub(crate) fn name_filter(&self) -> impl Fn(&str) -> bool + use<> {
         let search = self.query_param("search").unwrap_or_default().to_lowercase();
         move |name| search.is_empty() || name.to_lowercase().contains(&search)

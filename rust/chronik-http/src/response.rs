@@ -1,8 +1,9 @@
-//! Answers, and the headers that keep browsers from doing more with them than showing them.
+//! HTTP responses and errors. Every response has security headers that restrict caching, framing and
+//! cross-origin use.
 
 use serde_json::{Value, json};
 
-/// The code and the reason of a status line.
+/// The status code and reason phrase of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Status(&'static str);
 
@@ -16,13 +17,13 @@ impl Status {
     pub(crate) const HEADERS_TOO_LARGE: Status = Status("431 Request Header Fields Too Large");
     pub(crate) const UNAVAILABLE: Status = Status("503 Service Unavailable");
 
-    /// A refusal that says the cause, then the remedy.
+    /// Creates an error with this status. The message should state the cause and then the remedy.
     pub(crate) fn with_message(self, message: impl Into<String>) -> HttpError {
         HttpError { status: self, message: message.into() }
     }
 }
 
-/// Why a request is not served.
+/// The status and message of a failed request. It is sent as a JSON object with an `error` field.
 #[derive(Debug, Clone)]
 pub(crate) struct HttpError {
     pub(crate) status: Status,
@@ -56,7 +57,7 @@ impl Response {
         Response { status, content_type: "text/plain", body: format!("{text}\n") }
     }
 
-    /// What comes before the body.
+    /// Returns the status line and the headers, including the blank line that precedes the body.
     pub(crate) fn head(&self) -> String {
         let Response { status, content_type, body } = self;
         let extra_headers = match *status {

@@ -1,4 +1,4 @@
-//! One connection from its first byte to its last, and which part answers which path.
+//! Serves one HTTP connection: reads the request, routes it by its path, and writes the response.
 
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -22,27 +22,28 @@ pub trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Stream for S {}
 
-/// What a listener serves.
+/// The set of endpoints that a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Endpoints {
-    /// The web UI with its data, metrics and health.
+    /// The web UI, its JSON API, metrics and health checks.
     All,
     /// `/metrics`, `/healthz` and `/readyz`.
     MetricsAndHealth,
 }
 
-/// What is behind one HTTP listener.
+/// The configuration and request router of one HTTP listener.
 pub struct Site {
     endpoints: Endpoints,
     hosts: Vec<String>,
     sasl: Option<Arc<SaslSettings>>,
     nodes: LocalNodes,
-    /// Held by whoever reads records: a batch may have many megabytes, so one is in memory at a time.
+    /// Held while a request reads records. A batch can be many megabytes large, so only one request reads at
+    /// a time.
     record_read_lock: Mutex<()>,
 }
 
 impl Site {
-    /// A site that is known by the names `hosts`, and asks for a login where there is `sasl`.
+    /// Creates a site that accepts the host names in `hosts`. If `sasl` is set, clients must authenticate.
     pub fn new(
         endpoints: Endpoints,
         hosts: Vec<String>,
@@ -52,8 +53,10 @@ impl Site {
         Site { endpoints, hosts, sasl, nodes, record_read_lock: Mutex::new(()) }
     }
 
-    /// Answers one request and ends the stream. `certificate_name` is who the client's certificate says that it is.
-    // Boxed, so that all of it is compiled here, for size, and not with the caller.
+    /// Serves one request and shuts the stream down. `certificate_name` is the name from the client's TLS
+    /// certificate, if it presented one.
+    // The future is boxed so that its code is compiled in this crate, which is optimized for size, and not in
+    // the caller's.
     pub fn serve<'a>(
         &'a self,
         stream: &'a mut dyn Stream,
@@ -68,9 +71,10 @@ impl Site {
             });
             let timed_out = |_| Err(Status::UNAVAILABLE.with_message("the request timed out; retry later"));
             let response = routed.await.unwrap_or_else(timed_out).unwrap_or_else(Response::from);
-            // A client that has gone needs no answer.
+            // Write errors are ignored, because they mean that the client has disconnected.
             let _ = timeout(limits::RESPONSE_TIMEOUT, write_response(stream, &response, has_body)).await;
-            // Closing with bytes unread would reset the connection, and the answer might be lost with it.
+            // Drain the input. Closing a socket with unread bytes resets the connection, which can discard
+            // the response.
             let _ = timeout(limits::CLOSE_TIMEOUT, tokio::io::copy(stream, &mut tokio::io::sink())).await;
         })
     }
@@ -86,7 +90,7 @@ impl Site {
                 .with_message("the HTTP API is read-only; use a Kafka client to make changes"));
         }
         let nodes = (self.nodes)();
-        // In the cluster of a test some may be cut off; one that is ready speaks for all.
+        // In an embedded cluster, some nodes may be partitioned. Prefer a node that is ready.
         let best = nodes.iter().min_by_key(|node| health::not_ready_reason(node.state()).is_some());
         let node = &**best
             .ok_or_else(|| Status::UNAVAILABLE.with_message("no node is running; restart or thaw a node"))?;
@@ -125,7 +129,7 @@ impl Site {
     }
 }
 
-/// `None` if the client goes before it has asked.
+/// Reads and parses a request. Returns `None` if the connection ends before the request is complete.
 async fn read_request(stream: &mut dyn Stream) -> Option<Result<Request, HttpError>> {
     let mut bytes = Vec::new();
     let mut stream = stream.take(limits::HEAD_BYTES_MAX as u64);

@@ -1,4 +1,4 @@
-//! The cluster as a whole: its nodes, and the long work that they do.
+//! `/api/cluster` and `/api/progress`: the nodes of the cluster, and the progress of their background tasks.
 
 use chronik_broker::security::{ANONYMOUS, USER};
 use serde_json::{Value, json};
@@ -48,7 +48,7 @@ pub(super) async fn progress(context: &RequestContext<'_>, request: &Request) ->
     for node in context.live_nodes() {
         match context.describe_log_dirs(node, Vec::new()).await {
             Some(response) => all.extend(response.progress),
-            // Its shards answer nobody while they open logs.
+            // The local shards do not serve requests while they open logs, so read the progress directly.
             None if node == context.node_id() => {
                 all.extend(context.state().background_tasks.progress(node, &context.image))
             }

@@ -1,4 +1,4 @@
-//! Groups, and the members and offsets of one.
+//! `/api/groups` and `/api/group`: the list of groups, and the members and offsets of one group.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use crate::request::Request;
 use crate::response::{HttpError, Status};
 use crate::{limits, partitions};
 
-/// The leaders of its partitions are the coordinators.
+/// The leaders of this topic's partitions are the group coordinators.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
@@ -53,7 +53,8 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
     }))
 }
 
-/// The groups of all coordinators whose names fit, by name, and why some may be missing.
+/// Lists the groups that pass `name_filter` from all coordinators, sorted by name. Also returns a note if
+/// groups may be missing because a coordinator is unavailable.
 async fn all_groups(
     context: &RequestContext<'_>,
     name_filter: &dyn Fn(&str) -> bool,

@@ -1,4 +1,4 @@
-//! Reads one partition at its leader, as a consumer with the client's rights would.
+//! Reads one partition from its leader with Kafka requests that are authorized with the HTTP client's ACLs.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
@@ -14,13 +14,13 @@ use crate::context::RequestContext;
 use crate::response::HttpError;
 use crate::{limits, partitions};
 
-/// The last version that names topics.
+/// The last Fetch version that identifies topics by name.
 const FETCH_VERSION: i16 = 12;
 const LIST_OFFSETS_VERSION: i16 = 7;
 pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
 
-/// Takes a record, and whether it is a marker; says whether it wants more.
+/// Receives a record and whether it is a transaction marker. Returns `Break` to stop reading.
 type RecordCallback<'a> = &'a mut dyn FnMut(&Record, bool) -> ControlFlow<()>;
 
 pub(super) struct LogReader<'a> {
@@ -30,10 +30,10 @@ pub(super) struct LogReader<'a> {
     pub(super) leader: NodeId,
 }
 
-/// How far a read has come.
+/// The position that a read has reached.
 pub(super) struct ReadProgress {
     pub(super) next_offset: i64,
-    /// Why it has ended early.
+    /// Explains why the read stopped early: a batch could not be decoded, or the byte limit was reached.
     pub(super) note: Option<String>,
     bytes: usize,
 }
@@ -53,7 +53,7 @@ impl<'a> LogReader<'a> {
         Ok(LogReader { context, topic, partition, leader })
     }
 
-    /// For a partition whose leader the caller has already looked up.
+    /// Creates a reader for a partition whose leader the caller has already looked up.
     pub(super) fn with_leader(
         context: &'a RequestContext<'a>,
         topic: &'a str,
@@ -63,12 +63,13 @@ impl<'a> LogReader<'a> {
         LogReader { context, topic, partition, leader }
     }
 
-    /// The offsets that there are.
+    /// Returns the range from the log start offset to the high watermark.
     pub(super) async fn offset_range(&self) -> Result<Range<i64>, HttpError> {
         Ok(self.offset_at(EARLIEST).await?..self.offset_at(LATEST).await?)
     }
 
-    /// The first offset at or after a time; negative if there is none.
+    /// Returns the first offset whose timestamp is at least `timestamp`, or a negative value if there is
+    /// none.
     pub(super) async fn offset_at(&self, timestamp: i64) -> Result<i64, HttpError> {
         let mut results =
             list_offsets(self.context, self.leader, self.topic, &[self.partition], timestamp).await?;
@@ -76,7 +77,8 @@ impl<'a> LogReader<'a> {
         result.or_else(|code| self.check_error_code(code).map(|()| -1))
     }
 
-    /// Hands over the records at these offsets, until `on_record` has enough or so many bytes are read as one answer may.
+    /// Passes the records in `offsets` to `on_record`. Stops early if the callback returns `Break`, a batch
+    /// cannot be decoded, or more than [`limits::READ_BYTES_MAX`] bytes have been read.
     pub(super) async fn read(
         &self,
         offsets: Range<i64>,

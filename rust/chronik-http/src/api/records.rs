@@ -1,4 +1,5 @@
-//! Records as they are stored, cut to a size that a page can show. What they mean is for the page to find out.
+//! `/api/records` and `/api/schema`: the raw records of one partition, truncated for display, and Avro
+//! schemas. The web UI decodes keys and values itself.
 
 use std::ops::ControlFlow;
 
@@ -73,7 +74,7 @@ fn truncate(bytes: &[u8], count: usize) -> &[u8] {
     bytes.get(..count).unwrap_or(bytes)
 }
 
-/// The Avro schema that records name by this id.
+/// Finds the Avro schema with the requested schema registry `id` in the `_schemas` topic.
 pub(super) async fn schema(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let id = request.number_param("id")?.unwrap_or_default();
     let reader = LogReader::new(context, SCHEMAS_TOPIC, 0)?;

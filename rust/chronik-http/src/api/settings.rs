@@ -1,4 +1,5 @@
-//! Quotas, and configuration with where each value comes from.
+//! `/api/quotas` and `/api/configs`: client quotas, and the configuration of a resource with the source of
+//! each value.
 
 use chronik_wire::messages::describe_configs::DescribeConfigsResource;
 use chronik_wire::messages::{DescribeClientQuotasRequest, DescribeConfigsRequest};
@@ -11,7 +12,7 @@ use crate::response::{HttpError, Status};
 
 const QUOTAS_VERSION: i16 = 1;
 const CONFIGS_VERSION: i16 = 4;
-// Kafka's numbers of what has configuration.
+// The resource types of DescribeConfigs.
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const GROUP: i8 = 32;
@@ -36,7 +37,7 @@ pub(super) async fn configs(context: &RequestContext<'_>, request: &Request) -> 
     let (resource_type, node) = match (kind.as_str(), name.parse()) {
         ("topic", _) => (TOPIC, context.node_id()),
         ("group", _) => (GROUP, context.node_id()),
-        // Only a broker itself knows what it was started with.
+        // Only the broker itself knows its static configuration, so the request goes to that broker.
         ("broker", Ok(id)) => (BROKER, NodeId(id)),
         _ => {
             let text = format!(
@@ -68,7 +69,7 @@ pub(super) async fn configs(context: &RequestContext<'_>, request: &Request) -> 
     Ok(json!({ "configs": configs.collect::<Value>() }))
 }
 
-/// Kafka's name of where a value comes from.
+/// Returns Kafka's name for a `config_source` value of DescribeConfigs.
 fn config_source_name(number: i8) -> &'static str {
     match number {
         1 => "DYNAMIC_TOPIC_CONFIG",

@@ -1,4 +1,4 @@
-//! Topics, and the partitions of one.
+//! `/api/topics` and `/api/topic`: the list of topics, and the partitions of one topic.
 
 use chronik_metadata::{INTERNAL_TOPICS, Topic};
 use chronik_wire::messages::describe_log_dirs::DescribeLogDirsPartition;
@@ -26,7 +26,7 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
     let leaders = shown.iter().flat_map(|(_, partitions)| partitions).filter_map(leader);
     let replicas =
         partitions::describe_replicas(context, leaders.take(limits::COUNTED_PARTITIONS_MAX).collect()).await;
-    // As with DescribeLogDirs.
+    // Log sizes require DESCRIBE on the cluster, as in DescribeLogDirs.
     let shows_sizes = context.visibility.may_describe_cluster();
     let topics = shown.iter().map(|(topic, partitions)| {
         // A total is null if any partition is missing: a partial sum would look like lost records.
@@ -56,10 +56,10 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
         .iter()
         .flat_map(|partition| partition.assignment.replicas.iter().map(|node| (*node, partition.key)));
     let replicas = partitions::describe_replicas(context, replica_keys.collect()).await;
-    // As with DescribeLogDirs.
+    // Log sizes require DESCRIBE on the cluster, as in DescribeLogDirs.
     let shows_sizes = context.visibility.may_describe_cluster();
     let partitions = shown.iter().map(|partition| {
-        // A node of an earlier release tells no offsets.
+        // A node that runs an earlier release does not report offsets.
         let replica = |node| replicas.get(&(node, partition.key)).filter(|replica| replica.high_watermark >= 0);
         let leader = partition.leader.and_then(replica);
         let replicas = partition.assignment.replicas.iter().map(|node| {

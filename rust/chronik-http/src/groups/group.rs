@@ -1,17 +1,17 @@
-//! What is known of a group.
+//! The description of a group, its members and its offsets, for the JSON API and the metrics.
 
 use chronik_wire::types::NodeId;
 
 #[derive(Clone)]
 pub(crate) struct Group {
     pub(crate) name: String,
-    /// Kafka's name of its type.
+    /// The group type in lower case: `classic`, `consumer`, `share` or `streams`.
     pub(crate) kind: String,
     pub(crate) state: String,
     pub(crate) coordinator: NodeId,
-    /// `None` where they are not known.
+    /// `None` until the coordinator has described the group.
     pub(crate) members: Option<Vec<Member>>,
-    /// Topic by topic; `None` where they are not known.
+    /// The offsets, grouped by topic. `None` until the coordinator has returned them.
     pub(crate) offsets: Option<Vec<CommittedOffset>>,
 }
 
@@ -20,17 +20,17 @@ pub(crate) struct Member {
     pub(crate) id: String,
     pub(crate) client: String,
     pub(crate) host: String,
-    /// Topics, and the partitions of each.
+    /// The assigned partitions, by topic name.
     pub(crate) assignment: Vec<(String, Vec<i32>)>,
 }
 
-/// How far a group is in one partition.
+/// A group's committed offset and lag in one partition. For a share group, `offset` is the start offset.
 #[derive(Clone)]
 pub(crate) struct CommittedOffset {
     pub(crate) topic: String,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
-    /// The high watermark; `None` without a leader.
+    /// The high watermark, or `None` if no leader reported it.
     pub(crate) end: Option<i64>,
     pub(crate) lag: Option<i64>,
 }
@@ -41,7 +41,8 @@ impl Group {
     }
 }
 
-/// `None` unless that of each is known: a sum that lacks some would look like good news.
+/// Returns the sum of all lags, or `None` if there are no offsets or any lag is unknown. A partial sum would
+/// understate the lag.
 pub(crate) fn total_lag(offsets: &[CommittedOffset]) -> Option<i64> {
     if offsets.is_empty() { None } else { offsets.iter().map(|committed| committed.lag).sum() }
 }

@@ -1,4 +1,4 @@
-//! The members of groups. Each type of group has a request of its own for them.
+//! Retrieves the members of groups. Each group type has its own describe request.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use super::group::Member;
 use crate::context::RequestContext;
 use crate::response::HttpError;
 
-/// The four responses are alike but for how they say what a member was assigned.
+/// Collects the members of each group from a describe response. The four response types differ only in how
+/// they represent a member's assignment.
 macro_rules! members_by_group {
     ($response:expr, |$group:ident, $member:ident| $assignment:expr) => {{
         let mut found = BTreeMap::new();
@@ -30,7 +31,8 @@ macro_rules! members_by_group {
     }};
 }
 
-/// The members of groups of one type at one coordinator, by group.
+/// Returns the members of groups that have the same type and coordinator, by group id. Groups with an error
+/// are omitted.
 pub(super) async fn describe_members(
     context: &RequestContext<'_>,
     node: NodeId,
@@ -80,7 +82,8 @@ pub(super) async fn describe_members(
         _ => {
             let request = DescribeGroupsRequest { groups: group_ids, include_authorized_operations };
             members_by_group!(context.send_request(node, 5, &request).await?, |group, member| {
-                // Groups of other programs than consumers put anything there.
+                // The assignment has this format only for the protocol type `consumer`. Other protocols, such
+                // as Kafka Connect's, use their own.
                 let decoded = read_versioned(member.member_assignment)
                     .ok()
                     .filter(|_| group.protocol_type == "consumer");

@@ -1,4 +1,5 @@
-//! Groups of every type, with their members and their lag, as their coordinators describe them to the client.
+//! Lists and describes groups of all types, with their members and lag. The coordinators authorize these
+//! requests with the HTTP client's ACLs.
 
 mod group;
 mod members;
@@ -14,7 +15,7 @@ use crate::response::HttpError;
 
 const LIST_VERSION: i16 = 5;
 
-/// The groups that a node coordinates, by name, without members and offsets.
+/// Lists the groups that one node coordinates, without their members and offsets.
 pub(crate) async fn list(context: &RequestContext<'_>, coordinator: NodeId) -> Result<Vec<Group>, HttpError> {
     let response = context.send_request(coordinator, LIST_VERSION, &ListGroupsRequest::default()).await?;
     context.check_error_code(response.error_code, "the group list")?;
@@ -29,10 +30,10 @@ pub(crate) async fn list(context: &RequestContext<'_>, coordinator: NodeId) -> R
     Ok(groups.collect())
 }
 
-/// Fills in members and offsets, as far as they can be had.
+/// Fills in the members, offsets and lag of each group. Anything that cannot be retrieved stays `None`.
 pub(crate) async fn describe(context: &RequestContext<'_>, groups: &mut [Group]) {
     let mut remaining: Vec<&mut Group> = groups.iter_mut().collect();
-    // One request serves all groups of one type at one coordinator.
+    // Groups with the same type and coordinator are described together.
     while let Some((node, kind)) = remaining.first().map(|first| (first.coordinator, first.kind.clone())) {
         let batch: Vec<&mut Group> =
             remaining.extract_if(.., |group| group.coordinator == node && group.kind == kind).collect();

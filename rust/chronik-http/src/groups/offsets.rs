@@ -1,4 +1,4 @@
-//! How far groups have read.
+//! Retrieves the committed offsets of groups, or the start offsets of share groups.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,13 @@ use super::group::CommittedOffset;
 use crate::context::RequestContext;
 use crate::response::HttpError;
 
-/// The last version that names topics.
+/// The last OffsetFetch version that identifies topics by name.
 const OFFSET_FETCH_VERSION: i16 = 9;
-/// The first version that knows the lag.
+/// The first DescribeShareGroupOffsets version that reports the lag.
 const SHARE_OFFSETS_VERSION: i16 = 1;
 
-/// The offsets of groups of one type at one coordinator, by group.
+/// Returns the offsets of groups that have the same type and coordinator, by group id. Groups with an error
+/// are omitted.
 pub(super) async fn fetch_offsets(
     context: &RequestContext<'_>,
     node: NodeId,

@@ -1,4 +1,5 @@
-//! What a node counts as it goes: requests, Raft, the read gate, the disk. No shard is asked for it.
+//! Metrics from a node's counters and histograms: requests, Raft, the read gate and the disk. They are read
+//! from shared state, so they do not depend on a responsive shard.
 
 use chronik_wire::api::ApiKey;
 
@@ -6,7 +7,7 @@ use super::exposition::{Exposition, Metric};
 use crate::health;
 use crate::node::LocalNode;
 
-/// The counters of `stats()` that operators watch, each with the name and the meaning of its metric.
+/// The `stats()` counters that are exported, as tuples of counter name, metric name and help text.
 #[rustfmt::skip]
 const STATS_METRICS: &[(&str, &str, &str)] = &[
     ("records_appended", "kafka_server_brokertopicmetrics_messagesin_total", "Records that producers have written to this node."),
@@ -80,7 +81,7 @@ pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     for api in ApiKey::ALL {
         let durations = counters.request_timings.durations(*api);
         let count: u64 = durations.buckets().sum();
-        // Most APIs are never asked for.
+        // Omit the APIs that have received no requests, which is most of them.
         if count > 0 {
             out.add_with_labels(REQUESTS, &[("request", api.name())], &count);
             out.add_histogram(DURATIONS, &[("request", api.name())], durations);

@@ -1,11 +1,11 @@
-//! The text format of Prometheus, in which the series of one metric stand together.
+//! Writes the Prometheus text exposition format, which requires all series of a metric to be adjacent.
 
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
 use chronik_broker::Histogram;
 
-/// The name of a metric and what it means. That of a counter ends with `_total`.
+/// The name and the help text of a metric. The name of a counter ends with `_total`.
 pub(super) type Metric = (&'static str, &'static str);
 
 type Labels<'a> = &'a [(&'a str, &'a str)];
@@ -15,14 +15,14 @@ const LEFT_OUT: Metric =
 
 #[derive(Default)]
 pub(super) struct Exposition {
-    /// Whose series are written.
+    /// The `node_id` label of the series that are added next.
     pub(super) node: i32,
-    /// The lines of each metric.
+    /// The output lines, by metric name.
     metrics: BTreeMap<&'static str, String>,
 }
 
 impl Exposition {
-    /// A counter or a gauge without labels of its own.
+    /// Adds a counter or gauge whose only label is `node_id`.
     pub(super) fn add(&mut self, metric: Metric, value: impl Display) {
         self.add_with_labels(metric, &[], &value);
     }
@@ -32,12 +32,12 @@ impl Exposition {
         self.write_sample(metric, kind, "", labels, value);
     }
 
-    /// Says that so many of something have no series.
+    /// Reports how many partitions, groups or offsets have no series because of a limit.
     pub(super) fn add_omitted_count(&mut self, category: &str, count: usize) {
         self.add_with_labels(LEFT_OUT, &[("of", category)], &count);
     }
 
-    /// Durations, in seconds.
+    /// Adds a histogram of durations, converted to seconds.
     pub(super) fn add_histogram(&mut self, metric: Metric, labels: Labels<'_>, histogram: &Histogram) {
         let seconds = |us: u64| us as f64 / 1e6;
         let bounds =

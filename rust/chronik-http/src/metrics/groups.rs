@@ -1,4 +1,4 @@
-//! Members and lag of the groups that a node coordinates.
+//! Metrics for the members and the lag of the groups that a node coordinates.
 
 use super::exposition::{Exposition, Metric};
 use crate::context::RequestContext;
@@ -15,7 +15,8 @@ const OFFSET: Metric =
     ("kafka_consumergroup_current_offset", "Committed offset of a group for one partition.");
 
 pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
-    // Between two coordinators there is a gap in the series, and the rest of the scrape is still good.
+    // Listing fails while a coordinator is changing. The group series then have a gap, but the rest of the
+    // scrape is still valid.
     let Ok(mut groups) = groups::list(context, context.node_id()).await else { return };
     let group_count = groups.len();
     groups.retain(|group| group.name.len() <= limits::LABEL_BYTES_MAX);

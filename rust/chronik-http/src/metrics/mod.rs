@@ -1,6 +1,8 @@
-//! `/metrics`. A name that begins with `kafka_` is that of the JMX exporter or of kafka_exporter, and means the same.
+//! `/metrics`. A metric whose name begins with `kafka_` has the same name and meaning as in the JMX exporter
+//! or in kafka_exporter.
 //!
-//! Each node tells of what it holds, leads and coordinates, so that a sum over all nodes counts everything once.
+//! Each node reports only the replicas that it hosts, the partitions that it leads and the groups that it
+//! coordinates, so a sum over all nodes counts everything once.
 
 mod counters;
 mod exposition;
@@ -31,7 +33,8 @@ pub(crate) async fn scrape(
         out.node = context.node_id().0;
         counters::write(&mut out, context.node);
         replicas::write(&mut out, &context).await;
-        // Lag needs other nodes, and one that is silent must not cost the whole scrape.
+        // Computing the lag requires requests to other nodes. An unresponsive node must not make the whole
+        // scrape time out.
         let _ = timeout(limits::LAG_TIMEOUT, groups::write(&mut out, &context)).await;
     }
     Ok(Response::ok("text/plain; version=0.0.4", out.finish()))

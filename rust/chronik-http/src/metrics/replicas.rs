@@ -1,4 +1,5 @@
-//! What a node holds and leads at this moment, and what the controller knows of the whole.
+//! Gauges for a node's replicas, leaderships, disk and background tasks. The controller also reports
+//! cluster-wide totals.
 
 use chronik_broker::BackgroundTaskKind;
 use chronik_broker::inspection::Inventory;
@@ -122,7 +123,8 @@ fn write_inventory(out: &mut Exposition, context: &RequestContext<'_>, inventory
         .iter()
         .filter_map(|replica| Some((&*context.image.topic_by_id(replica.key.topic)?.name, replica)));
     let mut named: Vec<_> = named.filter(|(topic, _)| context.visibility.may_describe_topic(topic)).collect();
-    // The same ones in every scrape, and those of users before the cluster's own.
+    // Sort, so that every scrape exports the same partitions and user topics take precedence over internal
+    // ones.
     named.sort_unstable_by_key(|(topic, replica)| (topic.starts_with("__"), *topic, replica.key.partition));
     out.add_omitted_count("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));
     for (topic, replica) in named.into_iter().take(limits::PARTITION_SERIES_MAX) {

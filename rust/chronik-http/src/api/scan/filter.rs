@@ -35,7 +35,8 @@ impl Filter {
         })
     }
 
-    /// The key and value of a transaction marker are not user data, so a search never matches one.
+    /// Whether the record matches the search. A non-empty search never matches a transaction marker, because
+    /// its key and value are not user data.
     pub(super) fn matches(&self, record: &Record, is_marker: bool) -> bool {
         let found_in = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.occurs_in(bytes));
         self.text.is_empty()
@@ -74,7 +75,7 @@ fn decode_unicode_escapes(mut text: &str) -> String {
     decoded + text
 }
 
-/// The UTF-16 code unit of the escape at the beginning of `text`.
+/// Returns the UTF-16 code unit of the escape at the beginning of `text`, if there is one.
 fn escaped_unit(text: &str) -> Option<u16> {
     let digits = text.get(..ESCAPE_BYTES)?.strip_prefix("\\u")?;
     u16::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))

@@ -24,22 +24,23 @@ impl Order {
         if self == Order::NewestFirst { Order::OldestFirst } else { Order::NewestFirst }
     }
 
-    /// The position before any record has been read.
+    /// Returns the position before any record has been read.
     pub(super) fn start(self) -> i64 {
         self.reverse().end()
     }
 
-    /// The position after all records have been read.
+    /// Returns the position after all records have been read.
     pub(super) fn end(self) -> i64 {
         if self == Order::NewestFirst { 0 } else { i64::MAX }
     }
 
-    /// The offsets that a scan at `position` has yet to read.
+    /// Returns the offsets that a scan at `position` has yet to read.
     pub(super) fn unread(self, offsets: &Range<i64>, position: i64) -> Range<i64> {
         if self == Order::NewestFirst { offsets.start..position } else { position..offsets.end }
     }
 
-    /// The inverse of [`Order::unread`].
+    /// Returns the position of a scan that has yet to read `unread`. This is the inverse of
+    /// [`Order::unread`].
     pub(super) fn position(self, unread: &Range<i64>) -> i64 {
         if self == Order::NewestFirst { unread.end } else { unread.start }
     }
@@ -63,7 +64,7 @@ struct Source {
     rank: i64,
     /// Kafka only reads forward, so a backward scan fetches from this many offsets below its position.
     step_back: i64,
-    /// The partition has failed, or its next match does not fit on the page.
+    /// Whether a fetch from the partition has failed, or its next match does not fit on the page.
     is_suspended: bool,
 }
 
@@ -98,7 +99,7 @@ impl Merge {
         }
     }
 
-    /// The partition and offset to fetch next, or `None` if no unread record can get onto the page.
+    /// Returns the partition and offset to fetch next, or `None` if no unread record can get onto the page.
     pub(super) fn next_fetch(&self) -> Option<(i32, i64)> {
         let open =
             self.sources.iter().filter(|(_, source)| !source.is_suspended && !source.unread.is_empty());
@@ -146,7 +147,8 @@ impl Merge {
         self.has_advanced = true;
     }
 
-    /// False until the first batch has been processed. Stopping earlier would return the same cursor again.
+    /// Whether the scan has made any progress. If the caller stopped before that, it would return the same
+    /// cursor again.
     pub(super) fn has_advanced(&self) -> bool {
         self.has_advanced
     }
@@ -159,7 +161,7 @@ impl Merge {
         &self.matches
     }
 
-    /// The offsets of a partition that are neither on the page nor rejected by the filter.
+    /// Returns the offsets of a partition that are neither on the page nor rejected by the filter.
     pub(super) fn unread(&self, partition: i32) -> Option<Range<i64>> {
         self.sources.get(&partition).map(|source| source.unread.clone())
     }
@@ -190,13 +192,14 @@ impl Merge {
             self.matches
                 .insert(index, Match { partition, record, is_marker: header.attributes.is_control(), rank });
         }
-        // Without a match, the header tells how far in time the partition has been read.
+        // Even without a match, the header shows up to which timestamp the partition has been read.
         let read_to = if order == Order::NewestFirst { header.max_timestamp } else { header.base_timestamp };
         self.source(partition).rank = rank.max(order.rank(read_to));
         self.evict_overflow();
     }
 
-    /// The first unread matches of a batch in scan order: one more than fit on a page, so that the overflow is noticed.
+    /// Returns the first unread matches of a batch in scan order. It keeps one more than fit on a page, so
+    /// that the caller detects an overflow.
     fn search(&mut self, partition: i32, batch: &BatchView) -> Result<VecDeque<Record>, BatchError> {
         let (unread, is_marker) =
             (self.source(partition).unread.clone(), batch.header().attributes.is_control());

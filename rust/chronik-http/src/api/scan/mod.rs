@@ -27,7 +27,7 @@ use crate::request::Request;
 use crate::response::{HttpError, Status};
 use crate::{limits, partitions};
 
-/// A partition that can be read.
+/// The leader and the offset range of a partition that is available for a scan.
 struct ReadablePartition {
     leader: NodeId,
     offsets: Range<i64>,
@@ -130,7 +130,8 @@ fn parse_order(request: &Request) -> Result<Order, HttpError> {
     }
 }
 
-/// The one partition that the request names, or as many as one scan may read, beginning with `start`.
+/// Returns the partition that the request names. If it names none, returns up to
+/// [`limits::SCAN_PARTITIONS_MAX`] partitions, beginning with the query parameter `start`.
 fn selected_partitions(
     context: &RequestContext<'_>,
     topic: &Topic,
