@@ -1,8 +1,10 @@
-//! One event of a history: who asked whom for what, when, and what came back.
+//! Events and histories. An event records one operation of a client: the request, the node, the times and the
+//! response.
 //!
-//! The types are the JSON schema: `args` and `result` of a line are the fields of the structures in
-//! [`crate::operation`]. Times are nanoseconds of one monotonic clock. Only the real-time order counts: an event was
-//! before another if it returned at a *smaller* time than the other was invoked; at equal times they are concurrent.
+//! These types define the JSON schema. The `args` and `result` objects of a line have the fields of the
+//! structs in [`crate::operation`]. All times are in nanoseconds on a single monotonic clock. Only the
+//! real-time order matters: event A precedes event B if A returned *strictly* before B was invoked. If the
+//! two times are equal, the events are concurrent.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,54 +15,59 @@ use crate::text::Text;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Status {
-    /// It happened, and the result is in `result`.
+    /// The operation took effect, and `result` holds its result.
     Ok,
-    /// It certainly did not happen and never will.
+    /// The operation definitely did not take effect and never will.
     Fail,
-    /// Nobody knows: no answer, or one that leaves it open. It may take effect at any later time.
+    /// The outcome is unknown, because there was no response or the response was inconclusive. The operation
+    /// may take effect at any later time.
     Info,
 }
 
-/// What the asked node was to the partition, as far as the recorder knows.
+/// The role that the node had for the partition when it received the request, as far as the recorder knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// The node believed that it led the partition.
+    /// The node believed that it was the partition's leader.
     Leader,
-    /// The node followed.
+    /// The node was a follower.
     Follower,
 }
 
-/// One operation of one client, from the moment before its bytes left to the moment its answer was in.
+/// One operation of one client, from just before the request was sent until the response arrived.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Event {
-    /// Number of the event in its history, `i` in JSON; explanations cite it. Ties in time are broken by it.
+    /// The number of the event in its history (`i` in JSON). Explanations cite it, and it breaks ties between
+    /// equal times.
     pub number: u64,
-    /// When the client asked, nanoseconds.
+    /// The time at which the client sent the request.
     pub invoked_ns: u64,
-    /// When the answer was in, or the client gave up; `None` if it never learned.
+    /// The time at which the response arrived or the client gave up, or `None` if the operation never
+    /// returned.
     pub returned_ns: Option<u64>,
-    /// Process of the client, `proc` in JSON; empty if there is one only.
+    /// The client's process (`proc` in JSON). Empty if there is only one process.
     pub process: Text,
-    /// Name of the client; with `process` it identifies one sequence of operations.
+    /// The client's name. Together with `process`, it identifies one sequence of operations.
     pub client: Text,
-    /// Node that was asked.
+    /// The node to which the request was sent.
     pub node: Option<i32>,
-    /// What that node was.
+    /// The role of that node for the partition.
     pub role: Option<Role>,
-    /// `topic_id/partition`; empty for operations that concern no partition. A recreated topic has another id.
+    /// The partition, in the form `topic_id/partition`. Empty for an operation that has no partition. A
+    /// recreated topic has a new id.
     pub key: Text,
-    /// What was asked and answered.
+    /// The type, arguments and result of the operation.
     pub operation: Operation,
-    /// Kafka error code of the answer, `err` in JSON; 0 if there was none.
+    /// The Kafka error code of the response (`err` in JSON), or 0 if there was no error code.
     pub error: i16,
-    /// What the client knows about the effect.
+    /// Whether the operation took effect, as far as the client knows.
     pub status: Status,
 }
 
 impl Event {
-    /// An event without an answer yet: status [`Status::Info`], no return time. Complete its fields when the answer
-    /// comes; left as it is, it says that the answer was lost.
+    /// Creates an event that has no response yet, with status [`Status::Info`] and no return time. The caller
+    /// fills in the remaining fields when the response arrives. An event that is left unchanged represents a
+    /// lost response.
     pub fn invoked(
         invoked_ns: u64,
         client: impl Into<Text>,
@@ -82,7 +89,7 @@ impl Event {
         }
     }
 
-    /// Takes the answer back: what is left says that it was lost.
+    /// Removes the response, so that the event looks as if the response had been lost.
     pub fn discard_response(&mut self) {
         self.returned_ns = None;
         self.error = 0;
@@ -90,12 +97,13 @@ impl Event {
         self.operation.discard_result();
     }
 
-    /// True if the operation succeeded.
+    /// Whether the operation succeeded.
     pub fn is_ok(&self) -> bool {
         self.status == Status::Ok && self.error == 0
     }
 
-    /// When it was over for those who came later: never, if the answer is missing or leaves the effect open.
+    /// Returns the time after which the operation can no longer take effect, or `u64::MAX` if its outcome is
+    /// unknown.
     pub fn settled_ns(&self) -> u64 {
         match self.status {
             Status::Info => u64::MAX,
@@ -104,16 +112,16 @@ impl Event {
     }
 }
 
-/// What a set of clients saw. Events in any order; the checker sorts.
+/// The operations that a set of clients performed, with the responses that they received.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct History {
-    /// All events.
+    /// The events, in any order. The checker sorts them.
     pub events: Vec<Event>,
 }
 
 impl History {
-    /// Appends an event under the next number and returns its place in [`History::events`], so that a recorder can
-    /// complete it when the answer comes.
+    /// Appends an event, assigns it the next number, and returns its index in [`History::events`]. A recorder
+    /// uses the index to complete the event when the response arrives.
     pub fn push(&mut self, mut event: Event) -> usize {
         let index = self.events.len();
         event.number = index as u64;

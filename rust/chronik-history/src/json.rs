@@ -1,7 +1,8 @@
-//! Histories as JSON lines: one event a line, read and written one by one.
+//! Reads and writes histories as JSON lines, with one event per line.
 //!
-//! Unknown fields are ignored, so that recorders may add their own; blank lines and lines that begin with `#` are
-//! skipped. An unknown operation is an error: a checker that skips what it does not know would call it clean.
+//! Unknown fields are ignored, so that recorders can add their own. Blank lines and lines that begin with `#`
+//! are skipped. An unknown operation is an error, because skipping it could make a faulty history pass the
+//! check.
 
 use std::borrow::Cow;
 use std::io::{BufRead, Read, Write};
@@ -16,52 +17,52 @@ use crate::limits::LINE_BYTES_MAX;
 use crate::operation::{Call, Operation};
 use crate::text::{Interner, Text};
 
-/// Why a history could not be read.
+/// An error that occurred while reading a history.
 #[derive(Debug, Error)]
 pub enum ReadError {
-    /// The bytes could not be had.
+    /// Reading from the input failed.
     #[error("line {line}: cannot be read: {source}")]
     Io {
-        /// Number of the line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What the system said.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// A line is longer than [`LINE_BYTES_MAX`].
     #[error("line {line}: longer than {bytes_max} bytes; a history has one event a line")]
     LineTooLong {
-        /// Number of the line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// The bound.
+        /// The maximum line length in bytes.
         bytes_max: usize,
     },
-    /// A line is not an event.
+    /// A line is not valid JSON or does not match the schema.
     #[error("line {line}: not an event: {source}")]
     Malformed {
-        /// Number of the line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What is wrong with it.
+        /// The underlying parse error.
         source: serde_json::Error,
     },
-    /// A line names an operation that does not exist.
+    /// The `op` field of a line names an unknown operation.
     #[error("line {line}: unknown operation {op:?}; see the list in chronik-history's operation module")]
     UnknownOperation {
-        /// Number of the line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// The name.
+        /// The value of the `op` field.
         op: String,
     },
-    /// A line contradicts itself.
+    /// The fields of a line contradict each other.
     #[error("line {line}: {what}")]
     Contradiction {
-        /// Number of the line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// How.
+        /// A description of the contradiction.
         what: &'static str,
     },
 }
 
-/// The JSON form, its texts borrowed from the line.
+/// The JSON form of an event, for reading. `args` and `result` stay unparsed until `op` is known.
 #[derive(Deserialize)]
 struct LineIn<'a> {
     #[serde(default)]
@@ -90,7 +91,7 @@ struct LineIn<'a> {
     status: Status,
 }
 
-/// The same, on its way out.
+/// The JSON form of an event, for writing.
 #[derive(Serialize)]
 struct LineOut<'a, A, R> {
     i: u64,
@@ -112,7 +113,7 @@ struct LineOut<'a, A, R> {
 /// Writes one event as one line.
 ///
 /// # Errors
-/// When the writer fails.
+/// Returns the writer's error if writing fails.
 pub fn write_event(out: &mut impl Write, event: &Event) -> std::io::Result<()> {
     fn write_line<A: Serialize, R: Serialize>(
         out: &mut impl Write,
@@ -162,7 +163,7 @@ pub fn write_event(out: &mut impl Write, event: &Event) -> std::io::Result<()> {
     }
 }
 
-/// Reads events from JSON lines, one after the other.
+/// A streaming reader of events in JSON lines.
 #[derive(Debug)]
 pub struct Reader<R> {
     input: R,
@@ -173,7 +174,7 @@ pub struct Reader<R> {
 }
 
 impl<R: BufRead> Reader<R> {
-    /// A reader of these bytes.
+    /// Creates a reader that accepts lines of up to [`LINE_BYTES_MAX`] bytes.
     pub fn new(input: R) -> Self {
         Self::with_line_bytes_max(input, LINE_BYTES_MAX)
     }
@@ -182,10 +183,11 @@ impl<R: BufRead> Reader<R> {
         Self { input, line_bytes_max, line: 0, buffer: Vec::new(), interner: Interner::default() }
     }
 
-    /// The next event, `None` at the end of the input. An event without `i` gets the number of its line.
+    /// Returns the next event, or `None` at the end of the input. An event without an `i` field is numbered
+    /// by its line.
     ///
     /// # Errors
-    /// [`ReadError`], each with the line's number.
+    /// Returns a [`ReadError`] with the line number if the line cannot be read or is not a valid event.
     pub fn next_event(&mut self) -> Result<Option<Event>, ReadError> {
         loop {
             self.line += 1;
@@ -316,10 +318,10 @@ fn parse_operation(line: u64, raw: &LineIn<'_>) -> Result<Operation, ReadError> 
 }
 
 impl History {
-    /// Reads a whole history.
+    /// Reads a complete history.
     ///
     /// # Errors
-    /// [`ReadError`] at the first line that is no event.
+    /// Returns a [`ReadError`] for the first line that cannot be read or is not a valid event.
     pub fn read(input: impl BufRead) -> Result<Self, ReadError> {
         Ok(Self { events: Reader::new(input).collect::<Result<_, _>>()? })
     }
@@ -327,7 +329,7 @@ impl History {
     /// Writes all events as JSON lines.
     ///
     /// # Errors
-    /// When the writer fails.
+    /// Returns the writer's error if writing fails.
     pub fn write(&self, out: &mut impl Write) -> std::io::Result<()> {
         self.events.iter().try_for_each(|event| write_event(out, event))
     }

@@ -1,27 +1,28 @@
-//! What clients saw, and whether it can be true: events as JSON lines, and the checker of the promises.
+//! Client histories in JSON lines, and a checker that verifies them against the broker's consistency
+//! guarantees.
 //!
-//! A [`History`] is a list of [`Event`]s: sends, reads and the rest, each with the time of its invocation and of its
-//! return, recorded by the simulator, by clients of real processes or by tests. [`check`] judges it by every [`Rule`]
-//! and explains what it finds. The crate knows no room of the broker: it judges answers by the protocol's promises
-//! alone.
+//! A [`History`] is a list of [`Event`]s, such as sends and fetches, each with the times of its invocation
+//! and its return. Histories are recorded by the simulator, by clients of real server processes, and by
+//! tests. [`check`] verifies a history against every [`Rule`] and explains the anomalies that it finds. The
+//! crate does not depend on the broker's code; it checks responses only against the guarantees of the
+//! protocol.
 //!
-//! A follower that is behind an acknowledgement:
+//! In this example, a lagging follower reports an end offset of 0 after a record has been acknowledged:
 //!
-//! ```
+//! ```text
 //! use chronik_history::{History, Rule, check};
 //!
 //! let lines = r#"
 //! {"t_inv_ns": 1, "t_ret_ns": 2, "key": "t/0", "op": "send", "args": {"values": ["a"]}, "result": {"offset": 0}, "status": "ok"}
 //! {"t_inv_ns": 3, "t_ret_ns": 4, "key": "t/0", "op": "list", "args": {"timestamp": -1}, "result": {"offset": 0}, "status": "ok"}
 //! "#;
-//! let verdict = check(&History::read(lines.as_bytes())?);
-//! assert_eq!(verdict.count(Rule::StaleRead), 1);
-//! println!("{verdict}");
-//! # Ok::<(), chronik_history::ReadError>(())
+//! let report = check(&History::read(lines.as_bytes())?);
+//! assert_eq!(report.count(Rule::StaleRead), 1);
+//! println!("{report}");
 //! ```
 //!
-//! The schema, field by field, is in the types of [`Operation`] and [`Event`]. `corpus/` holds a history for each way to
-//! break a promise, and the subtle ones that break none.
+//! The types [`Event`] and [`Operation`] document each field of the schema. `corpus/bad` has at least one
+//! violating history for each rule, and `corpus/good` has histories that look suspicious but are correct.
 
 mod check;
 mod event;

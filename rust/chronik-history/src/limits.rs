@@ -1,25 +1,28 @@
-//! Bounds on everything that grows with its input, named.
+//! Limits on the sizes of input lines, anomaly reports and timelines.
 
-/// Longest line of a history file in bytes; a dump of one partition is the largest line there is.
+/// The maximum length of a line in a history file. The longest lines are dumps of a whole partition.
 pub const LINE_BYTES_MAX: usize = 256 << 20;
 
-/// Anomalies kept with their explanation, per rule. The count goes on.
+/// The maximum number of anomalies per rule that are stored with an explanation. Further anomalies are only
+/// counted.
 pub const ANOMALIES_KEPT_PER_RULE: usize = 20;
 
-/// Events named by one anomaly.
+/// The maximum number of events that one anomaly cites.
 pub const EVENTS_PER_ANOMALY_MAX: usize = 8;
 
-/// Records or values shown in the description of one event.
+/// The maximum number of records or values in the description of one event.
 pub const RECORDS_DESCRIBED_MAX: usize = 4;
 
-/// Characters shown of one value.
+/// The maximum number of characters of a value in the description of an event.
 pub const VALUE_CHARACTERS_DESCRIBED_MAX: usize = 40;
 
-/// Operations of all histories on one timeline, besides those that prove an anomaly.
+/// The maximum number of operations on one timeline, across all histories. Operations that an anomaly cites
+/// do not count.
 pub const TIMELINE_OPERATIONS_MAX: usize = 24_000;
 
-/// Faults, phases and changes of leader that one history adds to a timeline.
+/// The maximum number of faults, phases and leader changes that one history adds to a timeline.
 pub const TIMELINE_CHANGES_MAX: usize = 10_000;
 
-/// Operations this close to the proof of an anomaly have room of their own on a timeline.
+/// When a timeline is sampled, operations within this time of an event that an anomaly cites get a separate
+/// share of [`TIMELINE_OPERATIONS_MAX`].
 pub const TIMELINE_AROUND_ANOMALY_NS: u64 = 50_000_000;

@@ -1,7 +1,7 @@
-//! `chronik-history`: the checker for people.
+//! The `chronik-history` command-line tool.
 //!
-//! `check FILE...` judges histories and exits with 1 if a promise was broken; `timeline FILE` draws one as a page;
-//! `bench` measures the checker itself.
+//! `check FILE...` checks histories and exits with status 1 if it finds an anomaly. `timeline FILE` renders a
+//! history as an HTML page. `bench` measures the speed of the checker.
 
 use std::fs::{self, File};
 use std::io::BufReader;
@@ -12,7 +12,7 @@ use std::time::Instant;
 use chronik_history::{History, ReadError, check, model, timeline};
 use clap::{Parser, Subcommand};
 
-/// Judges what clients saw by the promises of the broker.
+/// Check client histories against the broker's consistency guarantees.
 #[derive(Debug, Parser)]
 #[command(name = "chronik-history", version)]
 struct Arguments {
@@ -22,26 +22,26 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Judge histories, JSON lines; exit status 1 if one of them breaks a promise, 2 if one cannot be read.
+    /// Check histories in JSON lines; exit status 1 if one has an anomaly, 2 if one cannot be read.
     Check {
-        /// The files.
+        /// The history files.
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
     /// Draw a history and its anomalies as one HTML file; exit status 2 if a file cannot be read or written.
     Timeline {
-        /// The history.
+        /// The history file.
         file: PathBuf,
-        /// Where the page goes [default: FILE.html].
+        /// The HTML file to write [default: FILE.html].
         #[arg(long, short)]
         output: Option<PathBuf>,
     },
-    /// Generate the history of a correct broker, judge it, and print how long that took.
+    /// Generate the history of a correct broker, check it, and print how long that took.
     Bench {
-        /// Events to generate.
+        /// Number of events to generate.
         #[arg(long, default_value_t = 1_000_000)]
         events: usize,
-        /// Partitions they are spread over.
+        /// Number of partitions.
         #[arg(long, default_value_t = 8)]
         partitions: usize,
         /// Seed of the generator.

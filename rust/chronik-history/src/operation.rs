@@ -1,70 +1,72 @@
-//! The operations a history may contain: the `op`, `args` and `result` of the JSON schema, field by field.
+//! The operations that a history can contain. These types define the `op`, `args` and `result` fields of the
+//! JSON schema.
 
 use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
 
-/// Arguments and result of one operation; `result` is present if the client got an answer with content.
+/// The arguments and the result of one operation.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Call<A, R> {
-    /// What was asked.
+    /// The content of the request.
     pub args: A,
-    /// What was answered.
+    /// The content of the response, or `None` if there was no response or it had no content.
     pub result: Option<R>,
 }
 
 impl<A, R> Call<A, R> {
-    /// A call that waits for its answer.
+    /// Creates a call that has no result yet.
     pub fn new(args: A) -> Self {
         Self { args, result: None }
     }
 }
 
-/// One operation; the JSON name of each is in backticks.
+/// One operation. The description of each variant begins with its `op` name in JSON.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Operation {
-    /// `send`: one batch of records, to be stored as one piece.
+    /// `send`: one batch of records, which must be stored atomically.
     Send(Call<SendArgs, SendResult>),
-    /// `fetch`: one partition of a Fetch, or one poll of a consumer.
+    /// `fetch`: one partition of a Fetch request, or one poll of a consumer.
     Fetch(Call<FetchArgs, FetchResult>),
     /// `list`: ListOffsets.
     List(Call<ListArgs, ListResult>),
     /// `epoch_end`: OffsetForLeaderEpoch.
     EpochEnd(Call<EpochEndArgs, EpochEndResult>),
-    /// `create`: one topic of a CreateTopics.
+    /// `create`: one topic of a CreateTopics request.
     Create(Call<CreateArgs, CreateResult>),
-    /// `delete`: one topic of a DeleteTopics.
+    /// `delete`: one topic of a DeleteTopics request.
     Delete(Call<DeleteArgs, NoFields>),
-    /// `meta`: the topics that a Metadata answer shows.
+    /// `meta`: the topics that a Metadata response lists.
     Meta(Call<MetaArgs, MetaResult>),
     /// `init`: InitProducerId.
     Init(Call<InitArgs, InitResult>),
-    /// `begin`: a transaction begins at the client; nothing is sent.
+    /// `begin`: the client begins a transaction. No request is sent.
     Begin(Call<BeginArgs, NoFields>),
     /// `end`: EndTxn.
     End(Call<EndArgs, NoFields>),
     /// `txn_offset_commit`: TxnOffsetCommit of one partition.
     TxnOffsetCommit(Call<TxnOffsetCommitArgs, NoFields>),
-    /// `join`: a member of a group is given a partition to read, by SyncGroup or by ConsumerGroupHeartbeat.
+    /// `join`: a group member is assigned a partition, by SyncGroup or by ConsumerGroupHeartbeat.
     Join(Call<JoinArgs, JoinResult>),
     /// `commit`: OffsetCommit of one partition.
     Commit(Call<CommitArgs, NoFields>),
     /// `offset_fetch`: OffsetFetch of one partition.
     OffsetFetch(Call<OffsetFetchArgs, OffsetFetchResult>),
-    /// `assign`: this client reads this key on from here; its fetches that follow must join without a gap.
+    /// `assign`: the client starts or stops reading the partition. From the given position on, each of its
+    /// fetches must continue where the previous one ended.
     Assign(Call<AssignArgs, NoFields>),
-    /// `fault`: something was done to the cluster between invocation and return.
+    /// `fault`: a fault was injected into the cluster between the event's invocation and its return.
     Fault(Call<FaultArgs, NoFields>),
-    /// `phase`: a part of the run begins.
+    /// `phase`: a new phase of the test run begins.
     Phase(Call<PhaseArgs, NoFields>),
-    /// `dump`: the committed log of one replica, taken from its inside.
+    /// `dump`: the committed log of one replica, read directly instead of through the Kafka protocol.
     Dump(Call<NoFields, DumpResult>),
     /// `state`: a hash of one replica's state.
     State(Call<NoFields, StateResult>),
 }
 
 impl Operation {
-    /// Its name in JSON.
+    /// Returns the operation's `op` name in JSON.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Send(_) => "send",
@@ -89,7 +91,7 @@ impl Operation {
         }
     }
 
-    /// Takes the content of the answer away.
+    /// Sets the result to `None`.
     pub(crate) fn discard_result(&mut self) {
         match self {
             Self::Send(call) => call.result = None,
@@ -114,7 +116,7 @@ impl Operation {
         }
     }
 
-    /// Latest honest answer, counted from the invocation; `None` if nobody set a bound.
+    /// Returns the maximum allowed response time, or `None` if the response time is not checked.
     pub fn bound_ms(&self) -> Option<u64> {
         match self {
             Self::Send(call) => call.args.bound_ms,
@@ -140,41 +142,41 @@ impl Operation {
     }
 }
 
-/// An object without fields.
+/// An empty JSON object, for operations without arguments or without a result.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NoFields {}
 
-/// Which records a reader wants to see.
+/// The isolation level of a read, as in Kafka's `isolation.level`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Isolation {
-    /// Everything below the high watermark.
+    /// All records below the high watermark.
     #[default]
     ReadUncommitted,
-    /// Records of committed transactions and of none, below the last stable offset.
+    /// Non-transactional records and records of committed transactions, below the last stable offset.
     ReadCommitted,
 }
 
-/// What the topic promises its readers (`chronik.read.consistency`).
+/// The read consistency mode of the topic (`chronik.read.consistency`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Consistency {
-    /// Every claim about the end passes the read gate.
+    /// Every response that reports the end of the log has passed the read gate.
     #[default]
     Linearizable,
-    /// No false empty, but watermarks may be behind. ListOffsets and the others are gated.
+    /// A fetch is never falsely empty, but its watermarks may be stale. ListOffsets and OffsetForLeaderEpoch
+    /// still pass the read gate.
     Tail,
-    /// No promise about the end.
+    /// Any read may be stale.
     Local,
 }
 
-/// One record as a reader sees it; `[offset, value]` in JSON.
+/// One record as a consumer sees it. In JSON it is the array `[offset, value]`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "(i64, Text)", into = "(i64, Text)")]
 pub struct Record {
-    /// Offset of the record.
     pub offset: i64,
-    /// Its value.
+    /// The record's value, which identifies the record within its partition.
     pub value: Text,
 }
 
@@ -190,40 +192,41 @@ impl From<Record> for (i64, Text) {
     }
 }
 
-/// Identity of an idempotent batch.
+/// The producer id, epoch and sequence number that identify an idempotent batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Producer {
-    /// Producer id.
     pub id: i64,
-    /// Producer epoch.
     #[serde(default)]
     pub epoch: i16,
-    /// Sequence of the first record; absent if the client library does not tell it.
+    /// The sequence number of the first record. Absent if the client library does not expose it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence: Option<i32>,
 }
 
-/// `acks=all` on the wire.
+/// The value of `acks=all` in a Produce request.
 pub const ACKS_ALL: i16 = -1;
 
-/// Arguments of `send`. An attempt recorded as an event of its own repeats the values and the producer's numbers.
+/// Arguments of `send`. A retry that is recorded as a separate event repeats the same `values` and
+/// `producer`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SendArgs {
-    /// Values of the batch, in order. No other batch of the key sends one of them.
+    /// The values of the batch, in order. No other batch for the same partition may contain any of them.
     pub values: Vec<Text>,
-    /// -1 (all), 1 or 0. Only an answer with -1 is a promise.
+    /// -1 (all), 1 or 0. Only an acknowledgement with -1 guarantees that the records are stored.
     #[serde(default = "acks_all")]
     pub acks: i16,
-    /// Present if the producer is idempotent: then no attempt may store the batch twice.
+    /// Present if the producer is idempotent, in which case retries must not store the batch twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub producer: Option<Producer>,
-    /// The client library may send the batch again without idempotence: a value may sit at several offsets.
+    /// Whether the client library may resend the batch without idempotence, so that a value may be stored at
+    /// several offsets.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_repeat: bool,
-    /// Name of the transaction it belongs to, unique in the history (not the transactional id).
+    /// The name of the batch's transaction. The name is unique in the history and is not the transactional
+    /// id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction: Option<Text>,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -248,7 +251,7 @@ impl Default for SendArgs {
 /// Result of `send`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SendResult {
-    /// Offset of the first record; absent or negative if the broker did not tell it.
+    /// The offset of the first record. Absent or negative if the broker did not report it.
     #[serde(default)]
     pub offset: Option<i64>,
 }
@@ -256,26 +259,26 @@ pub struct SendResult {
 /// Arguments of `fetch`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FetchArgs {
-    /// Offset the reader asked for.
+    /// The fetch offset.
     pub offset: i64,
-    /// Which records it wants to see.
     #[serde(default)]
     pub isolation: Isolation,
-    /// What the topic promises.
+    /// The read consistency mode of the topic.
     #[serde(default)]
     pub consistency: Consistency,
     /// How long the broker may wait for records.
     #[serde(default)]
     pub max_wait_ms: u64,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
-    /// Transaction that this reading belongs to (consume, transform, produce).
+    /// The name of the transaction that this read belongs to, in a consume-transform-produce loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction: Option<Text>,
 }
 
-/// Result of `fetch`. A watermark that is absent was not recorded; one of -1 was not given by the broker.
+/// Result of `fetch`. A watermark is absent if the client did not record it, and -1 if the broker did not
+/// report it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FetchResult {
     /// High watermark.
@@ -287,39 +290,43 @@ pub struct FetchResult {
     /// Log start offset.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_start: Option<i64>,
-    /// Records as the application sees them: none below the asked offset, no control records, and under
-    /// `read_committed` none of the aborted ones.
+    /// The records as the application sees them: without records below the fetch offset, without control
+    /// records, and under `read_committed` without aborted records.
     #[serde(default)]
     pub records: Vec<Record>,
-    /// Aborted transactions of the range: producer id and first offset. Told in explanations only.
+    /// The producer id and first offset of each aborted transaction in the fetched range. The checker does
+    /// not use this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub aborted: Vec<(i64, i64)>,
-    /// Where the reader goes on: after the last batch received, hidden records included. Absent: after the last
-    /// record, or at the asked offset if there is none.
+    /// The offset from which the consumer fetches next: the end of the last batch received, including records
+    /// that the application does not see. If absent, it is the offset after the last record, or the fetch
+    /// offset if there are no records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<i64>,
-    /// Preferred read replica. With it, and without records, the answer says "ask there" and nothing about the end.
+    /// The preferred read replica (KIP-392). A response that has one and no records only redirects the
+    /// client; it does not imply that the fetch offset is the end of the log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred: Option<i32>,
 }
 
-/// `timestamp` of ListOffsets that asks for the end.
+/// The ListOffsets `timestamp` that requests the end offset.
 pub const LATEST: i64 = -1;
-/// `timestamp` of ListOffsets that asks for the log start.
+/// The ListOffsets `timestamp` that requests the log start offset.
 pub const EARLIEST: i64 = -2;
 
 /// Arguments of `list`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListArgs {
-    /// -1 latest, -2 earliest, -3 largest timestamp, else milliseconds since 1970.
+    /// -1 for the latest offset, -2 for the earliest, -3 for the largest timestamp; otherwise milliseconds
+    /// since the Unix epoch.
     pub timestamp: i64,
-    /// Whose end is meant by latest.
+    /// Determines whether the latest offset is the high watermark or the last stable offset.
     #[serde(default)]
     pub isolation: Isolation,
-    /// What the topic promises.
+    /// The read consistency mode of the topic.
     #[serde(default)]
     pub consistency: Consistency,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -327,19 +334,19 @@ pub struct ListArgs {
 /// Result of `list`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListResult {
-    /// The offset; -1 if no record has that time or a later one.
+    /// The returned offset, or -1 if no record has the requested timestamp or a later one.
     pub offset: i64,
 }
 
 /// Arguments of `epoch_end`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochEndArgs {
-    /// Leader epoch whose end is asked.
+    /// The leader epoch whose end offset is requested.
     pub epoch: i32,
-    /// What the topic promises.
+    /// The read consistency mode of the topic.
     #[serde(default)]
     pub consistency: Consistency,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -347,22 +354,22 @@ pub struct EpochEndArgs {
 /// Result of `epoch_end`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpochEndResult {
-    /// Largest epoch that is not larger than the asked one; -1 if there is none.
+    /// The largest leader epoch that does not exceed the requested one, or -1 if there is none.
     pub epoch: i32,
-    /// Where that epoch ends; -1 if there is none.
+    /// The end offset of that epoch, or -1 if there is none.
     pub offset: i64,
 }
 
 /// Arguments of `create`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateArgs {
-    /// Name of the topic, for explanations.
+    /// The topic's name. It is used only in explanations and timelines.
     #[serde(default)]
     pub name: Text,
-    /// The topic is compacted: records may vanish from its middle.
+    /// Whether the topic is compacted, so that records may disappear from the middle of its logs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compacted: bool,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -370,16 +377,15 @@ pub struct CreateArgs {
 /// Result of `create`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateResult {
-    /// The topic's id, as keys begin with it.
+    /// The topic id, in the form that is used in the `key` of events.
     pub topic_id: Text,
 }
 
 /// Arguments of `delete`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteArgs {
-    /// The topic's id.
     pub topic_id: Text,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -387,10 +393,11 @@ pub struct DeleteArgs {
 /// Arguments of `meta`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaArgs {
-    /// Ids that were asked for, by id or by name; absent: all topics.
+    /// The ids of the topics that were requested, whether by id or by name. If absent, all topics were
+    /// requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topics: Option<Vec<Text>>,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -398,8 +405,8 @@ pub struct MetaArgs {
 /// Result of `meta`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MetaResult {
-    /// Ids of the topics shown without an error. A topic answered with LEADER_NOT_AVAILABLE (ask again) is to be left
-    /// out of `args.topics`.
+    /// The ids of the topics that the response listed without an error. A recorder must omit a topic from
+    /// `args.topics` if the response had the retriable error LEADER_NOT_AVAILABLE for it.
     pub topics: Vec<Text>,
 }
 
@@ -409,7 +416,7 @@ pub struct InitArgs {
     /// The transactional id; absent for a producer that is only idempotent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactional_id: Option<Text>,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -428,7 +435,7 @@ pub struct InitResult {
 pub struct BeginArgs {
     /// Name of the transaction, unique in the history.
     pub transaction: Text,
-    /// The transactional id: a later `init` of it ends the transaction.
+    /// The producer's transactional id. A later `init` with the same id ends the transaction.
     #[serde(default)]
     pub transactional_id: Text,
 }
@@ -438,9 +445,9 @@ pub struct BeginArgs {
 pub struct EndArgs {
     /// Name of the transaction.
     pub transaction: Text,
-    /// Commit, else abort.
+    /// True to commit the transaction, false to abort it.
     pub commit: bool,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -450,24 +457,22 @@ pub struct EndArgs {
 pub struct TxnOffsetCommitArgs {
     /// Name of the transaction.
     pub transaction: Text,
-    /// The group.
     pub group: Text,
     /// Generation or member epoch; -1 if none.
     #[serde(default = "no_generation")]
     pub generation: i32,
     /// The committed offset.
     pub offset: i64,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
 
-/// Arguments of `join`; the partition that the member is given is the event's key.
+/// Arguments of `join`; the assigned partition is the event's key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinArgs {
-    /// The group.
     pub group: Text,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -475,21 +480,20 @@ pub struct JoinArgs {
 /// Result of `join`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinResult {
-    /// Generation, or member epoch, in which the partition is the member's.
+    /// The generation or member epoch in which the member was assigned the partition.
     pub generation: i32,
 }
 
 /// Arguments of `commit`; the partition is the event's key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitArgs {
-    /// The group.
     pub group: Text,
     /// Generation or member epoch; -1 if none.
     #[serde(default = "no_generation")]
     pub generation: i32,
     /// The committed offset.
     pub offset: i64,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -501,9 +505,8 @@ fn no_generation() -> i32 {
 /// Arguments of `offset_fetch`; the partition is the event's key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetFetchArgs {
-    /// The group.
     pub group: Text,
-    /// Latest honest answer, counted from the invocation; absent: not judged.
+    /// The maximum allowed response time. If absent, the response time is not checked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound_ms: Option<u64>,
 }
@@ -518,7 +521,7 @@ pub struct OffsetFetchResult {
 /// Arguments of `assign`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AssignArgs {
-    /// Where the client begins to read the key; absent: it stops reading it.
+    /// The offset at which the client starts reading the partition. If absent, the client stops reading it.
     #[serde(default)]
     pub position: Option<i64>,
 }
@@ -526,32 +529,34 @@ pub struct AssignArgs {
 /// Arguments of `fault`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultArgs {
-    /// What was done, for explanations.
+    /// A description of the fault, for explanations and timelines.
     #[serde(default)]
     pub text: Text,
-    /// Nodes that stood still between invocation and return: their answers may be late by that time.
+    /// The nodes that were paused between the event's invocation and its return. Their responses may be late
+    /// by the length of the pause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused: Vec<i32>,
 }
 
-/// Name of the phase in which the healed cluster is read from the start to the end.
+/// The name of the phase in which all faults have been removed and every partition is read from start to end.
 pub const FINAL_PHASE: &str = "final";
 
 /// Arguments of `phase`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PhaseArgs {
-    /// `final`: from here on every replica of every key is read from its start to its end.
+    /// The name of the phase. `final` means that every replica of every partition is now read from start to
+    /// end.
     pub name: Text,
 }
 
 /// Result of `dump`: committed records only.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DumpResult {
-    /// First offset of the log.
+    /// The log start offset.
     pub log_start: i64,
-    /// Offset after the last one dumped.
+    /// The high watermark, at which the dump ends.
     pub hw: i64,
-    /// Data records in between, in order.
+    /// The data records in `log_start..hw`, in offset order.
     pub records: Vec<Record>,
 }
 

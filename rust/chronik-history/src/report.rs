@@ -1,63 +1,63 @@
-//! The verdict: which rules were broken, by which events, and what should have been.
+//! The checker's report: which rules were violated, which events prove it, and what was expected.
 
 use std::fmt;
 
 use crate::limits::ANOMALIES_KEPT_PER_RULE;
 use crate::text::Text;
 
-/// A promise, named by the anomaly that breaks it.
+/// A consistency rule, named after the anomaly that violates it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Rule {
-    /// An acknowledged record is missing where somebody read past it.
+    /// An acknowledged record is missing although a consumer read past its offset.
     LostWrite,
     /// An acknowledged record was not read by the end of the final phase.
     Unseen,
-    /// `read_committed` shows a record of an aborted transaction.
+    /// A `read_committed` fetch returned a record of an aborted transaction (G1a, aborted read).
     G1a,
-    /// `read_committed` shows a record of a transaction that nobody had committed yet.
+    /// A `read_committed` fetch returned a record before the commit of its transaction was requested.
     Precommitted,
-    /// `read_committed` shows one part of a transaction and hides another.
+    /// `read_committed` fetches returned some records of a transaction and omitted others.
     TornTxn,
-    /// Two values at one offset.
+    /// Two different values were seen at the same offset.
     InconsistentOffset,
-    /// Two replicas with different logs or states at one position.
+    /// Two replicas have different records at the same offset, or different states at the same applied index.
     ReplicaDivergence,
-    /// One value at two offsets.
+    /// The same value was stored at two offsets.
     Duplicate,
-    /// A value that nobody sent.
+    /// A record has a value that no client sent.
     Garbage,
-    /// A reader passed over records that were there.
+    /// A consumer skipped records that exist.
     PollSkip,
-    /// A reader got records in disorder.
+    /// A consumer received records out of order or more than once.
     NonmonotonicPoll,
-    /// Offsets contradict the order of sending.
+    /// The offsets of records contradict the order in which they were sent.
     NonmonotonicSend,
-    /// An end below one that had been acknowledged before.
+    /// A read returned an end offset below a write that was acknowledged before the read began.
     StaleRead,
-    /// An end, or log start, below one that somebody had seen before.
+    /// A read returned an end offset or log start offset below one that a client saw before the read began.
     EndWentBack,
-    /// "Nothing there", though something had been proved to be there.
+    /// A fetch returned no records although records were known to exist at its offset.
     FalseEmpty,
-    /// An answer that shows or counts what was not there yet.
+    /// A response contained or counted a record that did not exist yet, or exceeded its own watermarks.
     Phantom,
-    /// An answer after its bound.
+    /// A response arrived later than its `bound_ms` and the grace period allow.
     LateAnswer,
-    /// An error code that the API or the facts do not allow.
+    /// An error code is invalid for the API or contradicts what actually happened.
     WrongCode,
-    /// A committed consumer offset that was lost or overtaken by an older one.
+    /// A committed consumer offset was lost or reverted to an older one.
     OffsetRegress,
-    /// A member of a generation that had passed committed.
+    /// An offset commit from an outdated generation was accepted.
     Fencing,
-    /// A topic that was lost, or came back.
+    /// A topic disappeared without being deleted, or reappeared after its deletion.
     MetaRegress,
-    /// Transactions that each must come before the other.
+    /// Transactions form a dependency cycle (G1c, cyclic information flow).
     G1c,
-    /// A producer that had been replaced succeeded, or two were given one epoch.
+    /// A request of a fenced producer succeeded, or two producers received the same id and epoch.
     Zombie,
 }
 
 impl Rule {
-    /// All rules, in the order in which a verdict shows them.
+    /// All rules, in the order in which a report lists them.
     pub const ALL: [Self; 23] = [
         Self::LostWrite,
         Self::Unseen,
@@ -84,7 +84,7 @@ impl Rule {
         Self::Zombie,
     ];
 
-    /// The name, as tests and corpus files write it.
+    /// Returns the name of the rule as it appears in reports, tests and corpus files.
     pub fn name(self) -> &'static str {
         match self {
             Self::LostWrite => "lost-write",
@@ -113,7 +113,7 @@ impl Rule {
         }
     }
 
-    /// What it means that the rule is broken, in one sentence.
+    /// Describes a violation of the rule in one sentence.
     pub fn description(self) -> &'static str {
         match self {
             Self::LostWrite => {
@@ -148,7 +148,7 @@ impl Rule {
         }
     }
 
-    /// The rule of this name.
+    /// Returns the rule with this name, or `None` if there is none.
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|rule| rule.name() == name)
     }
@@ -160,69 +160,68 @@ impl fmt::Display for Rule {
     }
 }
 
-/// One broken promise.
+/// One violation of a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Anomaly {
-    /// The rule that is broken.
     pub rule: Rule,
-    /// `topic_id/partition`, or empty.
+    /// The partition, in the form `topic_id/partition`. Empty if the anomaly does not belong to a partition.
     pub key: Text,
-    /// Numbers of the events that prove it, in the order of the story.
+    /// The numbers of the events that prove the anomaly, in the order in which the explanation lists them.
     pub events: Vec<u64>,
-    /// What happened, which events prove it, one a line, and what should have been.
+    /// A multi-line text: what happened, one line for each cited event, and what was expected.
     pub explanation: String,
 }
 
-/// How much was judged.
+/// Counts of the events in a checked history.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Statistics {
     /// Events of any kind.
     pub events: u64,
     /// Sends with `acks=all` that were acknowledged.
     pub sends_acknowledged: u64,
-    /// Sends that failed for sure.
+    /// Sends that definitely failed.
     pub sends_failed: u64,
-    /// Sends whose outcome nobody knows.
+    /// Sends with an unknown outcome, including successful sends with `acks=0` or `acks=1`.
     pub sends_unknown: u64,
-    /// Fetches that were answered without an error.
+    /// Fetches that returned without an error.
     pub fetches_succeeded: u64,
-    /// Fetches that were refused.
+    /// Fetches that returned an error or no response.
     pub fetches_failed: u64,
-    /// Records read.
+    /// Records returned by successful fetches.
     pub records_read: u64,
-    /// Answered questions for the end or the start of a log.
+    /// ListOffsets requests that returned without an error.
     pub list_offsets_succeeded: u64,
-    /// Partitions.
+    /// Distinct partitions that the events refer to.
     pub partitions: u64,
     /// Faults that were injected.
     pub faults: u64,
-    /// True if there was a final phase; without one `unseen` is not judged.
+    /// Whether the history has a final phase. Without one, the rule `unseen` is not checked.
     pub has_final_phase: bool,
 }
 
-/// What the checker found.
+/// The result of checking a history.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CheckReport {
-    /// Broken promises, by rule and then in the order found; at most [`ANOMALIES_KEPT_PER_RULE`] of each rule.
+    /// The anomalies, ordered by rule and then by detection. At most [`ANOMALIES_KEPT_PER_RULE`] are stored
+    /// for each rule.
     pub anomalies: Vec<Anomaly>,
-    /// How often each broken rule was broken, kept or not.
+    /// The number of violations of each violated rule, including those that are not stored in `anomalies`.
     pub counts: Vec<(Rule, u64)>,
-    /// How much was judged.
     pub statistics: Statistics,
 }
 
 impl CheckReport {
-    /// True if no promise was broken.
+    /// Whether the history has no anomalies.
     pub fn is_clean(&self) -> bool {
         self.counts.is_empty()
     }
 
-    /// How often a rule was broken.
+    /// Returns the number of violations of `rule`.
     pub fn count(&self, rule: Rule) -> u64 {
         self.counts.iter().find(|(counted, _)| *counted == rule).map_or(0, |(_, count)| *count)
     }
 
-    /// Broken promises of all rules together.
+    /// Returns the number of violations of all rules.
     pub fn total(&self) -> u64 {
         self.counts.iter().map(|(_, count)| count).sum()
     }

@@ -1,5 +1,5 @@
-//! Shared, immutable texts: values, client names, keys. A value is sent once and read many times; one allocation is
-//! enough for all of them.
+//! Shared immutable strings for record values, client names and partition keys. A value is sent once but read
+//! many times, so all its occurrences share one allocation.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -8,12 +8,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// An immutable text whose clones share one allocation.
+/// An immutable string whose clones share one allocation.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Text(Arc<str>);
 
 impl Text {
-    /// The text as a plain string slice.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -87,14 +86,15 @@ impl<'de> Deserialize<'de> for Text {
     }
 }
 
-/// Makes equal texts share one allocation. Owned by a reader; grows with the number of *different* texts.
+/// Makes equal strings share one allocation. Each `Reader` owns one interner, which grows with the number of
+/// *distinct* strings.
 #[derive(Debug, Default)]
 pub(crate) struct Interner {
     known: HashSet<Text>,
 }
 
 impl Interner {
-    /// Replaces the text by the copy everybody shares.
+    /// Replaces `text` with the shared copy of the same string, or stores it as the shared copy if it is new.
     pub(crate) fn intern(&mut self, text: &mut Text) {
         match self.known.get(text.as_str()) {
             Some(shared) => *text = shared.clone(),

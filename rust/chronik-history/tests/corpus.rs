@@ -1,12 +1,13 @@
-//! The checker's own corpus: every bad history is accused of exactly the rules that its head names, no good one is
-//! accused of anything, and every rule has a bad history of its own.
+//! Runs the checker on the histories in `corpus/`. Every bad history must violate exactly the rules in its
+//! `# expected:` line, no good history may have an anomaly, and every rule needs a bad history that violates
+//! only that rule.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use chronik_history::{History, Rule, check};
 
-/// Least sizes of the two halves.
+/// The minimum numbers of histories in `corpus/bad` and `corpus/good`.
 const BAD_HISTORIES_MIN: usize = 40;
 const GOOD_HISTORIES_MIN: usize = 10;
 
@@ -27,7 +28,7 @@ fn read_history(file: &Path) -> (String, History) {
     (text, history)
 }
 
-/// The rules that the head of a bad history names.
+/// Returns the rules that the `# expected:` line of a bad history lists.
 fn expected_rules(file: &Path, text: &str) -> BTreeSet<Rule> {
     let line = text.lines().find_map(|line| line.strip_prefix("# expected: "));
     let names = line.unwrap_or_else(|| panic!("{}: no `# expected:` line", file.display()));
@@ -85,7 +86,7 @@ fn test_every_rule_has_a_history_that_violates_only_that_rule() {
     assert!(self::files("good").len() >= GOOD_HISTORIES_MIN);
 }
 
-/// The order of the lines does not matter, only the times do.
+/// The checker orders events by their times, not by their position in the file.
 #[test]
 fn test_line_order_does_not_change_anomaly_counts() {
     for file in files("bad").into_iter().chain(files("good")) {
@@ -96,7 +97,6 @@ fn test_line_order_does_not_change_anomaly_counts() {
     }
 }
 
-/// Writing and reading again gives the same events.
 #[test]
 fn test_histories_round_trip_through_json() {
     for file in files("bad").into_iter().chain(files("good")) {

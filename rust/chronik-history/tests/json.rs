@@ -1,4 +1,4 @@
-//! The JSON lines themselves: what may be left out, what is refused, and that errors name the line.
+//! Tests the JSON lines format: optional fields, invalid lines, and line numbers in errors.
 
 use chronik_history::{History, Operation, ReadError, Status};
 

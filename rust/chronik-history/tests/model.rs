@@ -1,5 +1,5 @@
-//! The checker against the model: histories of a broker that is always right are never accused, and each way to spoil
-//! one of them is.
+//! Tests the checker against the model broker. A generated history must have no anomalies, and every anomaly
+//! that a test injects into it must be detected.
 
 use chronik_history::model::{Options, generate};
 use chronik_history::{
@@ -14,12 +14,12 @@ fn options() -> impl Strategy<Value = Options> {
     )
 }
 
-/// Places of the events that can be spoilt in some way.
+/// Returns the indexes of the events that satisfy `predicate`.
 fn matching_indexes(history: &History, predicate: impl Fn(&Event) -> bool) -> Vec<usize> {
     (0..history.events.len()).filter(|index| predicate(&history.events[*index])).collect()
 }
 
-/// One of them, by the seed.
+/// Selects one of the candidates by `seed`, or returns `None` if there are none.
 fn pick(candidates: &[usize], seed: u64) -> Option<usize> {
     (!candidates.is_empty()).then(|| candidates[(seed % candidates.len() as u64) as usize])
 }
@@ -42,7 +42,8 @@ fn fetch_result_mut(event: &mut Event) -> &mut FetchResult {
     }
 }
 
-/// The largest end of the key that was acknowledged before the event was invoked.
+/// Returns the highest end offset that was acknowledged in the event's partition before the event was
+/// invoked.
 fn acknowledged_before(history: &History, event: &Event) -> i64 {
     let end = |send: &Event| match &send.operation {
         Operation::Send(Call { args, result: Some(SendResult { offset: Some(offset) }) })
@@ -55,8 +56,8 @@ fn acknowledged_before(history: &History, event: &Event) -> i64 {
     history.events.iter().filter_map(end).max().unwrap_or(0)
 }
 
-/// Spoils a history in one way; the rules of which at least one must be found broken, or `None` if the history has
-/// nothing to spoil in this way.
+/// Injects one kind of anomaly into a history. Returns the rules of which the checker must report at least
+/// one, or `None` if the history has no suitable event.
 type InjectAnomaly = fn(&mut History, u64) -> Option<&'static [Rule]>;
 
 fn inject_stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
@@ -129,7 +130,7 @@ fn inject_repeated_record(history: &mut History, seed: u64) -> Option<&'static [
 }
 
 fn inject_lost_write(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
-    // Below the log start nobody can tell a lost record from a deleted one.
+    // Below the log start offset, a lost record is indistinguishable from a deleted one.
     let log_start = |key: &str| {
         let results = history.events.iter().filter(|event| &*event.key == key).filter_map(fetch_result);
         results.filter_map(|result| result.log_start).max().unwrap_or(0)
@@ -322,11 +323,12 @@ proptest! {
     }
 }
 
-/// Numbers at the borders of their types.
+/// Numbers at or near the limits of their integer types.
 const EXTREMES: [&str; 6] =
     ["0", "1", "2147483647", "9223372036854775807", "4294967296", "9223372036854775806"];
 
-/// Replaces about one number in `one_in` by an extreme one; lines that are no events any more are left out.
+/// Replaces about one in `one_in` numbers with an extreme value. Lines that no longer parse as events are
+/// dropped.
 fn with_extremes(history: &History, seed: u64, one_in: u64) -> History {
     let mut written = Vec::new();
     history.write(&mut written).expect("writing to a Vec cannot fail");
@@ -365,7 +367,8 @@ proptest! {
     }
 }
 
-/// Every way to spoil a history finds something to spoil in most of them; else the property above would prove nothing.
+/// `test_every_injected_anomaly_is_detected` skips injectors that find no suitable event, so it would pass
+/// vacuously without this check.
 #[test]
 fn test_every_injector_applies_to_most_histories() {
     for (name, inject) in INJECTORS {

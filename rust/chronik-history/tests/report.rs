@@ -1,4 +1,5 @@
-//! The verdict and the program that prints it: what is kept, what is said, how the program exits.
+//! Tests the checker's report and the `check` command: the limit on stored anomalies, the text and the exit
+//! status.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -14,7 +15,8 @@ fn successful_event(at_ns: u64, operation: Operation) -> Event {
     event
 }
 
-/// One acknowledged record, and questions for the end that are answered by 0.
+/// Returns a history with one acknowledged record, followed by `read_count` ListOffsets requests that report
+/// an end offset of 0.
 fn stale_read_history(read_count: usize) -> History {
     let mut history = History::default();
     let args = SendArgs { values: vec!["a".into()], ..SendArgs::default() };

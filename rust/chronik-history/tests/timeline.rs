@@ -1,4 +1,5 @@
-//! What the page of a timeline is given: anomalies at their spot, and a bounded part of a history.
+//! Tests the events that are embedded in a timeline page: the position of anomalies and the sampling of long
+//! histories.
 
 use std::process::Command;
 

@@ -1,7 +1,9 @@
-//! What had been proved about the ends of one partition, and when.
+//! Computes, for any point in time, the bounds that the history proves for the offsets of one partition.
 //!
-//! Two sources prove an end: an acknowledgement with `acks=all`, and an answer that somebody saw. Both hold for
-//! everyone who asks later. The end for `read_committed` is the same one, held back by transactions that may be open.
+//! An `acks=all` acknowledgement proves a lower bound for the high watermark, and so does any offset that a
+//! client received in a response. The bound applies to every request that is sent later. The bound for the
+//! last stable offset (LSO) is the same, but capped at the first offset of any transaction that may still be
+//! open.
 
 use std::collections::BTreeMap;
 
@@ -11,20 +13,21 @@ use super::transactions::{TransactionId, Transactions};
 use super::values::{SendOutcome, Values, send_outcome};
 use crate::operation::{ACKS_ALL, Call, Consistency, EARLIEST, Isolation, LATEST, ListArgs, Operation};
 
-/// Registers of one partition.
+/// The proved bounds of one partition's high watermark, LSO and log start offset over time.
 #[derive(Debug, Default)]
 pub(super) struct OffsetBounds {
-    /// Ends of acknowledged batches, by the time of the acknowledgement.
+    /// The end offsets of batches acknowledged with `acks=all`, by the time of the acknowledgement.
     pub(super) acknowledged: MaxRegister,
-    /// High watermarks that somebody saw.
+    /// The high watermarks that clients saw.
     pub(super) seen_hw: MaxRegister,
-    /// LSO that follows from acknowledgements and transactions.
+    /// The lower bounds of the LSO that follow from `acknowledged` and the open transactions.
     pub(super) acknowledged_lso: MaxRegister,
-    /// LSOs that somebody saw, or that follow from the high watermarks that somebody saw.
+    /// The LSOs that clients saw, and the lower bounds that follow from `seen_hw` and the open transactions.
     pub(super) seen_lso: MaxRegister,
-    /// Log starts that somebody saw.
+    /// The log start offsets that clients saw.
     pub(super) seen_log_start: MaxRegister,
-    /// Offsets that were readable at an instant after the given one: the log start is not above them before.
+    /// Offsets that were still readable, by the time at which the read was sent. Each is an upper bound for
+    /// the log start offset at all earlier times.
     pub(super) readable: MinAfterRegister,
 }
 
@@ -59,12 +62,12 @@ impl OffsetBounds {
         bounds
     }
 
-    /// The largest high watermark proved before a time.
+    /// Returns the highest high watermark that was proved before `time_ns`.
     pub(super) fn hw_before(&self, time_ns: u64) -> Option<Proof> {
         max_proof(self.acknowledged.before(time_ns), self.seen_hw.before(time_ns))
     }
 
-    /// The largest end for this isolation that had been proved before a time.
+    /// Returns the highest high watermark or LSO, depending on `isolation`, that was proved before `time_ns`.
     pub(super) fn end_before(&self, isolation: Isolation, time_ns: u64) -> Option<Proof> {
         match isolation {
             Isolation::ReadUncommitted => self.hw_before(time_ns),
@@ -74,13 +77,14 @@ impl OffsetBounds {
         }
     }
 
-    /// The largest log start anybody ever saw.
+    /// Returns the highest log start offset that any client saw, or 0 if none was seen.
     pub(super) fn log_start_max(&self) -> i64 {
         self.seen_log_start.last().map_or(0, |proof| proof.number)
     }
 
-    /// When each transaction may have been open in this partition, and a lower bound of its first offset: the offset
-    /// where it sits, or the end proved before it was sent.
+    /// Returns the interval during which each transaction may have been open in this partition, with a lower
+    /// bound for its first offset. The bound is the actual offset if it is known, and otherwise the high
+    /// watermark that was proved before the send.
     fn transaction_spans(
         &self,
         history: &IndexedHistory<'_>,
@@ -115,8 +119,9 @@ impl OffsetBounds {
     }
 }
 
-/// Lower bounds of the LSO over time: the proved ends, held back by the oldest transaction that may have been open. The
-/// LSO never decreases, so that a bound once reached holds for ever.
+/// Returns lower bounds of the LSO over time: each proved end offset, capped at the first offset of the
+/// oldest transaction that may have been open. The LSO never decreases, so each bound also holds at all later
+/// times.
 fn lso_lower_bounds(ends: &MaxRegister, spans: &BTreeMap<TransactionId, OpenTransactionSpan>) -> Vec<Proof> {
     let mut changes: Vec<(u64, LsoChange, i64, EventId)> = Vec::new();
     for proof in ends.steps() {
@@ -124,13 +129,14 @@ fn lso_lower_bounds(ends: &MaxRegister, spans: &BTreeMap<TransactionId, OpenTran
     }
     for span in spans.values() {
         changes.push((span.opened_ns, LsoChange::Opened, span.first_offset, span.opened_by));
-        // One that was sent to after its end may be open again, for all we know.
+        // A transaction with a send after its end may have been reopened, so it is treated as never closed.
         if let Some(closed_by) = span.closed_by.filter(|_| span.closed_ns >= span.last_sent_ns) {
             changes.push((span.closed_ns, LsoChange::Closed, span.first_offset, closed_by));
         }
     }
     changes.sort_unstable();
-    // First offsets of the transactions that may be open, with how many begin there.
+    // The first offsets of the transactions that may be open, each with the number of transactions that start
+    // there.
     let mut open: BTreeMap<i64, u32> = BTreeMap::new();
     let mut hw = 0;
     let mut proofs = Vec::new();
@@ -160,7 +166,8 @@ fn max_proof(left: Option<Proof>, right: Option<Proof>) -> Option<Proof> {
     }
 }
 
-/// In this order at equal times: what may hold the LSO back counts first.
+/// An event that affects the LSO. At equal times the variants apply in declaration order, so a transaction
+/// that opens caps the LSO before the high watermark advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum LsoChange {
     Opened,
@@ -178,7 +185,7 @@ struct OpenTransactionSpan {
     closed_by: Option<EventId>,
 }
 
-/// What the answers of a partition prove, not yet in order.
+/// The unsorted proofs from which [`OffsetBounds`] is built.
 #[derive(Debug, Default)]
 struct Proofs {
     acknowledged: Vec<Proof>,
@@ -216,7 +223,8 @@ impl Proofs {
             if let Some(log_start) = result.log_start.filter(|log_start| *log_start >= 0) {
                 self.seen_log_start.push(proof_of(log_start));
             }
-            // Only a gated answer knows the log start; a replica that lags may serve what is deleted elsewhere.
+            // Only a read that passed the read gate proves that an offset is still readable. A lagging
+            // replica may serve records that other replicas have already deleted.
             if !fetch.is_redirect() && fetch.args.consistency == Consistency::Linearizable {
                 let number =
                     result.log_start.filter(|start| *start >= 0).unwrap_or(i64::MAX).min(fetch.args.offset);
@@ -241,7 +249,8 @@ impl Proofs {
     }
 }
 
-/// What a successful ListOffsets answered, if it named an offset.
+/// Returns the arguments and the offset of a successful ListOffsets request, or `None` if it returned no
+/// offset.
 pub(super) fn list_offsets_result<'a>(
     history: &IndexedHistory<'a>,
     id: EventId,

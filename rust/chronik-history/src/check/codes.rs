@@ -1,4 +1,4 @@
-//! Error codes and times of answers: `wrong-code`, `late-answer`.
+//! Checks the error code and the latency of each response (rules `wrong-code` and `late-answer`).
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::operation::{Call, EARLIEST, FetchResult, LATEST, Operation};
 use crate::report::Rule;
 use crate::text::Text;
 
-/// Time that machines and networks may add to an answer's bound.
+/// Grace period added to an operation's `bound_ms`, to allow for scheduling and network delays.
 const LATE_TOLERANCE_NS: u64 = 1_000_000_000;
 
 /// `OFFSET_OUT_OF_RANGE`.
@@ -18,8 +18,11 @@ const OUT_OF_RANGE: i16 = 1;
 /// `UNKNOWN_TOPIC_OR_PARTITION` and `UNKNOWN_TOPIC_ID`.
 const UNKNOWN_TOPIC: [i16; 2] = [3, 100];
 
-/// Codes a client of the API can be told. Not among them: 2 and 103 for faults of our own, and whatever the large
-/// clients take for fatal.
+/// Returns the error codes that a response to this operation may contain.
+///
+/// The lists exclude codes that the major clients do not expect from the API and would treat as fatal. A
+/// broker must not report its own faults as `CORRUPT_MESSAGE` (2) or `INCONSISTENT_TOPIC_ID` (103), so 2 is
+/// allowed only for Produce and 103 is never allowed.
 fn allowed_error_codes(operation: &Operation) -> &'static [i16] {
     match operation {
         Operation::Send(_) => &[
@@ -44,7 +47,7 @@ fn allowed_error_codes(operation: &Operation) -> &'static [i16] {
     }
 }
 
-/// Judges every answer's code and time by itself.
+/// Checks the error code and the latency of every response, without comparing it with other responses.
 pub(super) fn check_codes_and_latency(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
     let pauses = collect_pauses(history);
     for &id in &history.in_order {
@@ -95,7 +98,7 @@ fn check_watermarks(findings: &mut Findings<'_, '_>, id: EventId, event: &Event,
     }
 }
 
-/// When each node stood still.
+/// The start and end times, in nanoseconds, of the intervals during which each node was paused, by node id.
 type Pauses = BTreeMap<i32, Vec<(u64, u64)>>;
 
 fn collect_pauses(history: &IndexedHistory<'_>) -> Pauses {
@@ -133,7 +136,7 @@ fn check_latency(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pa
     });
 }
 
-/// Judges refusals of one partition by what was true at the time.
+/// Checks that the out-of-range and unknown-topic errors of one partition were true when they were returned.
 pub(super) fn check_partition_errors(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -169,7 +172,8 @@ pub(super) fn check_partition_errors(
     }
 }
 
-/// Error 1 makes consumers jump; it is the truth or it is not said.
+/// Reports an `OFFSET_OUT_OF_RANGE` error for an offset that was provably in range. The error makes a
+/// consumer reset its position, so a broker may return it only if it is true.
 fn check_out_of_range_error(
     findings: &mut Findings<'_, '_>,
     partition: &PartitionEvents,
@@ -193,7 +197,8 @@ fn check_out_of_range_error(
     });
 }
 
-/// The first answer that shows that the partition exists.
+/// Returns the time and the event of the earliest successful response, which proves that the partition
+/// exists.
 fn first_successful_response(
     history: &IndexedHistory<'_>,
     partition: &PartitionEvents,
@@ -208,7 +213,7 @@ fn first_successful_response(
         .min()
 }
 
-/// An empty key, for what concerns no partition.
+/// Returns the key for anomalies that do not belong to a partition.
 pub(super) fn empty_key() -> Text {
     Text::default()
 }

@@ -1,8 +1,13 @@
-//! Transactions that each must come before the other: `g1c`.
+//! Detects dependency cycles between transactions (rule `g1c`).
 //!
-//! One comes before another if the other read what it wrote (write-read), or if it was over before the other began
-//! (real time). Write-write order is left out: it is allowed to differ between partitions. Real time would give an edge
-//! for nearly every pair; a chain of instants, one for each end, gives the same order with two edges for each.
+//! Transaction A precedes transaction B if B read a record that A wrote (write-read dependency), or if A
+//! ended before B began (real-time order). Write-write dependencies are ignored, because their order may
+//! differ between partitions.
+//!
+//! Direct real-time edges would connect almost every pair of transactions. Instead, the graph contains a
+//! chain of time vertices, one for each end time. A transaction has an edge to the vertex of its own end, and
+//! an edge from the last time vertex before its start. This gives the same order with a linear number of
+//! edges.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +20,20 @@ use crate::operation::{Call, Isolation, Operation};
 use crate::report::Rule;
 use crate::text::Text;
 
-/// What is ordered: a transaction, or an operation outside of one.
+/// A participant in the dependency order: a transaction, or a single operation outside any transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Participant {
     Transaction(TransactionId),
     Operation(EventId),
 }
 
-/// Collects who read from whom, partition by partition.
+/// Collects the write-read dependencies of all partitions.
 #[derive(Debug)]
 pub(super) struct Dependencies {
-    /// Without a transaction that reads there is no cycle that is not already a phantom.
+    /// Whether any fetch belongs to a transaction. If none does, other rules already report every possible
+    /// cycle as a read of data that did not exist yet.
     is_needed: bool,
-    /// Writer and reader.
+    /// Pairs of writer and reader.
     edges: Vec<(Participant, Participant)>,
 }
 
@@ -41,7 +47,8 @@ impl Dependencies {
         Self { is_needed, edges: Vec::new() }
     }
 
-    /// Takes in who read what in one partition. What a `read_uncommitted` reader saw of a transaction orders nothing.
+    /// Adds an edge from the writer of each fetched record to the reader. A transactional record that was
+    /// read with `read_uncommitted` creates no dependency.
     pub(super) fn add_fetch(
         &mut self,
         transactions: &Transactions,
@@ -70,7 +77,8 @@ impl Dependencies {
         }
     }
 
-    /// Judges the whole history, when all partitions are in.
+    /// Builds the dependency graph and reports its cycles. Call this after the fetches of all partitions were
+    /// added.
     pub(super) fn check_cycles(
         self,
         findings: &mut Findings<'_, '_>,
@@ -90,7 +98,8 @@ fn writer_of(value: &Value<'_>) -> Participant {
     value.transaction.map_or(Participant::Operation(value.send), Participant::Transaction)
 }
 
-/// When a subject began and was over, and an event to show for it.
+/// The start and end time of a participant, and the event that represents it in an anomaly report. `ended_ns`
+/// is `u64::MAX` if the end is unknown.
 #[derive(Debug, Clone, Copy)]
 struct Span {
     participant: Participant,
@@ -99,8 +108,8 @@ struct Span {
     cited_event: EventId,
 }
 
-/// Vertices are the spans, ascending by their beginning, and after them the instants at which spans were over,
-/// ascending in time.
+/// The dependency graph. The first `spans.len()` vertices are the spans, ordered by start time. The remaining
+/// vertices are the known end times, in ascending order.
 struct Graph {
     spans: Vec<Span>,
     adjacency: Vec<Vec<usize>>,
@@ -152,7 +161,8 @@ impl Graph {
         self.adjacency.get(vertex).map_or(&[], Vec::as_slice)
     }
 
-    /// One circle of each strongly connected part that holds more than one span, as vertices in order.
+    /// Returns one cycle, as a list of vertices, for each strongly connected component that has more than one
+    /// span.
     fn find_cycles(&self) -> Vec<Vec<usize>> {
         let component_of = self.strongly_connected_components();
         let mut members: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
@@ -166,8 +176,10 @@ impl Graph {
             .collect()
     }
 
-    /// Strongly connected parts, by Tarjan's algorithm without recursion: the number of its part for each vertex.
-    /// All tables have one place for each vertex, and edges lead to vertices only.
+    /// Returns the number of each vertex's strongly connected component, using an iterative form of Tarjan's
+    /// algorithm.
+    ///
+    /// Indexing cannot panic: every table has one element per vertex, and every edge leads to a valid vertex.
     fn strongly_connected_components(&self) -> Vec<usize> {
         const UNSEEN: usize = usize::MAX;
         let count = self.adjacency.len();
@@ -211,7 +223,7 @@ impl Graph {
         component_of
     }
 
-    /// Breadth first from a vertex back to itself, within its part.
+    /// Finds the shortest cycle through `start` with a breadth-first search inside its component.
     fn shortest_cycle(&self, start: usize, component_of: &[usize]) -> Option<Vec<usize>> {
         let component = component_of.get(start)?;
         let mut came_from: BTreeMap<usize, usize> = BTreeMap::new();
@@ -247,7 +259,7 @@ impl Graph {
         let mut pending: Option<(&Span, bool)> = None;
         for vertex in cycle.iter().chain(cycle.first()) {
             let Some(span) = self.spans.get(*vertex) else {
-                // An instant: the way from the last span leads through real time.
+                // This is a time vertex, so the dependency on the previous span is a real-time dependency.
                 pending = pending.map(|(from, _)| (from, true));
                 continue;
             };
@@ -266,7 +278,8 @@ impl Graph {
     }
 }
 
-/// The spans of all that is ordered, ascending by beginning. Aborted transactions are not: nobody may read them.
+/// Returns the spans of all participants, ordered by start time. Aborted transactions are omitted, because
+/// their records must not be read.
 fn collect_spans(history: &IndexedHistory<'_>, transactions: &Transactions) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
     let mut transaction_spans: BTreeMap<TransactionId, Span> = BTreeMap::new();
@@ -296,7 +309,8 @@ fn collect_spans(history: &IndexedHistory<'_>, transactions: &Transactions) -> V
     spans
 }
 
-/// Transaction of an event that takes part in the order, and when the event is over if it stands alone.
+/// Returns the name of the event's transaction, if any, and the end time to use if the event is outside a
+/// transaction. Returns `None` if the event does not take part in the dependency order.
 fn transaction_and_end_time(event: &Event) -> Option<(Option<&Text>, Option<u64>)> {
     match &event.operation {
         Operation::Begin(call) => Some((Some(&call.args.transaction), None)),

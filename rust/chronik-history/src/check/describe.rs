@@ -1,4 +1,4 @@
-//! One event in one line, for people.
+//! Formats an event as one human-readable line, for anomaly reports and timelines.
 
 use std::fmt::Write;
 
@@ -10,12 +10,12 @@ use crate::operation::{
 };
 use crate::text::Text;
 
-/// Time in seconds, as explanations show it.
+/// Formats a time as seconds with six decimal places.
 pub(super) fn format_seconds(time_ns: u64) -> String {
     format!("{}.{:06} s", time_ns / 1_000_000_000, time_ns % 1_000_000_000 / 1_000)
 }
 
-/// A value, cut to a readable length, in quotes.
+/// Formats a record value in quotes, truncated to `VALUE_CHARACTERS_DESCRIBED_MAX` characters.
 pub(super) fn format_value(text: &Text) -> String {
     if text.chars().count() <= VALUE_CHARACTERS_DESCRIBED_MAX {
         return format!("{text:?}");
@@ -24,7 +24,7 @@ pub(super) fn format_value(text: &Text) -> String {
     format!("{head:?}...")
 }
 
-/// The event in one line: number, time, client, node, what it asked, what it got.
+/// Formats an event as one line with its number, times, client, node, request and response.
 pub fn describe(event: &Event) -> String {
     let mut line = format!("#{} {}", event.number, format_seconds(event.invoked_ns));
     match event.returned_ns {
@@ -65,7 +65,7 @@ pub fn describe(event: &Event) -> String {
     line
 }
 
-/// What the client asked for.
+/// Describes the arguments of an operation.
 pub(crate) fn describe_request(operation: &Operation) -> String {
     match operation {
         Operation::Send(call) => describe_send_request(&call.args),
@@ -156,7 +156,7 @@ fn describe_list_request(args: &ListArgs) -> String {
     if args.isolation == Isolation::ReadCommitted { format!("{what} read_committed") } else { what }
 }
 
-/// The content of the answer; empty if it has none.
+/// Describes the result of an operation. Returns an empty string if there is no result.
 pub(crate) fn describe_response(operation: &Operation) -> String {
     match operation {
         Operation::Send(Call { result: Some(result), .. }) => match result.offset {
@@ -210,7 +210,8 @@ fn format_records(records: &[Record]) -> String {
     format_list(records, |record| format!("{}={}", record.offset, format_value(&record.value)))
 }
 
-/// The first items and the last one.
+/// Formats a list. A list of more than `RECORDS_DESCRIBED_MAX` items is abbreviated to its first items, its
+/// last item and its length.
 fn format_list<T>(items: &[T], format_item: impl Fn(&T) -> String) -> String {
     if items.len() <= RECORDS_DESCRIBED_MAX {
         return format!("[{}]", items.iter().map(format_item).collect::<Vec<_>>().join(", "));

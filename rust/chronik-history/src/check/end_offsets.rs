@@ -1,8 +1,18 @@
-//! Claims about the ends of a log: `stale-read`, `end-went-back`, `false-empty`, and the `phantom` that claims too
-//! much.
+//! Checks the end offsets and log start offsets that responses report (rules `stale-read`, `end-went-back`,
+//! `false-empty`, and `phantom` for an end offset that is too high).
 //!
-//! Every successful answer is held against what had been proved strictly before its question. Weak modes are held to
-//! what they promise: `tail` to no false empty, `local` to nothing; what they show is as true as any other proof.
+//! Each successful response is compared with the bounds that were proved strictly before its request was sent
+//! (see `bounds`). For example:
+//!
+//! 1. A producer receives an `acks=all` acknowledgement for offset 9, which proves an end offset of at least
+//!    10.
+//! 2. Afterwards, a consumer fetches from offset 8.
+//! 3. A high watermark of 8 in the response is a `stale-read`, and a response without records is a
+//!    `false-empty`.
+//!
+//! The weaker read consistency modes are checked only for what they guarantee: a `tail` fetch must not be
+//! falsely empty, and a `local` read may be arbitrarily stale. The offsets that they return still count as
+//! proof for later reads.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +24,7 @@ use super::values::Values;
 use crate::operation::{Call, Consistency, EARLIEST, Isolation, LATEST, Operation};
 use crate::report::Rule;
 
-/// Judges all claims about one partition's ends.
+/// Checks the offsets in all Fetch, ListOffsets and OffsetForLeaderEpoch responses of one partition.
 pub(super) fn check_end_offsets(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -34,8 +44,8 @@ pub(super) fn check_end_offsets(
     check_epoch_end_offsets(findings, history, partition);
 }
 
-/// When the value at each offset was sent: no end above the offset can be claimed before. Offsets with two values prove
-/// nothing.
+/// Indexes the time at which the record at each offset was first sent. Before that time, no response may
+/// report an end above that offset. Offsets with conflicting values are omitted.
 fn index_send_times(values: &Values<'_>) -> MinAfterRegister {
     let proofs = values.in_order.iter().filter(|(_, slot)| !slot.has_conflict).map(|(offset, slot)| {
         let value = values.get(slot.value);
@@ -44,7 +54,7 @@ fn index_send_times(values: &Values<'_>) -> MinAfterRegister {
     MinAfterRegister::new(proofs.collect())
 }
 
-/// One claim under judgement.
+/// The context for checking one response, whose event is `id`.
 struct ResponseChecker<'j, 's, 'a> {
     findings: &'j mut Findings<'s, 'a>,
     partition: &'j PartitionEvents,
@@ -93,7 +103,8 @@ fn check_list_offsets(mut checker: ResponseChecker<'_, '_, '_>, history: &Indexe
 }
 
 impl ResponseChecker<'_, '_, '_> {
-    /// The end for this isolation is at least what had been proved.
+    /// Checks that the reported high watermark or last stable offset (LSO), depending on `isolation`, is at
+    /// least the bound that was proved before the request.
     fn check_end_offset(&mut self, isolation: Isolation, end: i64, invoked_ns: u64) {
         let (name, acknowledged, seen) = match isolation {
             Isolation::ReadUncommitted => ("HW", &self.bounds.acknowledged, &self.bounds.seen_hw),
@@ -114,7 +125,7 @@ impl ResponseChecker<'_, '_, '_> {
         }
     }
 
-    /// The log start is at least what had been seen.
+    /// Checks that the reported log start offset is not lower than one that a client saw before the request.
     fn check_log_start(&mut self, log_start: i64, invoked_ns: u64) {
         let seen = self.bounds.seen_log_start.before(invoked_ns);
         if let Some(proof) = seen.filter(|proof| proof.number > log_start) {
@@ -134,11 +145,11 @@ impl ResponseChecker<'_, '_, '_> {
         });
     }
 
-    /// "Nothing there" is true only if nothing had been proved to be there.
+    /// Checks that no record was known to exist at or above the offset of a fetch that returned nothing.
     fn check_empty_fetch(&mut self, fetch: &SuccessfulFetch<'_>) {
         let (from, isolation) = (fetch.args.offset, fetch.args.isolation);
         let Some(proof) = self.bounds.end_before(isolation, fetch.event.invoked_ns) else { return };
-        // With everything deleted up to the end there is indeed nothing to see.
+        // An empty response is correct if all records up to the proved end have been deleted.
         let all_deleted = fetch.result.log_start.is_some_and(|log_start| log_start >= proof.number);
         if proof.number <= from || all_deleted {
             return;
@@ -152,7 +163,8 @@ impl ResponseChecker<'_, '_, '_> {
         });
     }
 
-    /// No end above an offset whose record was sent only later.
+    /// Checks that the reported end offset does not cover a record that was sent only after the response
+    /// arrived.
     fn check_end_excludes_unsent_records(&mut self, end: i64, returned_ns: u64) {
         let Some(later_send) =
             self.send_times.after(returned_ns).filter(|later_send| later_send.number < end)
@@ -173,7 +185,8 @@ impl ResponseChecker<'_, '_, '_> {
         });
     }
 
-    /// An answer does not show more than its own watermarks allow.
+    /// Checks that the records, the LSO and the log start offset of a fetch do not exceed that response's own
+    /// watermarks.
     fn check_watermarks_are_consistent(
         &mut self,
         fetch: &SuccessfulFetch<'_>,
@@ -204,7 +217,8 @@ impl ResponseChecker<'_, '_, '_> {
     }
 }
 
-/// Ends of epochs grow while the epoch lasts and stand still afterwards; no epoch ends above a later one.
+/// Checks the OffsetForLeaderEpoch responses. The end offset of an epoch must not be lower than one that was
+/// reported before the request for the same or an earlier epoch.
 fn check_epoch_end_offsets(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -222,7 +236,7 @@ fn check_epoch_end_offsets(
     let mut returned = responses.clone();
     returned.sort_by_key(|(id, ..)| history.returned_ns(*id));
     let mut returned = returned.into_iter().peekable();
-    // By epoch, the largest end seen; ascending in both.
+    // The highest end offset seen for each epoch. Offsets increase with the epoch.
     let mut seen: BTreeMap<i32, (i64, EventId)> = BTreeMap::new();
     for (id, consistency, epoch, offset) in responses {
         let invoked_ns = history.event(id).invoked_ns;
@@ -231,7 +245,8 @@ fn check_epoch_end_offsets(
         {
             let known = seen.range(..=epoch).next_back().map_or(-1, |(_, (known, _))| *known);
             if known < offset {
-                // Larger epochs that were not seen to reach as far say no more than this one.
+                // Remove the entries of later epochs whose offset is not higher, because this entry implies
+                // them.
                 seen.retain(|larger, (known, _)| *larger < epoch || *known > offset);
                 seen.insert(epoch, (offset, earlier));
             }

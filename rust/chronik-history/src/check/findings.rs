@@ -1,4 +1,5 @@
-//! Collects broken promises: counts all, keeps the first few of each rule with their explanation.
+//! Collects anomalies. All anomalies are counted, but only the first few of each rule are stored with an
+//! explanation.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +9,14 @@ use crate::limits::{ANOMALIES_KEPT_PER_RULE, EVENTS_PER_ANOMALY_MAX};
 use crate::report::{Anomaly, CheckReport, Rule, Statistics};
 use crate::text::Text;
 
-/// What happened and what should have been, in sentences without a full stop at the end.
+/// The text of an anomaly: what happened and what was expected. Neither sentence ends with a full stop.
 #[derive(Debug)]
 pub(super) struct Explanation {
     pub(super) what: String,
     pub(super) expected: String,
 }
 
-/// Broken promises found so far.
+/// The anomalies found so far.
 #[derive(Debug)]
 pub(super) struct Findings<'s, 'a> {
     history: &'s IndexedHistory<'a>,
@@ -28,7 +29,8 @@ impl<'s, 'a> Findings<'s, 'a> {
         Self { history, kept: BTreeMap::new(), counts: BTreeMap::new() }
     }
 
-    /// Notes a broken promise. The story is asked for only if there is room to keep it.
+    /// Records a violation of `rule`, which `events` prove. Calls `explain` only if the anomaly is stored,
+    /// that is, for the first `ANOMALIES_KEPT_PER_RULE` violations of the rule.
     pub(super) fn report(
         &mut self,
         rule: Rule,

@@ -1,9 +1,12 @@
-//! Records that were there and that a reader did not get: `lost-write`, `unseen`, `poll-skip`, `torn-txn`.
+//! Detects records that exist but were not returned to a reader (rules `lost-write`, `unseen`, `poll-skip`
+//! and `torn-txn`).
 //!
-//! An answer speaks for every offset from the asked one to where the reader goes on. A known record in that range that
-//! it does not show is lost if nobody ever read it, and skipped if somebody did. Control records, aborted ones and
-//! those of compacted topics may be missing. So may those below a log start that somebody saw, but only at the
-//! beginning of an answer: a log is cut off at its start and nowhere else.
+//! A fetch response covers every offset from the fetch offset up to the reader's next position. If it omits a
+//! known record in that range, the record is lost if no client ever read it, and skipped if some client did.
+//!
+//! A response may omit control records, aborted records under `read_committed`, and any record of a compacted
+//! topic. It may also omit records below a log start offset that some client saw, but only before its first
+//! record, because retention deletes only a prefix of the log.
 
 use super::bounds::OffsetBounds;
 use super::findings::{Explanation, Findings};
@@ -13,11 +16,11 @@ use super::values::{Value, ValueId, Values};
 use crate::operation::Isolation;
 use crate::report::Rule;
 
-/// What is needed to say whether a record may be missing.
+/// The facts about a partition that determine whether a response may omit a record.
 pub(super) struct GapContext<'g> {
     pub(super) partition: &'g PartitionEvents,
     pub(super) transactions: &'g Transactions,
-    /// Largest log start anybody saw.
+    /// The highest log start offset that any client saw.
     log_start: i64,
     is_compacted: bool,
 }
@@ -37,8 +40,8 @@ impl<'g> GapContext<'g> {
         }
     }
 
-    /// Known records from one offset up to and without another that a reader of this isolation must get who begins to
-    /// read there.
+    /// Returns the known records in `from..to` that a reader who starts at `from` must receive. Records below
+    /// the log start offset are excluded, because they may have been deleted.
     pub(super) fn required_records_after_log_start<'v>(
         &'v self,
         values: &'v Values<'_>,
@@ -49,8 +52,8 @@ impl<'g> GapContext<'g> {
         self.required_records(values, isolation, from.max(self.log_start), to)
     }
 
-    /// Known records from one offset up to and without another that a reader of this isolation must get who has read up
-    /// to there.
+    /// Returns the known records in `from..to` that a reader must receive after it has received the record
+    /// before `from`.
     fn required_records<'v>(
         &'v self,
         values: &'v Values<'_>,
@@ -76,7 +79,7 @@ impl<'g> GapContext<'g> {
     }
 }
 
-/// Judges what the answers of one partition leave out.
+/// Checks the fetch responses and the final phase of one partition for missing records.
 pub(super) fn check_gaps(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -99,7 +102,7 @@ fn check_fetch_for_gaps(
 ) {
     let mut position = fetch.args.offset;
     let mut returned_offsets: Vec<i64> = fetch.result.records.iter().map(|record| record.offset).collect();
-    // Disorder is another rule's matter.
+    // Records that are out of order are reported by `polls`, not here.
     returned_offsets.sort_unstable();
     returned_offsets.push(fetch.next_offset());
     let mut skips = Vec::new();
@@ -126,7 +129,8 @@ fn check_fetch_for_gaps(
     }
 }
 
-/// Another record of the same transaction was shown to a `read_committed` reader.
+/// Whether a `read_committed` reader missed `value` although a record of the same transaction was returned to
+/// some `read_committed` reader.
 fn is_torn_transaction(gaps: &GapContext<'_>, value: &Value<'_>, isolation: Isolation) -> bool {
     isolation == Isolation::ReadCommitted
         && !value.in_multiple_transactions
@@ -185,7 +189,8 @@ fn report_skipped_record(
     });
 }
 
-/// At the end everything acknowledged before the final phase has been read by somebody.
+/// Checks that every record acknowledged before the final phase was read by some client by the end of the
+/// history.
 fn check_final_phase(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,

@@ -1,9 +1,12 @@
-//! Committed offsets of consumer groups: `offset-regress`, `fencing`.
+//! Checks the committed offsets of consumer groups (rules `offset-regress` and `fencing`).
 //!
-//! A committed offset is a register: OffsetFetch returns a commit that no other has replaced for sure. A commit has
-//! replaced another if it was invoked after the other had returned, and was acknowledged, or seen, before the question.
-//! A commit of an older generation is refused once the partition is known to belong to a newer one: a member was told
-//! so, or has committed in it.
+//! A committed offset behaves like a register: OffsetFetch must return a commit that has not definitely been
+//! overwritten. Commit B has definitely overwritten commit A if B was invoked after A returned, and B was
+//! acknowledged or observed before the OffsetFetch request was sent.
+//!
+//! A commit from an old generation must be rejected once the partition is known to belong to a newer
+//! generation. That is known when a member has been assigned the partition, or has committed an offset for
+//! it, in the newer generation.
 
 use std::collections::BTreeMap;
 
@@ -15,32 +18,32 @@ use crate::event::{Event, Status};
 use crate::operation::{Call, Operation};
 use crate::report::Rule;
 
-/// Error codes after which an OffsetCommit may still take effect: a coordinator that is replaced while the commit is
-/// under way says no more than that.
+/// Error codes after which an OffsetCommit may still take effect. A coordinator that is replaced while the
+/// commit is in flight does not know the outcome.
 const UNKNOWN_OUTCOME_ERRORS: [i16; 6] = [-1, 7, 13, 14, 15, 16];
 
-/// A commit that may have taken effect, at some instant between two times.
+/// A commit that may have taken effect at some instant between `invoked_ns` and `settled_ns`.
 #[derive(Debug, Clone, Copy)]
 struct Commit {
     id: EventId,
     offset: i64,
     invoked_ns: u64,
-    /// After this it is in place for sure; `u64::MAX` if nobody knows.
+    /// The time by which the commit had definitely taken effect, or `u64::MAX` if its outcome is unknown.
     settled_ns: u64,
 }
 
-/// The calls of one group that concern one partition.
+/// The operations of one group on one partition.
 #[derive(Debug, Default)]
 struct GroupEvents {
     commits: Vec<Commit>,
-    /// Successful OffsetFetches and what they returned.
+    /// Successful OffsetFetch requests and the offsets that they returned.
     reads: Vec<(EventId, i64)>,
-    /// What was answered in which generation: joins and accepted commits.
+    /// The generations of successful joins and accepted commits, by the time of the response.
     generations: Vec<Proof>,
 }
 
 impl GroupEvents {
-    /// A member was told that the partition belongs to this generation.
+    /// Records that the partition belonged to `generation`, if the event succeeded and has a generation.
     fn record_generation(&mut self, history: &IndexedHistory<'_>, id: EventId, generation: i32) {
         if history.event(id).is_ok() && generation >= 0 {
             let (at_ns, number) = (history.returned_ns(id), i64::from(generation));
@@ -49,7 +52,7 @@ impl GroupEvents {
     }
 }
 
-/// Judges all groups of one partition.
+/// Checks the commits and offset fetches of all groups on one partition.
 pub(super) fn check_groups(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -78,7 +81,8 @@ pub(super) fn check_groups(
                 else {
                     continue;
                 };
-                // It takes effect with the transaction, at some instant while that is being committed.
+                // A transactional commit takes effect at some instant while its transaction is being
+                // committed.
                 let (Some(_), Some(end), false) =
                     (commit_settled_ns(event), transaction.commit_attempt, transaction.is_aborted())
                 else {
@@ -105,7 +109,8 @@ pub(super) fn check_groups(
     }
 }
 
-/// When a commit was in place; `None` if it certainly never was.
+/// Returns the time by which a commit had taken effect, `u64::MAX` if its outcome is unknown, or `None` if it
+/// definitely failed.
 fn commit_settled_ns(event: &Event) -> Option<u64> {
     match event.status {
         Status::Ok => Some(event.returned_ns.unwrap_or(u64::MAX)),
@@ -124,7 +129,7 @@ fn check_generations(
     let newest = MaxRegister::new(generations.to_vec());
     for Proof { number: generation, event: id, .. } in generations {
         let event = history.event(*id);
-        // An answer about the assignment may be late and of the past; what is accepted is of the present.
+        // A join response may be delayed and describe an old generation. Only commits must be fenced.
         if matches!(event.operation, Operation::Join(_)) {
             continue;
         }
@@ -142,8 +147,8 @@ fn check_generations(
     }
 }
 
-/// The commits of one offset by time of invocation, each with the latest time that one of them or of those before it
-/// was settled.
+/// The commits of each offset, ordered by invocation time. Each is paired with the maximum `settled_ns` of
+/// that commit and the ones before it.
 type CommitsByOffset = BTreeMap<i64, Vec<(Commit, u64)>>;
 
 fn check_offset_fetches(
@@ -159,7 +164,8 @@ fn check_offset_fetches(
         let latest = same_offset.last().map_or(0, |(_, settled_ns)| *settled_ns).max(commit.settled_ns);
         same_offset.push((*commit, latest));
     }
-    // Which commits are known to have taken effect, and since when: the number is their time of invocation.
+    // Collect the commits that are known to have taken effect, by the time at which this became known. The
+    // `number` of each proof is the commit's invocation time.
     let acknowledged = group
         .commits
         .iter()

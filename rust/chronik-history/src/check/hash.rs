@@ -1,12 +1,13 @@
-//! A quick hash for maps that nobody outside can flood on purpose, and whose order nobody looks at.
+//! A fast hash function for the checker's maps. It does not resist hash flooding, which these maps do not
+//! need.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// A map with the quick hash. Never iterate over one: verdicts must not depend on its order.
+/// A hash map that uses [`FastHasher`]. The checker's results must never depend on its iteration order.
 pub(super) type FastMap<K, V> = HashMap<K, V, BuildHasherDefault<FastHasher>>;
 
-/// Multiplies and folds, eight bytes at a time.
+/// Hashes eight bytes at a time with a folded 128-bit multiplication.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct FastHasher(u64);
 

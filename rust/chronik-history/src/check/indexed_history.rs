@@ -1,4 +1,4 @@
-//! The events of a history, sorted by time and parted by what they concern.
+//! An index of a history's events, sorted by invocation time and grouped by partition.
 
 use std::collections::BTreeMap;
 
@@ -7,52 +7,51 @@ use crate::event::{Event, History};
 use crate::operation::{Call, FINAL_PHASE, FetchArgs, FetchResult, Operation};
 use crate::text::Text;
 
-/// Place of an event in [`History::events`].
+/// The index of an event in [`History::events`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct EventId(pub(super) u32);
 
-/// The events of one partition, each list ascending in time of invocation.
+/// The events of one partition. Each list is sorted by invocation time.
 #[derive(Debug, Default)]
 pub(super) struct PartitionEvents {
-    /// `topic_id/partition`.
+    /// The partition, in the form `topic_id/partition`.
     pub(super) key: Text,
     pub(super) sends: Vec<EventId>,
-    /// Fetches of any outcome.
+    /// All fetches, including those that failed.
     pub(super) fetches: Vec<EventId>,
     pub(super) lists: Vec<EventId>,
     pub(super) epoch_ends: Vec<EventId>,
     pub(super) assigns: Vec<EventId>,
     pub(super) dumps: Vec<EventId>,
     pub(super) states: Vec<EventId>,
-    /// Joins, OffsetCommit, TxnOffsetCommit and OffsetFetch.
+    /// The `join`, `commit`, `txn_offset_commit` and `offset_fetch` operations.
     pub(super) group_calls: Vec<EventId>,
 }
 
 impl PartitionEvents {
-    /// The topic's id: the key up to its last slash.
     pub(super) fn topic_id(&self) -> &str {
         topic_id(&self.key)
     }
 }
 
-/// The topic's id in a key: everything up to the last slash.
+/// Returns the topic id of a partition key, which is the part before the last slash.
 pub(super) fn topic_id(key: &str) -> &str {
     key.rsplit_once('/').map_or(key, |(topic_id, _)| topic_id)
 }
 
-/// All events, sorted and parted.
+/// A history with its events sorted by invocation time and grouped by partition.
 #[derive(Debug)]
 pub(super) struct IndexedHistory<'a> {
     events: &'a [Event],
-    /// All events ascending in time of invocation.
+    /// All events, sorted by invocation time.
     pub(super) in_order: Vec<EventId>,
-    /// In the order in which the keys appear.
+    /// The partitions, in the order of their first events.
     pub(super) partitions: Vec<PartitionEvents>,
-    /// Topics that were created compacted, by id.
+    /// The `create` events of compacted topics, by topic id.
     pub(super) compacted: BTreeMap<&'a str, EventId>,
-    /// Deletions that may have happened, by topic id; the earliest invoked of each.
+    /// The earliest `delete` event that may have succeeded, by topic id.
     pub(super) deleted: BTreeMap<&'a str, EventId>,
-    /// When the final phase began.
+    /// The time at which the final phase began, if the history has one.
     pub(super) final_phase_ns: Option<u64>,
 }
 
@@ -116,18 +115,17 @@ impl<'a> IndexedHistory<'a> {
         }
     }
 
-    /// The event of this id.
     pub(super) fn event(&self, id: EventId) -> &'a Event {
-        // Ids come from this list and from nowhere else.
+        // Every `EventId` is created from an index into this slice, so indexing cannot panic.
         &self.events[id.0 as usize]
     }
 
-    /// When the event's answer was in; for one without an answer, never.
+    /// Returns the time at which the event returned, or `u64::MAX` if it never did.
     pub(super) fn returned_ns(&self, id: EventId) -> u64 {
         self.event(id).returned_ns.unwrap_or(u64::MAX)
     }
 
-    /// The answers of a key's fetches that succeeded, ascending in time of invocation.
+    /// Returns the successful fetches of a partition, sorted by invocation time.
     pub(super) fn successful_fetches<'b>(
         &'b self,
         partition: &'b PartitionEvents,
@@ -135,7 +133,8 @@ impl<'a> IndexedHistory<'a> {
         partition.fetches.iter().filter_map(|id| self.successful_fetch(*id))
     }
 
-    /// The answer of a fetch that succeeded and has content.
+    /// Returns the event as a [`SuccessfulFetch`], or `None` if it is not a fetch that succeeded and has a
+    /// result.
     pub(super) fn successful_fetch(&self, id: EventId) -> Option<SuccessfulFetch<'a>> {
         let event = self.event(id);
         match &event.operation {
@@ -146,13 +145,13 @@ impl<'a> IndexedHistory<'a> {
         }
     }
 
-    /// True if records of the key may vanish from its middle.
+    /// Whether the partition's topic is compacted, so that records may disappear from the middle of its log.
     pub(super) fn is_compacted(&self, partition: &PartitionEvents) -> bool {
         self.compacted.contains_key(partition.topic_id())
     }
 }
 
-/// A successful answer to a fetch.
+/// A fetch that succeeded, with its arguments and its result.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SuccessfulFetch<'a> {
     pub(super) id: EventId,
@@ -163,19 +162,20 @@ pub(super) struct SuccessfulFetch<'a> {
 }
 
 impl SuccessfulFetch<'_> {
-    /// "Ask another replica": neither records nor a claim that there are none.
+    /// Whether the response only names a preferred read replica (KIP-392). Such a response has no records but
+    /// does not imply that none exist.
     pub(super) fn is_redirect(&self) -> bool {
         self.result.records.is_empty() && self.result.preferred.is_some_and(|node| node >= 0)
     }
 
-    /// Where the reader goes on.
+    /// Returns the offset from which the consumer fetches next.
     pub(super) fn next_offset(&self) -> i64 {
         let after_last =
             self.result.records.last().map_or(self.args.offset, |record| record.offset.saturating_add(1));
         self.result.next.map_or(after_last, |next| next.max(after_last))
     }
 
-    /// True if the answer says that there is nothing at or above the asked offset.
+    /// Whether the response implies that there are no records at or above the fetch offset.
     pub(super) fn reports_end_of_log(&self) -> bool {
         self.result.records.is_empty() && self.next_offset() <= self.args.offset && !self.is_redirect()
     }

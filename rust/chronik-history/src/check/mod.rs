@@ -1,8 +1,9 @@
-//! The checker: a history in, a verdict out.
+//! The consistency checker, which takes a history and returns a report of its anomalies.
 //!
-//! One pass sorts the events by time and parts them by partition; then each rule's module judges one partition after
-//! the other in linear-log time. Only the real-time order counts, and what nobody knows may have happened or not: a
-//! history is accused only of what no broker that keeps its promises can have done.
+//! The events are first sorted by time and grouped by partition. The submodules then check their rules, most
+//! of them one partition at a time and in O(n log n) time. The checker relies only on the real-time order of
+//! events, and an operation with an unknown outcome may or may not have taken effect. It reports an anomaly
+//! only if no correct broker could have produced the history.
 
 mod bounds;
 mod codes;
@@ -37,13 +38,14 @@ use indexed_history::{IndexedHistory, PartitionEvents};
 use transactions::Transactions;
 use values::{SendOutcome, Values, send_outcome};
 
-/// Judges a history by all rules.
+/// Checks a history against all rules.
 pub fn check(history: &History) -> CheckReport {
     let indexed = IndexedHistory::new(history);
     let mut findings = Findings::new(&indexed);
     let mut transactions = Transactions::new(&indexed);
     let mut dependencies = Dependencies::new(&indexed, &transactions);
-    // What readers were shown of a transaction in one partition counts in the others: values of all partitions first.
+    // Index the values of all partitions first: if a reader saw a transaction's record in one partition, the
+    // transaction must be visible in the others too.
     let mut values: Vec<Values<'_>> = Vec::new();
     for partition in &indexed.partitions {
         values.push(Values::new(&mut findings, &indexed, &mut transactions, partition));

@@ -1,7 +1,9 @@
-//! Offsets against the order of sending: `nonmonotonic-send`.
+//! Checks that offsets match the order in which records were sent (rule `nonmonotonic-send`).
 //!
-//! What is sent after an acknowledgement sits above the acknowledged records, whoever sends. An idempotent producer's
-//! records sit in the order of their sequences. The records of one batch sit side by side.
+//! - A record that any producer sends after an acknowledgement must have a higher offset than the
+//!   acknowledged records.
+//! - The records of one batch must have consecutive offsets.
+//! - The records of an idempotent producer must be stored in the order of their sequence numbers.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +14,11 @@ use super::values::{Value, Values};
 use crate::operation::{Call, Operation};
 use crate::report::Rule;
 
-/// Sequences further apart than this have wrapped around; then the time of sending gives the order.
+/// Sequence numbers that are at least this far apart are assumed to have wrapped around. The send time then
+/// determines the order.
 const SEQUENCE_SPAN_MAX: i32 = 1 << 30;
 
-/// Judges the order of one partition's records.
+/// Checks the order of one partition's records.
 pub(super) fn check_send_order(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -52,7 +55,8 @@ fn check_real_time_order(
     }
 }
 
-/// The value, if one place is known for it and it is to have one only.
+/// Returns the value with this text if its offset is unambiguous: the offset is known, no other value was
+/// seen there, and the value neither may be nor was stored twice.
 fn value_with_unique_offset<'v, 'a>(values: &'v Values<'a>, text: &str) -> Option<&'v Value<'a>> {
     let value = values.get(values.find(text)?);
     let has_conflict = values.slot_at(value.offset).is_none_or(|slot| slot.has_conflict);
@@ -75,7 +79,7 @@ fn check_batch_contiguity(
         let Some((first, first_base)) = known.next() else { continue };
         let Some((other, _)) = known.find(|(_, base)| *base != first_base) else { continue };
         if other.send != id {
-            // A later attempt: told once, with the first.
+            // This send is a retry. The anomaly is reported once, for the first attempt.
             continue;
         }
         findings.report(
@@ -93,7 +97,7 @@ fn check_batch_contiguity(
     }
 }
 
-/// One placed value of a producer: its order of sending, its offset.
+/// A value with a known offset, and the keys that give its position in the producer's send order.
 struct SentValue<'v, 'a> {
     sequence: Option<i32>,
     time_and_number: (u64, u64),

@@ -1,5 +1,7 @@
-//! What one reader gets in a row: ascending offsets within an answer, and, after an assignment, no gap and no
-//! repetition from answer to answer.
+//! Checks the sequence of records that one consumer receives (rules `nonmonotonic-poll` and `poll-skip`).
+//!
+//! The offsets within a response must ascend. After an `assign` event, each fetch of that consumer must
+//! continue where the previous one ended, without skipping or repeating records.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +12,7 @@ use super::values::Values;
 use crate::operation::Operation;
 use crate::report::Rule;
 
-/// Judges the order in which one partition's records reach their readers.
+/// Checks the order in which consumers received the records of one partition.
 pub(super) fn check_polls(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -40,11 +42,11 @@ fn check_offsets_ascend(findings: &mut Findings<'_, '_>, gaps: &GapContext<'_>, 
     }
 }
 
-/// Where an assigned reader stands.
+/// The offset from which a consumer must fetch next.
 #[derive(Debug, Clone, Copy)]
 struct ConsumerPosition {
     offset: i64,
-    /// The assignment or answer that brought it there, and when that was over.
+    /// The assignment or fetch that set this position. It returned at `since_ns`.
     by: EventId,
     since_ns: u64,
 }
@@ -80,7 +82,8 @@ fn check_consumer_positions(
             continue;
         }
         if event.invoked_ns < position.since_ns {
-            // Two fetches at once: nobody can say what comes after what.
+            // Concurrent fetches have no defined order, so stop tracking this consumer until its next
+            // assignment.
             positions.remove(&reader);
             continue;
         }

@@ -1,25 +1,25 @@
-//! Registers over time: the largest number proved before an instant, the smallest one proved after it.
+//! Time-indexed registers that return the largest number proved before a given time, or the smallest proved
+//! after it.
 //!
-//! An end of a log is a max-register: a read returns at least the largest end that anyone had proved before the read
-//! began. Both registers are staircases that are built by one sort and asked by binary search.
+//! The end offset of a log is a max-register: a read must return at least the largest end offset that was
+//! proved before the read began. Both registers are monotonic step functions, built with one sort and queried
+//! by binary search.
 
 use super::indexed_history::EventId;
 
-/// A number, when it was proved, and by which event.
+/// A number, usually an offset, that an event of the history establishes at a certain time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Proof {
-    /// When it was proved.
     pub(super) at_ns: u64,
-    /// What was proved.
     pub(super) number: i64,
-    /// By whom.
+    /// The event that is cited as evidence in an anomaly report.
     pub(super) event: EventId,
 }
 
-/// Largest number proved so far.
+/// The running maximum of a set of proofs over time.
 #[derive(Debug, Default)]
 pub(super) struct MaxRegister {
-    /// Ascending in time and number.
+    /// Sorted by time; the numbers increase too.
     steps: Vec<Proof>,
 }
 
@@ -35,27 +35,27 @@ impl MaxRegister {
         Self { steps: proofs }
     }
 
-    /// The largest number proved strictly before this time.
+    /// Returns the proof with the largest number among those strictly before `time_ns`.
     pub(super) fn before(&self, time_ns: u64) -> Option<Proof> {
         let count = self.steps.partition_point(|proof| proof.at_ns < time_ns);
         self.steps.get(count.checked_sub(1)?).copied()
     }
 
-    /// The largest number ever proved.
+    /// Returns the proof with the largest number overall.
     pub(super) fn last(&self) -> Option<Proof> {
         self.steps.last().copied()
     }
 
-    /// The steps, ascending in time and number.
+    /// Returns the proofs that raised the maximum, in time order.
     pub(super) fn steps(&self) -> &[Proof] {
         &self.steps
     }
 }
 
-/// Smallest number that will still be proved.
+/// The minimum of all proofs that come after a given time.
 #[derive(Debug, Default)]
 pub(super) struct MinAfterRegister {
-    /// Ascending in time and number.
+    /// Sorted by time; the numbers increase too.
     steps: Vec<Proof>,
 }
 
@@ -74,7 +74,7 @@ impl MinAfterRegister {
         Self { steps: proofs }
     }
 
-    /// The smallest number proved strictly after this time.
+    /// Returns the proof with the smallest number among those strictly after `time_ns`.
     pub(super) fn after(&self, time_ns: u64) -> Option<Proof> {
         self.steps.get(self.steps.partition_point(|proof| proof.at_ns <= time_ns)).copied()
     }

@@ -1,7 +1,7 @@
-//! Replicas against each other: `replica-divergence`.
+//! Compares the replicas of a partition with each other (rule `replica-divergence`).
 //!
-//! Dumps of one partition agree wherever their ranges overlap, and states agree at equal applied index. What a dump
-//! holds is also held against what clients were told.
+//! Log dumps must be equal wherever their offset ranges overlap, and state hashes must be equal at the same
+//! applied index. Each dump is also compared with the records that clients saw.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::values::{Values, report_garbage};
 use crate::operation::{Call, DumpResult, Isolation, Operation, Record};
 use crate::report::Rule;
 
-/// Judges dumps and states of one partition.
+/// Checks the log dumps and state hashes of one partition.
 pub(super) fn check_replicas(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,
@@ -38,7 +38,7 @@ pub(super) fn check_replicas(
     compare_state_hashes(findings, history, gaps.partition);
 }
 
-/// The union of the dumps so far, as long as they overlap.
+/// The union of the overlapping dumps compared so far. It is reset when the next dump starts after `end`.
 #[derive(Default)]
 struct MergedDumps<'d> {
     records: Vec<(&'d Record, EventId)>,
@@ -96,7 +96,8 @@ fn describe_record(record: Option<&Record>) -> String {
     })
 }
 
-/// A replica holds what clients were told that the partition holds.
+/// Checks that a dump contains only values that were sent, and every record that clients saw in its offset
+/// range.
 fn compare_dump_with_clients(
     findings: &mut Findings<'_, '_>,
     gaps: &GapContext<'_>,

@@ -1,7 +1,8 @@
-//! The set of topics that Metadata shows: `meta-regress`.
+//! Checks the topics that Metadata responses list (rule `meta-regress`).
 //!
-//! The life of a topic id has one beginning and one end. Once a creation was acknowledged, or somebody saw the topic,
-//! every later answer shows it, until somebody asks to delete it; once it is gone, no later answer shows it.
+//! A topic id is created once and deleted at most once. After its creation was acknowledged or a client saw
+//! the topic, every later response must list it until its deletion is requested. After the topic is known to
+//! be deleted, no later response may list it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,20 +13,20 @@ use crate::operation::{Call, Operation};
 use crate::report::Rule;
 use crate::text::Text;
 
-/// What is known of one topic id.
+/// The times at which a topic id is known to have existed and to have been deleted.
 #[derive(Debug, Clone, Copy)]
 struct TopicLifetime {
-    /// First proof that it exists.
+    /// The time of the earliest proof that the topic exists.
     exists_since_ns: u64,
     exists_proved_by: EventId,
-    /// First proof that it is gone.
+    /// The time and the event of the earliest proof that the topic has been deleted.
     deletion: Option<(u64, EventId)>,
 }
 
-/// A successful answer to a Metadata request.
+/// A successful Metadata request and the topic ids that its response listed.
 struct MetadataListing<'a> {
     id: EventId,
-    /// `None`: all topics.
+    /// The requested topic ids, or `None` for all topics.
     requested: Option<BTreeSet<&'a str>>,
     listed: BTreeSet<&'a str>,
     invoked_ns: u64,
@@ -42,7 +43,7 @@ impl MetadataListing<'_> {
     }
 }
 
-/// Judges all Metadata answers.
+/// Checks all Metadata responses of a history.
 pub(super) fn check_metadata(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
     let listings = metadata_listings(history);
     if listings.is_empty() {
@@ -113,7 +114,8 @@ fn topic_lifetimes<'a>(
                 && listing.was_requested(topic)
                 && !listing.lists_topic(topic)
         });
-        // Missing although nobody had asked to delete it yet is an anomaly of its own and proves nothing.
+        // A topic that is missing before its deletion was requested is an anomaly, not a proof of the
+        // deletion.
         let missed = missed
             .map(|listing| (listing.returned_ns, listing.id))
             .filter(|(at_ns, _)| *at_ns >= event.invoked_ns);

@@ -1,8 +1,9 @@
-//! Transactions: when each could be committed, and what a `read_committed` reader must not see of it.
+//! Tracks the outcome of each transaction and checks which of its records a `read_committed` consumer may see
+//! (rules `g1a` and `precommitted`).
 //!
-//! A transaction is visible from the moment somebody asked to commit it, unless that request failed for sure, and only
-//! then. It is over for everybody once its EndTxn was acknowledged, or a later InitProducerId of the same
-//! transactional id was.
+//! A transaction may be visible only after its commit was requested, and only if that request did not
+//! definitely fail. It has definitely ended once its EndTxn request, or a later InitProducerId request with
+//! the same transactional id, was acknowledged.
 
 use super::findings::{Explanation, Findings};
 use super::hash::FastMap;
@@ -13,37 +14,37 @@ use crate::operation::{Isolation, Operation, Record};
 use crate::report::Rule;
 use crate::text::Text;
 
-/// Error codes after which an EndTxn may still take effect: a coordinator that is replaced while the markers are under
-/// way says no more than that, and its successor carries the decision out.
+/// Error codes after which an EndTxn request may still take effect. A coordinator that is replaced while the
+/// markers are in flight cannot report the outcome, and the new coordinator completes the transaction.
 const UNKNOWN_OUTCOME_ERRORS: [i16; 7] = [-1, 7, 13, 14, 15, 16, 51];
 
-/// Place of a transaction in [`Transactions`].
+/// The index of a transaction in [`Transactions`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct TransactionId(pub(super) u32);
 
-/// What is known about one transaction.
+/// The events that determine the outcome of one transaction.
 #[derive(Debug)]
 pub(super) struct Transaction {
     pub(super) name: Text,
     begin: Option<EventId>,
-    /// First attempt to commit that may have succeeded.
+    /// The first commit request that may have succeeded.
     pub(super) commit_attempt: Option<EventId>,
-    /// A commit that was acknowledged.
+    /// The first commit request that was acknowledged.
     pub(super) commit_ack: Option<EventId>,
-    /// First attempt to abort, or a commit that failed for sure.
+    /// The first abort request that may have succeeded, or commit request that definitely failed.
     abort_attempt: Option<EventId>,
-    /// An abort that was acknowledged.
+    /// The first abort request that was acknowledged.
     abort_ack: Option<EventId>,
-    /// When it was certainly over.
+    /// The time by which the transaction had definitely ended, or `u64::MAX` if that is unknown.
     pub(super) closed_ns: u64,
-    /// The event that ended it.
+    /// The EndTxn or InitProducerId event that ended the transaction.
     pub(super) closed_by: Option<EventId>,
-    /// A `read_committed` answer that showed one of its records.
+    /// A `read_committed` fetch that returned one of the transaction's records.
     pub(super) first_read: Option<EventId>,
 }
 
 impl Transaction {
-    /// True if its records belong to the committed log for sure.
+    /// Whether the transaction definitely committed, so that `read_committed` consumers must see its records.
     pub(super) fn is_visible(&self) -> bool {
         self.commit_ack.is_some() || self.first_read.is_some()
     }
@@ -84,7 +85,8 @@ impl Transactions {
                 }
                 Operation::Init(call) if event.is_ok() => {
                     let Some(name) = &call.args.transactional_id else { continue };
-                    // What began before this call is over when it returns; what begins later finds an empty list.
+                    // InitProducerId ends all transactions that began before it. Transactions that begin
+                    // later start a new list.
                     for transaction in by_transactional_id.remove(name.as_str()).unwrap_or_default() {
                         transactions.get_mut(transaction).close(id, event.settled_ns());
                     }
@@ -126,14 +128,13 @@ impl Transactions {
         id
     }
 
-    /// The transaction of this name.
+    /// Returns the id of the transaction with this name.
     pub(super) fn find(&self, name: &Text) -> Option<TransactionId> {
         self.by_name.get(name).copied()
     }
 
-    /// The transaction of this id.
     pub(super) fn get(&self, id: TransactionId) -> &Transaction {
-        // Ids come from `intern` and from nowhere else.
+        // Only `intern` creates ids, so indexing cannot panic.
         &self.all[id.0 as usize]
     }
 
@@ -141,12 +142,12 @@ impl Transactions {
         &mut self.all[id.0 as usize]
     }
 
-    /// How many there are.
     pub(super) fn count(&self) -> usize {
         self.all.len()
     }
 
-    /// A `read_committed` answer shows a record of a transaction: was it allowed to?
+    /// Checks a transactional record that a `read_committed` fetch returned. Reports an anomaly if the
+    /// transaction was aborted or still open, and otherwise marks the transaction as visible.
     pub(super) fn check_read_committed_record(
         &mut self,
         findings: &mut Findings<'_, '_>,
@@ -225,7 +226,7 @@ impl Transaction {
         }
     }
 
-    /// True if it certainly never committed and somebody ended it.
+    /// Whether a client ended the transaction and it definitely did not commit.
     pub(super) fn is_aborted(&self) -> bool {
         self.commit_ack.is_none()
             && (self.abort_ack.is_some() || self.commit_attempt.is_none() && self.abort_attempt.is_some())

@@ -1,8 +1,10 @@
-//! The values of one partition: who sent each, what became of it, where it sits.
+//! Indexes the record values of one partition: which event sent each value, the outcome of the send, and its
+//! offset.
 //!
-//! One pass over the acknowledged sends and over all records read fills the tables that the other rules ask, and finds
-//! what can be found record by record: two values at one offset, one value at two, values nobody sent or whose send
-//! had failed, records read before they were sent, and what `read_committed` must hide.
+//! One pass over the sends and over all fetched records builds the tables that the other checks use. The same
+//! pass reports the anomalies that show in a single record: two values at one offset, one value at two
+//! offsets, a value that was never sent or whose send failed, a record that was read before it was sent, and
+//! a record that `read_committed` must hide.
 
 use super::findings::{Explanation, Findings};
 use super::hash::FastMap;
@@ -13,30 +15,32 @@ use crate::operation::{ACKS_ALL, Call, Isolation, Operation, Producer, Record, S
 use crate::report::Rule;
 use crate::text::Text;
 
-/// Place of a value in [`Values`].
+/// The index of a value in [`Values`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ValueId(u32);
 
-/// Error codes after which a Produce certainly stored nothing.
+/// Error codes which guarantee that a Produce request stored nothing.
 const NOTHING_APPENDED_ERRORS: [i16; 31] = [
     2, 3, 5, 6, 10, 17, 18, 19, 21, 29, 32, 35, 42, 43, 45, 47, 48, 49, 51, 53, 56, 59, 67, 74, 75, 76, 87,
     90, 100, 103, 120,
 ];
 
-/// What a send promises.
+/// What the response to a send guarantees about its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SendOutcome {
     /// Acknowledged with `acks=all`.
     Acknowledged,
-    /// Acknowledged by the leader alone: another record may take the offset.
+    /// Successful with `acks=0` or `acks=1`. The records may be lost, and other records may take their
+    /// offsets.
     Provisional,
-    /// Certainly not stored.
+    /// Definitely not stored.
     Failed,
-    /// Stored, or not, or later.
+    /// The records may have been stored, or may still be stored later.
     Unknown,
 }
 
-/// What became of a send. A failure counts only with a code that leaves nothing open.
+/// Classifies the outcome of a send. A send counts as failed only if it failed before it was sent, or with an
+/// error code which guarantees that nothing was stored.
 pub(super) fn send_outcome(event: &Event, args: &SendArgs) -> SendOutcome {
     match event.status {
         Status::Ok if event.error != 0 => SendOutcome::Unknown,
@@ -49,62 +53,63 @@ pub(super) fn send_outcome(event: &Event, args: &SendArgs) -> SendOutcome {
     }
 }
 
-/// One value of a partition.
+/// A record value that was sent to the partition. Each value identifies one record.
 #[derive(Debug)]
 pub(super) struct Value<'a> {
     pub(super) text: &'a Text,
-    /// First attempt to send it.
+    /// The first attempt to send the value.
     pub(super) send: EventId,
-    /// When that attempt was invoked: nobody can have seen the value before.
+    /// The invocation time of the first attempt. No client can have read the value earlier.
     pub(super) first_sent_ns: u64,
-    /// Its place in its batch.
     pub(super) index_in_batch: u32,
     /// The first attempt that was acknowledged with `acks=all`.
     pub(super) acknowledged: Option<EventId>,
-    /// Every attempt failed for sure.
+    /// Whether every attempt definitely failed.
     failed: bool,
-    /// It may rightly sit at several offsets.
+    /// Whether the value may legitimately be stored at several offsets, because it may have been resent
+    /// without idempotence.
     pub(super) may_repeat: bool,
     producer: Option<Producer>,
     pub(super) transaction: Option<TransactionId>,
-    /// Attempts belong to different transactions: nobody can say which of them a reader sees.
+    /// Whether the attempts belong to different transactions. If so, it is unknown which attempt a reader
+    /// sees.
     pub(super) in_multiple_transactions: bool,
-    /// Where it sits, as the first one said who knew; -1 if nobody did.
+    /// The offset given by the first acknowledgement or, without one, by the first fetch; -1 if it is
+    /// unknown.
     pub(super) offset: i64,
-    /// Who said so.
+    /// The event that reported `offset`, or the first send while the offset is unknown.
     pub(super) offset_reported_by: EventId,
-    /// The first fetch that showed it.
+    /// The first fetch that returned the value.
     pub(super) first_read: Option<EventId>,
-    /// It was seen at two offsets.
+    /// Whether the value has already been reported as a `duplicate`.
     pub(super) duplicated: bool,
-    /// It was accused of being lost already.
     pub(super) is_reported_lost: bool,
 }
 
-/// What sits at one offset.
+/// The value that is stored at one offset.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Slot {
     pub(super) value: ValueId,
-    /// Who said so first.
+    /// The first event that reported the value at this offset.
     pub(super) reported_by: EventId,
-    /// Somebody else said something else.
+    /// Whether a different value was also reported at this offset.
     pub(super) has_conflict: bool,
 }
 
-/// All values of one partition.
+/// All values of one partition, indexed by text and by offset.
 #[derive(Debug, Default)]
 pub(super) struct Values<'a> {
     by_text: FastMap<&'a str, ValueId>,
     all: Vec<Value<'a>>,
     slots: FastMap<i64, Slot>,
-    /// The slots in order of their offsets.
+    /// The slots, sorted by offset.
     pub(super) in_order: Vec<(i64, Slot)>,
-    /// Largest offset that a fetch showed, -1 if none.
+    /// The highest offset that any fetch returned, or -1 if none returned a record.
     pub(super) max_offset_read: i64,
 }
 
 impl<'a> Values<'a> {
-    /// Takes in all sends and fetches of a partition.
+    /// Indexes all sends and fetches of a partition, and reports the anomalies that show in a single record.
     pub(super) fn new(
         findings: &mut Findings<'_, 'a>,
         history: &IndexedHistory<'a>,
@@ -128,33 +133,31 @@ impl<'a> Values<'a> {
         values
     }
 
-    /// The value of this id.
     pub(super) fn get(&self, id: ValueId) -> &Value<'a> {
-        // Ids come from `add_send` and from nowhere else.
+        // Only `add_send` creates ids, so indexing cannot panic.
         &self.all[id.0 as usize]
     }
 
-    /// The value of this id, to be marked.
     pub(super) fn get_mut(&mut self, id: ValueId) -> &mut Value<'a> {
         &mut self.all[id.0 as usize]
     }
 
-    /// The value of this text.
+    /// Returns the id of the value with this text, or `None` if it was never sent.
     pub(super) fn find(&self, text: &str) -> Option<ValueId> {
         self.by_text.get(text).copied()
     }
 
-    /// All values in the order of their first sending.
+    /// Returns the ids of all values, in the order in which they were first sent.
     pub(super) fn ids(&self) -> impl Iterator<Item = ValueId> + use<> {
         (0..self.all.len() as u32).map(ValueId)
     }
 
-    /// What sits at this offset.
+    /// Returns the slot at `offset`, or `None` if no value is known to be stored there.
     pub(super) fn slot_at(&self, offset: i64) -> Option<Slot> {
         self.slots.get(&offset).copied()
     }
 
-    /// The known slots from one offset up to and without another.
+    /// Returns the known slots with offsets in `from..to`.
     pub(super) fn slots_between(&self, from: i64, to: i64) -> &[(i64, Slot)] {
         let begin = self.in_order.partition_point(|(offset, _)| *offset < from);
         let count =
@@ -191,7 +194,8 @@ impl<'a> Values<'a> {
             }
             let value = self.get_mut(known);
             if known != new {
-                // Another attempt. Only the same numbers of the same producer keep it from being stored again.
+                // This is a retry. The broker deduplicates it only if producer id, epoch and sequence number
+                // are unchanged.
                 let same_batch = args.producer.is_some() && args.producer == value.producer;
                 value.may_repeat |= args.may_repeat || !same_batch;
                 value.in_multiple_transactions |= value.transaction != transaction;
@@ -223,7 +227,8 @@ impl<'a> Values<'a> {
         }
     }
 
-    /// Somebody says that the value sits at the offset.
+    /// Records that the event `by` reported the value at `offset`. Reports an anomaly if the offset already
+    /// has another value, or if the value already has another offset.
     fn record_offset(
         &mut self,
         findings: &mut Findings<'_, 'a>,
@@ -309,7 +314,7 @@ impl<'a> Values<'a> {
     }
 }
 
-/// A value that nobody sent.
+/// Reports a record whose value no client sent to the partition.
 pub(super) fn report_garbage(
     findings: &mut Findings<'_, '_>,
     partition: &PartitionEvents,
@@ -325,7 +330,7 @@ pub(super) fn report_garbage(
     });
 }
 
-/// A send that had failed for sure, and its record is there.
+/// Reports a record that was read although every attempt to send it definitely failed.
 fn report_failed_send_was_stored(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,

@@ -1,9 +1,11 @@
-//! Producers that have been replaced and go on: `zombie`.
+//! Detects fenced producers whose requests still succeed (rule `zombie`).
 //!
-//! Whoever calls InitProducerId with a transactional id replaces the producer that did so before: its answer says that
-//! the other's open transaction is aborted, its epoch fenced. Nothing that the replaced one asks for after that answer
-//! may succeed, and no two answers name one id and epoch. Which producer a transaction belongs to is told by who began
-//! it.
+//! A successful InitProducerId request replaces the previous producer with the same transactional id: its
+//! open transaction is aborted and its epoch is fenced. No transactional request that the old producer sends
+//! after that response may succeed. In addition, no two InitProducerId responses may return the same producer
+//! id and epoch.
+//!
+//! A transaction is attributed to the latest producer of the client that began it.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +18,7 @@ use crate::operation::{Call, Operation};
 use crate::report::Rule;
 use crate::text::Text;
 
-/// A producer: an InitProducerId that succeeded.
+/// One instance of a transactional producer, created by a successful InitProducerId request.
 #[derive(Debug, Clone, Copy)]
 struct ProducerInstance {
     init: EventId,
@@ -24,12 +26,12 @@ struct ProducerInstance {
     returned_ns: u64,
 }
 
-/// The producers of one transactional id.
+/// The producer instances of one transactional id.
 #[derive(Debug, Default)]
 struct ProducerInstances {
-    /// Ascending in time of invocation.
+    /// Sorted by invocation time.
     all: Vec<ProducerInstance>,
-    /// For each, which of it and of those after it was answered first.
+    /// Element `i` is the instance in `all[i..]` whose InitProducerId request returned first.
     earliest_returned: Vec<ProducerInstance>,
 }
 
@@ -49,14 +51,15 @@ impl ProducerInstances {
         self.earliest_returned.reverse();
     }
 
-    /// The producer that was the first to replace this one for sure.
+    /// Returns the first instance that definitely replaced `producer`: the earliest to return among those
+    /// that were invoked after `producer` returned.
     fn replaced_by(&self, producer: &ProducerInstance) -> Option<&ProducerInstance> {
         let later = self.all.partition_point(|other| other.invoked_ns <= producer.returned_ns);
         self.earliest_returned.get(later)
     }
 }
 
-/// Judges the producers of all transactional ids.
+/// Checks that fenced producers are rejected, for all transactional ids.
 pub(super) fn check_zombies(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
     check_epochs_are_unique(findings, history);
     let producers = collect_producers(history);
@@ -118,7 +121,8 @@ fn producer_instance(event: &Event, init: EventId) -> Option<ProducerInstance> {
     Some(ProducerInstance { init, invoked_ns: event.invoked_ns, returned_ns })
 }
 
-/// The transaction of an event that a fenced producer could not have brought about.
+/// Returns the name of the event's transaction if the event is a successful request that a broker must reject
+/// from a fenced producer.
 fn transaction_of_successful_request(event: &Event) -> Option<&Text> {
     match &event.operation {
         Operation::Send(Call { args, .. }) if send_outcome(event, args) == SendOutcome::Acknowledged => {
@@ -140,7 +144,7 @@ fn report_zombie(findings: &mut Findings<'_, '_>, event: &Event, events: &[Event
     });
 }
 
-/// Two producers that both were told that they are the present one.
+/// Checks that no two InitProducerId responses returned the same producer id and epoch.
 fn check_epochs_are_unique(findings: &mut Findings<'_, '_>, history: &IndexedHistory<'_>) {
     let mut assigned: BTreeMap<(i64, i16), EventId> = BTreeMap::new();
     for &id in &history.in_order {

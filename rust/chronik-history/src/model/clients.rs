@@ -1,4 +1,5 @@
-//! The clients of the model: producers, readers, members of a group, one at a time each.
+//! The clients of the model: producers, readers, a group member and an operator. Each client runs one
+//! operation at a time.
 
 use super::{Options, World};
 use crate::event::Status;
@@ -9,33 +10,34 @@ use crate::operation::{
 };
 use crate::text::Text;
 
-/// Most records in one answer.
+/// The maximum number of records in one fetch response.
 const RECORDS_MAX: usize = 8;
 
-/// What a client does.
+/// The behaviour of a client, with the state that it needs.
 #[derive(Debug)]
 enum ClientKind {
     /// Sends with `acks=all`, without idempotence and without retries.
     PlainProducer,
-    /// Sends with sequences.
+    /// Sends with a producer id and with one sequence number per partition.
     IdempotentProducer { id: i64, sequences: Vec<i32> },
-    /// Sends in transactions; the open one, if any. Takes a producer id first, and another one now and then.
+    /// Sends in transactions; `open` is the current transaction. Obtains a producer id first, and
+    /// occasionally a new one between transactions.
     TransactionalProducer { id: Option<i64>, sequences: Vec<i32>, open: Option<usize> },
-    /// Reads one partition on and on.
+    /// Reads one partition continuously, from its log start offset.
     SequentialReader { partition_index: usize, isolation: Isolation, position: Option<i64> },
-    /// Asks for anything anywhere.
+    /// Sends random Fetch, ListOffsets and Metadata requests.
     RandomReader,
-    /// Commits offsets of a group and asks for them; the last commit that took effect, by partition.
+    /// Commits and fetches the offsets of a group. `committed` holds the last commit that took effect in each
+    /// partition.
     OffsetCommitter { committed: Vec<i64> },
-    /// Moves log starts, marks faults.
+    /// Advances log start offsets and records faults.
     Operator,
 }
 
-/// One client.
 #[derive(Debug)]
 pub(super) struct Client {
     pub(super) name: Text,
-    /// When its last operation was over.
+    /// The time at which the client's latest operation returns.
     pub(super) busy_until_ns: u64,
     kind: ClientKind,
 }
@@ -77,7 +79,7 @@ impl Client {
         Self { name: "last-reader".into(), busy_until_ns, kind: ClientKind::Operator }
     }
 
-    /// Does one thing, if the last one is over.
+    /// Performs the client's next operation, unless the previous one is still in flight.
     pub(super) fn step(&mut self, world: &mut World) {
         if self.busy_until_ns >= world.now_ns {
             return;
@@ -103,7 +105,7 @@ impl Client {
         self.kind = kind;
     }
 
-    /// Ends what is open, so that the final phase finds everything decided.
+    /// Commits the client's open transaction, if any, so that no transaction is open in the final phase.
     pub(super) fn commit_open_transaction(&mut self, world: &mut World) {
         if let ClientKind::TransactionalProducer { open, .. } = &mut self.kind
             && let Some(transaction) = open.take()
@@ -184,7 +186,7 @@ impl Client {
         }
     }
 
-    /// Begins as a new producer, under an id of its own.
+    /// Records an InitProducerId request and returns the new producer id.
     fn init_producer(&mut self, world: &mut World) -> i64 {
         world.last_producer_id += 1;
         let id = world.last_producer_id;
@@ -303,7 +305,7 @@ impl Client {
             world.record(self, &key, fetch, Status::Ok, 0);
             return;
         }
-        // Back as well as forth: a consumer may seek.
+        // The offset may also decrease, because a consumer can seek backward.
         let offset = world.random.below(world.value_count + 1) as i64;
         let status = if world.random.chance(20) { Status::Info } else { Status::Ok };
         if status == Status::Ok || world.random.chance(50) {
@@ -324,7 +326,8 @@ impl Client {
         partition.advance_log_start(partition.hw() - kept);
     }
 
-    /// Reads a partition from its start to its end.
+    /// Reads a partition from its log start offset to its high watermark or last stable offset, depending on
+    /// `isolation`.
     pub(super) fn read_to_end(&mut self, world: &mut World, partition_index: usize, isolation: Isolation) {
         let mut position = world.partition(partition_index).log_start();
         let end = match isolation {
@@ -342,7 +345,7 @@ impl Client {
     }
 }
 
-/// How a fetch ended.
+/// What a reader does after a fetch: continue at an offset, repeat the fetch, or reset its position.
 enum FetchOutcome {
     Next(i64),
     Retry,

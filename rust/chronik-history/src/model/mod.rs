@@ -1,7 +1,9 @@
-//! Histories of a broker that keeps every promise: a log that is always right, and clients that meet honest errors.
+//! Generates the histories of a correct model broker. Clients receive errors too, but only ones that are
+//! true.
 //!
-//! Every operation takes effect at one instant between its invocation and its return; operations of different clients
-//! overlap. The histories feed the checker's own tests, which must find nothing in them, and its measurements.
+//! Every operation takes effect at one instant between its invocation and its return, and the operations of
+//! different clients overlap. The checker's tests verify that these histories have no anomalies, and its
+//! benchmark uses them as input.
 
 mod clients;
 mod partition;
@@ -16,16 +18,16 @@ use chronik_splitmix::SplitMix;
 use clients::Client;
 use partition::Partition;
 
-/// What to generate.
+/// The parameters of a generated history.
 #[derive(Debug, Clone, Copy)]
 pub struct Options {
-    /// Decides everything.
+    /// The random seed. The same options always produce the same history.
     pub seed: u64,
-    /// Events before the final phase, about.
+    /// The approximate number of events before the final phase.
     pub events: usize,
-    /// Partitions; at least one.
+    /// The number of partitions; 0 is treated as 1.
     pub partitions: usize,
-    /// Transactions among the rest.
+    /// Whether the history includes transactional producers.
     pub transactions: bool,
 }
 
@@ -35,13 +37,13 @@ impl Default for Options {
     }
 }
 
-/// Nodes of the model.
+/// The number of nodes in the model cluster.
 const NODES: u64 = 3;
 
-/// Largest distance of an operation's invocation or return from the instant of its effect.
+/// The maximum time between the instant at which an operation takes effect and its invocation or its return.
 const JITTER_NS_MAX: u64 = 200_000;
 
-/// Generates a history that breaks no promise.
+/// Generates a history without anomalies.
 pub fn generate(options: &Options) -> History {
     let mut world = World::new(options);
     let mut clients = Client::create_all(options);
@@ -71,16 +73,17 @@ impl Random {
     }
 }
 
-/// Everything that exists.
+/// The state of the model: the clock, the partitions and the history recorded so far.
 #[derive(Debug)]
 struct World {
     now_ns: u64,
     random: Random,
     partitions: Vec<Partition>,
     value_count: u64,
-    /// The last producer id given out; those below belong to producers without transactions.
+    /// The last producer id assigned to a transactional producer. Ids below 10 are reserved for producers
+    /// that are only idempotent.
     last_producer_id: i64,
-    /// Names of the transactions so far.
+    /// The names of the transactions begun so far.
     transactions: Vec<Text>,
     history: History,
 }
@@ -113,17 +116,17 @@ impl World {
         world
     }
 
-    /// A partition, by chance.
+    /// Returns the index of a random partition.
     fn random_partition(&mut self) -> usize {
         self.random.below(self.partitions.len() as u64) as usize
     }
 
     fn partition(&mut self, index: usize) -> &mut Partition {
-        // Places come from `random_partition`.
+        // Callers only pass indexes below the partition count, so indexing cannot panic.
         &mut self.partitions[index]
     }
 
-    /// Values that nobody has sent yet.
+    /// Returns one to three values that have not been sent before.
     fn new_values(&mut self) -> Vec<Text> {
         let count = self.random.below(3) + 1;
         (0..count)
@@ -134,7 +137,8 @@ impl World {
             .collect()
     }
 
-    /// Writes an event whose effect is now, at any node.
+    /// Records an event that takes effect at the current time, with a random node, invocation time and return
+    /// time.
     fn record(&mut self, client: &mut Client, key: &Text, operation: Operation, status: Status, error: i16) {
         let invoked_ns =
             self.now_ns.saturating_sub(self.random.below(JITTER_NS_MAX)).max(client.busy_until_ns + 1);
@@ -150,13 +154,13 @@ impl World {
         self.history.push(event);
     }
 
-    /// Marks a fault.
+    /// Records a `record_fault` event. It has no effect on the model.
     fn record_fault(&mut self, client: &mut Client) {
         let args = FaultArgs { text: "isolate the leader".into(), ..FaultArgs::default() };
         self.record(client, &Text::default(), Operation::Fault(Call::new(args)), Status::Ok, 0);
     }
 
-    /// Heals, reads every partition to its end, dumps every replica.
+    /// Begins the final phase, reads every partition to its end, and dumps every replica.
     fn run_final_phase(&mut self) {
         self.now_ns += 10 * JITTER_NS_MAX;
         let mut client = Client::final_reader(self.now_ns - 2 * JITTER_NS_MAX);

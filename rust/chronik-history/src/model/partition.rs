@@ -1,20 +1,20 @@
-//! One partition of the model: a list of records that grows at one end and is cut off at the other.
+//! One partition of the model: a list of records that grows at its end and is deleted from its start.
 
 use std::collections::BTreeSet;
 
 use crate::operation::{Isolation, Record};
 use crate::text::Text;
 
-/// What occupies one offset.
+/// The record or transaction marker at one offset.
 #[derive(Debug, Clone)]
 struct Entry {
     /// `None` for a transaction marker.
     value: Option<Text>,
-    /// The transaction it belongs to.
+    /// The transaction that wrote the record, if any.
     transaction: Option<usize>,
 }
 
-/// What readers see at one instant.
+/// The result of a read: records and watermarks from a single instant.
 #[derive(Debug, Clone)]
 pub(super) struct Snapshot {
     pub(super) hw: i64,
@@ -24,15 +24,15 @@ pub(super) struct Snapshot {
     pub(super) next: i64,
 }
 
-/// A log that is always right.
+/// An unreplicated in-memory log, in which every append is committed immediately.
 #[derive(Debug)]
 pub(super) struct Partition {
     pub(super) key: Text,
     log: Vec<Entry>,
     log_start: usize,
-    /// Open transactions and where each begins.
+    /// The open transactions, each with its first offset.
     open: Vec<(usize, i64)>,
-    /// Transactions that were aborted, with markers in this partition.
+    /// The aborted transactions that wrote to this partition.
     aborted: BTreeSet<usize>,
 }
 
@@ -53,7 +53,7 @@ impl Partition {
         self.log_start as i64
     }
 
-    /// Stores a batch and returns its offset.
+    /// Appends a batch and returns its base offset.
     pub(super) fn append(&mut self, values: &[Text], transaction: Option<usize>) -> i64 {
         let offset = self.hw();
         if let Some(transaction) = transaction
@@ -65,7 +65,8 @@ impl Partition {
         offset
     }
 
-    /// Ends a transaction by a marker, if it wrote here.
+    /// Ends a transaction by appending a marker. Does nothing if the transaction did not write to this
+    /// partition.
     pub(super) fn end_transaction(&mut self, transaction: usize, commit: bool) {
         let before = self.open.len();
         self.open.retain(|(open, _)| *open != transaction);
@@ -78,12 +79,12 @@ impl Partition {
         }
     }
 
-    /// Deletes the older part of what is decided.
+    /// Advances the log start offset to `offset`, but not beyond the last stable offset.
     pub(super) fn advance_log_start(&mut self, offset: i64) {
         self.log_start = self.log_start.max(offset.min(self.lso()).max(0) as usize);
     }
 
-    /// What a fetch from this offset shows, or `None` if it is out of range.
+    /// Returns the result of a fetch at offset `from`, or `None` if the offset is out of range.
     pub(super) fn read(&self, from: i64, isolation: Isolation, records_max: usize) -> Option<Snapshot> {
         if from < self.log_start() || from > self.hw() {
             return None;

@@ -1,6 +1,6 @@
-//! Kafka's names of the errors that the checker allows. A history has only their codes.
+//! Maps the error codes that the checker allows to their Kafka names. A history stores only the codes.
 
-/// The name of an error, or its number if no correct answer has it.
+/// Returns the Kafka name of an error code, or `error N` for a code that no correct response contains.
 pub(super) fn error_name(code: i16) -> String {
     let name = match code {
         -1 => "UNKNOWN_SERVER_ERROR",

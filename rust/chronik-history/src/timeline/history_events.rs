@@ -1,4 +1,5 @@
-//! What a history adds to a timeline: its anomalies, and what the other events do not tell.
+//! Converts a history into timeline events: its anomalies and phases, and its requests, faults and leaders if
+//! the timeline has no other source for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,9 @@ enum Line<'a> {
     History { operations_left_out: usize, changes_left_out: usize, anomalies_left_out: u64 },
 }
 
-/// Appends the lines of one history to those of events of these kinds; there is room for so many operations.
+/// Appends the timeline events of one history to `out` as JSON lines. `kinds` are the kinds of events that
+/// the timeline already has. At most `operations_max` operations are added, besides those that an anomaly
+/// cites.
 pub(super) fn append_history_events(
     out: &mut String,
     history: &History,
@@ -64,7 +67,7 @@ pub(super) fn append_history_events(
     }
 }
 
-/// Phases, and faults if they are wanted.
+/// Returns a line for each phase and, if `with_faults` is set, for each fault.
 fn phase_and_fault_lines<'a>(
     converter: &TimelineConverter<'a>,
     events: &[&'a Event],
@@ -84,7 +87,8 @@ fn phase_and_fault_lines<'a>(
     events.iter().filter_map(to_line).collect()
 }
 
-/// A node that acknowledges a write leads. Invocations give the order: the answer of an old leader may come late.
+/// Infers leadership periods from `acks=all` writes: the node that acknowledged a write was the leader. The
+/// writes are ordered by invocation time, because the response of a former leader may arrive late.
 fn leader_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
     let mut writes = BTreeMap::new();
     for &event in events {
@@ -115,7 +119,7 @@ fn leader_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a Event]) -> 
     lines
 }
 
-/// The events that prove some anomaly, by their numbers.
+/// Returns the events that any of the anomalies cites, by event number.
 fn cited_events<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64, &'a Event> {
     let mut numbers = BTreeSet::<u64>::new();
     numbers.extend(anomalies.iter().flat_map(|anomaly| &anomaly.events));
@@ -126,7 +130,9 @@ fn cited_events<'a>(history: &'a History, anomalies: &[Anomaly]) -> BTreeMap<u64
     cited
 }
 
-/// An anomaly stands where its proof is complete; a wrong error code, which may be disproved much later, where it came.
+/// Converts an anomaly into a line, positioned at the time when the last cited event returned. A `wrong-code`
+/// anomaly is positioned at the error response instead, because the event that disproves the error may come
+/// much later.
 fn anomaly_line<'a>(
     converter: &TimelineConverter<'a>,
     found: &Anomaly,
@@ -135,7 +141,7 @@ fn anomaly_line<'a>(
     let proof = || found.events.iter().filter_map(|number| cited.get(number));
     let error_response = proof().find(|event| found.rule == Rule::WrongCode && event.error != 0);
     let end_us = |event: &&Event| converter.to_timeline_us(event.returned_ns.unwrap_or(event.invoked_ns));
-    // The indented lines are the proof again, with times of another clock.
+    // Drop the indented event lines: they repeat `proof`, and their times are on the history's clock.
     let sentences: Vec<&str> = found.explanation.lines().filter(|line| !line.starts_with("  #")).collect();
     Line::Anomaly {
         at_us: error_response.map(end_us).or(proof().map(end_us).max()).unwrap_or(0),
@@ -146,8 +152,11 @@ fn anomaly_line<'a>(
     }
 }
 
-/// At most `operations_max` events. Those around an anomaly, those that failed and the rest each have a third of it, and what
-/// the others do not need; within each part they are thinned out evenly, so that a gap on the page is one of the run.
+/// Selects at most `operations_max` events.
+///
+/// There are three classes: events near an anomaly, unsuccessful events, and all others. Each class gets a
+/// third of the limit, plus whatever the other classes do not use. Each class is sampled evenly, so that a
+/// gap on the page corresponds to a real gap in the run.
 fn sample_events<'a>(
     events: &[&'a Event],
     cited: &BTreeMap<u64, &Event>,

@@ -1,8 +1,9 @@
-//! The timeline of a run as one HTML file that needs nothing else.
+//! Renders the timeline of a test run as one self-contained HTML file.
 //!
-//! Events come as JSON lines, which `page/types.d.ts` describes; the page itself lays them out. This module adds what
-//! histories know, and puts events, style and scripts together. Tests: `tests/timeline.rs`, and in a browser
-//! `tests/web/test_timeline_page.py`.
+//! The input events are JSON lines in the format that `page/types.d.ts` describes, and the page's scripts lay
+//! them out. This module adds the events that are derived from client histories, and combines events, style
+//! sheet and scripts into one file. Tests: `tests/timeline.rs`, and `tests/web/test_timeline_page.py` in a
+//! browser.
 
 mod error_names;
 mod history_events;
@@ -17,7 +18,8 @@ use crate::limits::TIMELINE_OPERATIONS_MAX;
 
 const TEMPLATE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
-/// Each after those that it imports. They become one module, so their top-level names must differ.
+/// The page's scripts, each listed after the scripts that it imports. They are concatenated into one module,
+/// so their top-level names must be unique.
 const SCRIPTS: &[&str] = &[
     include_str!("page/helpers.js"),
     include_str!("page/events.js"),
@@ -31,10 +33,12 @@ const SCRIPTS: &[&str] = &[
     include_str!("page/main.js"),
 ];
 
-/// The page of these events, JSON lines, and of what the checker finds in these histories.
+/// Renders the page for `events`, which are JSON lines, and for the anomalies that the checker finds in
+/// `histories`.
 ///
-/// Each history comes with the time on its clock, in nanoseconds, at which the timeline began. Where the events hold
-/// no requests, those of the histories fill the lanes, and so do their faults and leaders unless the events have some.
+/// Each history is paired with the start time of the timeline on that history's clock, in nanoseconds. If
+/// `events` contains no requests, the page shows the operations of the histories instead. In that case it
+/// also shows their faults and their leaders, each unless `events` has events of that kind.
 pub fn render_page(events: &str, histories: &[(&History, i64)]) -> String {
     let mut lines = format!("{events}\n");
     if !histories.is_empty() {
@@ -45,7 +49,8 @@ pub fn render_page(events: &str, histories: &[(&History, i64)]) -> String {
         }
     }
     let script: String = SCRIPTS.iter().map(|script| strip_imports(script)).collect();
-    // The events go in last and without a `<`: no name in them is taken for a placeholder or ends their element.
+    // The events are inserted last and with `<` escaped, so that no text in them can be mistaken for a
+    // placeholder or close their `script` element.
     TEMPLATE
         .replacen("<!-- style -->", &format!("<style>\n{STYLE}</style>"), 1)
         .replacen("<!-- script -->", &format!("<script type=\"module\">\n{script}</script>"), 1)
@@ -57,7 +62,7 @@ fn data_element(lines: &str) -> String {
     format!("<script id=\"events\" type=\"application/x-ndjson\">\n{lines}</script>")
 }
 
-/// The kinds of events that occur.
+/// Returns the distinct values of the `kind` field in `events`.
 fn event_kinds(events: &str) -> BTreeSet<&str> {
     #[derive(Deserialize)]
     struct Line<'a> {

@@ -1,4 +1,4 @@
-//! One operation of a history as a request of a timeline.
+//! Converts an operation of a history into a `request` event of a timeline.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::check::{describe_request, describe_response};
 use crate::event::{Event, History, Status};
 use crate::operation::{Call, Operation};
 
-/// An event of the kind `request`.
+/// A timeline event of the kind `request`. `page/types.d.ts` describes its fields.
 #[derive(Debug, Serialize)]
 pub(super) struct Request<'a> {
     number: u64,
@@ -29,7 +29,7 @@ pub(super) struct Request<'a> {
     partitions: Vec<Partition<'a>>,
 }
 
-/// The partition that an operation concerns, and how many records it moved.
+/// The partition of an operation, and the number of records that the operation sent or fetched.
 #[derive(Debug, Serialize)]
 pub(super) struct Partition<'a> {
     pub(super) topic: &'a str,
@@ -37,7 +37,7 @@ pub(super) struct Partition<'a> {
     records: Option<usize>,
 }
 
-/// Turns the times and topic ids of one history into the times and names of the timeline.
+/// Converts the times and topic ids of one history into timeline times and topic names.
 #[derive(Debug)]
 pub(super) struct TimelineConverter<'a> {
     began_ns: i64,
@@ -57,7 +57,8 @@ impl<'a> TimelineConverter<'a> {
         Self { began_ns, topic_names }
     }
 
-    /// Negative for a time before the timeline began.
+    /// Converts a time of the history into microseconds since the start of the timeline. The result is
+    /// negative for earlier times.
     pub(super) fn to_timeline_us(&self, time_ns: u64) -> i64 {
         i64::try_from(time_ns).unwrap_or(i64::MAX).saturating_sub(self.began_ns) / 1_000
     }
@@ -95,7 +96,7 @@ impl<'a> TimelineConverter<'a> {
     }
 }
 
-/// The API of Kafka that carries the operation; `None` if nothing is sent.
+/// Returns the name of the Kafka API that the operation uses, or `None` if the operation sends no request.
 pub(super) fn api_name(operation: &Operation) -> Option<&'static str> {
     Some(match operation {
         Operation::Send(_) => "Produce",
