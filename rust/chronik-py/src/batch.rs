@@ -1,4 +1,5 @@
-//! Record batches for the small client of `chronik.testing`: written and read as the broker does it.
+//! Encodes and decodes record batches for the Kafka client of `chronik.testing`, with the same code as the
+//! broker.
 
 use bytes::Bytes;
 use chronik_wire::batch::{
@@ -9,15 +10,17 @@ use pyo3::types::{PyBytes, PyList};
 
 use crate::error::BindingError;
 
-/// A record: offset, key, value, timestamp, headers, leader epoch, and whether it is a marker of a transaction.
+/// A decoded record: offset, key, value, timestamp, headers, leader epoch, and whether it is a control
+/// record.
 ///
 /// This is a tuple because Python unpacks one per record, which is faster than reading seven attributes.
 type DecodedRecord = (i64, Option<Bytes>, Option<Bytes>, i64, Vec<(String, Option<Bytes>)>, i32, bool);
 
-/// A record to be written: timestamp, key, value, headers.
+/// A record to encode: timestamp in milliseconds, key, value and headers.
 type NewRecord = (i64, Option<Bytes>, Option<Bytes>, Vec<(String, Option<Bytes>)>);
 
-/// One batch of records, compressed by the codec of this name.
+/// Encodes the records as one batch with the named compression codec. `producer` is the producer ID, the
+/// producer epoch and the base sequence.
 #[pyfunction]
 pub(crate) fn encode_records(
     records: Vec<NewRecord>,
@@ -42,7 +45,8 @@ pub(crate) fn encode_records(
     Ok(batch.build()?)
 }
 
-/// One uncompressed batch from lists of keys and values, each `bytes` or `None`, with a common timestamp.
+/// Encodes one uncompressed batch from lists of keys and values, each `bytes` or `None`, with a common
+/// timestamp.
 ///
 /// Allocates nothing per record, which matters when a test seeds a topic.
 #[pyfunction]
@@ -67,7 +71,7 @@ fn nullable_bytes<'a>(object: &'a Bound<'_, PyAny>) -> PyResult<Option<&'a [u8]>
     Ok(Some(object.cast::<PyBytes>()?.as_bytes()))
 }
 
-/// One uncompressed batch of values, all with the same key and timestamp.
+/// Encodes the values as one uncompressed batch in which all records have the same key and timestamp.
 #[pyfunction]
 pub(crate) fn encode_batch(
     values: Vec<Bytes>,
@@ -83,7 +87,7 @@ pub(crate) fn encode_batch(
     Ok(batch.build()?)
 }
 
-/// The records of all whole batches; a part of a batch at the end is left out, as Kafka clients do.
+/// Decodes the records of all complete batches. A truncated batch at the end is ignored, as Kafka clients do.
 #[pyfunction]
 pub(crate) fn decode_records(data: Bytes) -> Result<Vec<DecodedRecord>, BindingError> {
     let mut records = Vec::new();
@@ -93,7 +97,9 @@ pub(crate) fn decode_records(data: Bytes) -> Result<Vec<DecodedRecord>, BindingE
     Ok(records)
 }
 
-/// The offset after the last whole batch where all are markers of transactions; none where one has records.
+/// Returns the offset after the last complete batch if all batches are control batches (transaction markers).
+///
+/// Returns `None` if there is no complete batch, or if a batch contains data records or is invalid.
 #[pyfunction]
 pub(crate) fn end_of_markers(data: Bytes) -> Option<i64> {
     let mut end = None;

@@ -1,4 +1,5 @@
-//! `Cluster`: each method is one call of the Rust cluster, with arguments and results converted for Python.
+//! The Python class `Cluster`. Each method makes one call to the Rust cluster and converts the arguments and
+//! the result.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -58,7 +59,8 @@ pub(crate) struct CertifiedKey {
     key: String,
 }
 
-/// Type of resource, its name, whether that is a prefix, user, host, operation, whether it denies.
+/// An ACL entry: resource type, resource name, whether the name is a prefix, user, host, operation, and
+/// whether the entry denies access.
 type AclTuple = (i8, String, bool, String, String, i8, bool);
 
 fn acl_entry((resource_type, resource_name, is_prefix, user, host, operation, denies): AclTuple) -> AclEntry {
@@ -74,11 +76,12 @@ fn parse_certificate_flaw(kind: &str) -> CertificateFlaw {
     }
 }
 
-/// A running cluster. Every call is bounded in time and lets other Python threads run while it waits.
+/// A running cluster. Every call is bounded in time and releases the GIL while it waits.
 #[pyclass(frozen, module = "chronik._chronik")]
 pub(crate) struct Cluster {
     owner: OwnerProcess,
-    /// Taken out only when the cluster is dropped, which in the child of a fork must not reach it.
+    /// `None` only during drop. It is an `Option` so that the child of a `fork` can leak the engine instead
+    /// of dropping it.
     engine: Option<Arc<Engine>>,
 }
 
@@ -89,7 +92,7 @@ impl Cluster {
         self.engine.as_ref().ok_or_else(dropped_error)
     }
 
-    /// A call that may wait.
+    /// Runs a blocking operation on a worker thread. See [`Engine::call`].
     fn call<T: Send + 'static>(
         &self,
         py: Python<'_>,
@@ -98,7 +101,8 @@ impl Cluster {
         self.engine(py)?.call(py, work)
     }
 
-    /// A call that waits for nothing but the end of others.
+    /// Runs a short operation, on the calling thread if no other call is in flight. See
+    /// [`Engine::call_inline_if_idle`].
     fn call_inline_if_idle<T: Send + 'static>(
         &self,
         py: Python<'_>,
@@ -107,7 +111,7 @@ impl Cluster {
         self.engine(py)?.call_inline_if_idle(py, work)
     }
 
-    /// A call that waits for nothing.
+    /// Runs a non-blocking operation on the calling thread. See [`Engine::call_inline`].
     fn call_inline<T: Send>(
         &self,
         py: Python<'_>,
@@ -123,7 +127,8 @@ impl Drop for Cluster {
         if self.owner.is_current() && !IS_EXITING.load(Ordering::Relaxed) {
             engine.stop_in_background();
         } else {
-            // After a fork the threads that would end it live in the parent only: joining them would wait for ever.
+            // Leak the engine. After a `fork`, its threads exist only in the parent, so joining them would
+            // block forever. At interpreter exit, they end with the process.
             std::mem::forget(engine);
         }
     }
@@ -131,7 +136,7 @@ impl Drop for Cluster {
 
 static IS_EXITING: AtomicBool = AtomicBool::new(false);
 
-/// At interpreter exit: clusters end with the process from now on, and not when they are dropped.
+/// Makes dropped clusters keep running until the process exits. Called at interpreter exit.
 #[pyfunction]
 pub(crate) fn leave_running() {
     IS_EXITING.store(true, Ordering::Relaxed);
@@ -139,7 +144,7 @@ pub(crate) fn leave_running() {
 
 #[pymethods]
 impl Cluster {
-    /// Starts the nodes; returns when every node's Metadata shows every node.
+    /// Starts the nodes. Returns when the Metadata response of every node lists all nodes.
     #[staticmethod]
     #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline, http, snapshot))]
     #[expect(
@@ -200,38 +205,38 @@ impl Cluster {
         Ok(Cluster { owner: OwnerProcess::current(), engine: Some(engine) })
     }
 
-    /// Stops all nodes; twice is fine.
+    /// Stops all nodes. Idempotent.
     fn stop(&self, py: Python<'_>) -> PyResult<()> {
         self.engine(py)?.stop(py)
     }
 
-    /// Tells all nodes to end and does not wait for it: for finalisers.
+    /// Starts to stop all nodes and returns without waiting. Used by finalizers.
     fn stop_in_background(&self, py: Python<'_>) -> PyResult<()> {
         Arc::clone(self.engine(py)?).stop_in_background();
         Ok(())
     }
 
-    /// The cluster's name.
+    /// Returns the name of the cluster.
     fn name(&self, py: Python<'_>) -> PyResult<String> {
         self.call_inline(py, |cluster| Ok(cluster.name().to_owned()))
     }
 
-    /// What was accepted at the start and has no effect.
+    /// Returns a warning for each setting that was accepted at startup but has no effect.
     fn warnings(&self, py: Python<'_>) -> PyResult<Vec<String>> {
         self.call_inline(py, |cluster| Ok(cluster.warnings().to_vec()))
     }
 
-    /// The addresses of all nodes, comma-separated.
+    /// Returns the `host:port` of every node, including stopped nodes, separated by commas.
     fn bootstrap_servers(&self, py: Python<'_>) -> PyResult<String> {
         self.call_inline(py, |cluster| Ok(cluster.bootstrap_servers()))
     }
 
-    /// Where the web UI is.
+    /// Returns the URL of the web UI, or `None` if it is not enabled.
     fn http_url(&self, py: Python<'_>) -> PyResult<Option<String>> {
         self.call_inline(py, |cluster| Ok(cluster.http_url()))
     }
 
-    /// The ids of all nodes.
+    /// Returns the IDs of all nodes.
     fn node_ids(&self, py: Python<'_>) -> PyResult<Vec<i32>> {
         self.call_inline_if_idle(py, |cluster| {
             Ok(cluster.node_ids().into_iter().map(|node| node.0).collect())
@@ -258,39 +263,43 @@ impl Cluster {
         Ok(leaders.into_iter().map(PartitionLeader::from).collect())
     }
 
-    /// The leader's node id; waits for one, bounded.
+    /// Returns the node ID of a partition's leader. Waits up to a timeout for a leader to be elected.
     fn leader(&self, py: Python<'_>, topic: String, partition: i32) -> PyResult<i32> {
         self.call(py, move |cluster| cluster.leader(&topic, partition)).map(|node| node.0)
     }
 
-    /// The ids of the other replicas' nodes.
+    /// Returns the node IDs of a partition's followers.
     fn followers(&self, py: Python<'_>, topic: String, partition: i32) -> PyResult<Vec<i32>> {
         let nodes = self.call(py, move |cluster| cluster.followers(&topic, partition))?;
         Ok(nodes.into_iter().map(|node| node.0).collect())
     }
 
-    /// The node that leads the metadata group; waits for one, bounded.
+    /// Returns the node ID of the controller, the leader of the metadata group. Waits up to a timeout for one
+    /// to be elected.
     fn controller(&self, py: Python<'_>) -> PyResult<i32> {
         self.call(py, chronik_node::Cluster::controller).map(|node| node.0)
     }
 
-    /// The node that is most likely to answer for the whole cluster; does not wait.
+    /// Returns the best node for a cluster-wide request: the controller if it is running and not frozen,
+    /// otherwise the first node that is. Does not wait.
     fn preferred_node(&self, py: Python<'_>) -> PyResult<i32> {
         self.call_inline(py, chronik_node::Cluster::preferred_node).map(|node| node.0)
     }
 
-    /// The leader of each partition of a topic, if all are known; does not wait.
+    /// Returns the leader of each partition of a topic, or `None` if the topic or any leader is unknown. Does
+    /// not wait.
     fn known_leaders(&self, py: Python<'_>, topic: &str) -> PyResult<Option<Vec<i32>>> {
         let leaders = self.call_inline(py, |cluster| Ok(cluster.known_leaders(topic)))?;
         Ok(leaders.map(|leaders| leaders.into_iter().map(|node| node.0).collect()))
     }
 
-    /// The broker clock, in milliseconds since the Unix epoch.
+    /// Returns the broker clock, in milliseconds since the Unix epoch.
     fn broker_time_ms(&self, py: Python<'_>) -> PyResult<i64> {
         self.call_inline(py, |cluster| Ok(cluster.broker_time_ms()))
     }
 
-    /// Starts to execute a request frame, without its length prefix, at a node.
+    /// Submits a request frame, without its length prefix, to a node in process. Does not wait for the
+    /// response.
     fn send_request(&self, py: Python<'_>, node: i32, frame: &[u8]) -> PyResult<PendingResponse> {
         // Copied, because the log keeps parts of the frame, and a shard must not own Python objects.
         let frame = Bytes::copy_from_slice(frame);
@@ -298,14 +307,14 @@ impl Cluster {
         Ok(PendingResponse::new(self.owner, pending))
     }
 
-    /// Starts a wait that ends when a node knows the topic, or after `limit_ms`.
+    /// Returns a pending response that completes when any node knows the topic, or after `limit_ms`.
     fn watch_for_topic(&self, py: Python<'_>, topic: String, limit_ms: u64) -> PyResult<PendingResponse> {
         let limit = Duration::from_millis(limit_ms);
         let pending = self.call_inline(py, |cluster| Ok(cluster.watch_for_topic(topic, limit)))?;
         Ok(PendingResponse::new(self.owner, pending))
     }
 
-    /// Creates a topic; returns when every node knows every leader.
+    /// Creates a topic. Returns when every node knows the leader of every partition.
     #[pyo3(signature = (name, partitions, replication_factor, config))]
     fn create_topic(
         &self,
@@ -320,12 +329,12 @@ impl Cluster {
         })
     }
 
-    /// Deletes a topic; returns when no node shows it.
+    /// Deletes a topic. Returns when no node lists it any more.
     fn delete_topic(&self, py: Python<'_>, name: String) -> PyResult<()> {
         self.call(py, move |cluster| cluster.delete_topic(&name))
     }
 
-    /// Gives a user a password, or takes the user away.
+    /// Sets the password of a user, or deletes the user if `password` is `None`.
     fn set_password(&self, py: Python<'_>, user: String, password: Option<String>) -> PyResult<()> {
         self.call(py, move |cluster| cluster.set_password(&user, password.as_deref()))
     }
@@ -342,62 +351,64 @@ impl Cluster {
         self.call(py, move |cluster| cluster.remove_acls(&entries))
     }
 
-    /// What the nodes show to clients from now on.
+    /// Replaces the certificate that the nodes present to clients. `kind` is `expired`, `wrong-host` or
+    /// `revoked`; any other value selects a valid certificate.
     fn use_certificate(&self, py: Python<'_>, kind: &str) -> PyResult<()> {
         let flaw = parse_certificate_flaw(kind);
         self.call(py, move |cluster| cluster.replace_node_certificate(flaw))
     }
 
-    /// The authority's certificate, in PEM.
+    /// Returns the certificate of the certificate authority (CA), in PEM format.
     fn trusted_certificate(&self, py: Python<'_>) -> PyResult<String> {
         self.call_inline(py, chronik_node::Cluster::ca_certificate)
     }
 
-    /// The authority's revocation list, in PEM.
+    /// Returns the CA's certificate revocation list, in PEM format.
     fn revocation_list(&self, py: Python<'_>) -> PyResult<String> {
         self.call_inline(py, chronik_node::Cluster::revocation_list)
     }
 
-    /// A certificate for a client, and its key, in PEM.
+    /// Issues a client certificate for `user`. `kind` has the same meaning as in `use_certificate`.
     fn client_certificate(&self, py: Python<'_>, user: &str, kind: &str) -> PyResult<CertifiedKey> {
         let certified =
             self.call_inline(py, |cluster| cluster.client_certificate(user, parse_certificate_flaw(kind)))?;
         Ok(CertifiedKey { certificate: certified.certificate, key: certified.key })
     }
 
-    /// A token by which a client is `user`.
+    /// Issues an OAUTHBEARER token for `user`. A negative lifetime produces an expired token.
     fn token(&self, py: Python<'_>, user: &str, lifetime_ms: i64) -> PyResult<String> {
         self.call_inline(py, |cluster| cluster.token(user, lifetime_ms))
     }
 
-    /// Lets the timeline begin now. Holds the interpreter, so that the caller's clock can be read at the same moment.
+    /// Starts the timeline at the current time. Keeps the GIL, so that the caller can read its own clock at
+    /// the same moment.
     fn begin_timeline(&self, py: Python<'_>) -> PyResult<()> {
         self.engine(py)?.begin_timeline();
         Ok(())
     }
 
-    /// What the timeline holds, as lines of JSON.
+    /// Returns the timeline's events as JSON lines, or `None` if the cluster records no timeline.
     fn timeline_events(&self, py: Python<'_>) -> PyResult<Option<String>> {
         self.call(py, |cluster| Ok(cluster.timeline_events()))
     }
 
-    /// Takes the state of all nodes.
+    /// Takes a snapshot of the state of all nodes.
     fn snapshot(&self, py: Python<'_>) -> PyResult<Snapshot> {
         self.call(py, chronik_node::Cluster::snapshot).map(Snapshot)
     }
 
-    /// Puts a state back that this cluster had.
+    /// Restores a snapshot of this cluster.
     fn restore(&self, py: Python<'_>, snapshot: &Snapshot) -> PyResult<()> {
         let snapshot = Arc::clone(&snapshot.0);
         self.call(py, move |cluster| cluster.restore(&snapshot))
     }
 
-    /// Puts the state back that the cluster had when it had started.
+    /// Restores the state that the cluster had immediately after startup.
     fn reset(&self, py: Python<'_>) -> PyResult<()> {
         self.call(py, chronik_node::Cluster::reset)
     }
 
-    /// The id of the node that coordinates a group.
+    /// Returns the node ID of a group's coordinator.
     fn coordinator(&self, py: Python<'_>, group: String) -> PyResult<i32> {
         self.call(py, move |cluster| cluster.coordinator(&group)).map(|node| node.0)
     }
@@ -438,12 +449,13 @@ impl Cluster {
         self.call(py, move |cluster| cluster.advance(by_ms))
     }
 
-    /// Intercepts requests of clients from now on.
+    /// Starts to intercept the client requests that match `options`.
     fn intercept(&self, py: Python<'_>, options: InterceptOptions) -> PyResult<Interception> {
         self.call_inline(py, |cluster| cluster.intercept(&options.into())).map(Interception)
     }
 
-    /// Closes a connection whenever this client, or any client, sends a request on it.
+    /// Closes a connection whenever the given client, or any client if `client_id` is `None`, sends a request
+    /// on it.
     fn block_client(&self, py: Python<'_>, client_id: Option<String>) -> PyResult<Interception> {
         self.call_inline(py, |cluster| cluster.block_client(client_id)).map(Interception)
     }
@@ -453,7 +465,7 @@ impl Cluster {
         self.call_inline_if_idle(py, move |cluster| cluster.disconnect(client_id))
     }
 
-    /// The ids of the clients that have connected.
+    /// Returns the IDs of the clients that have connected since startup or the last reset.
     fn client_ids(&self, py: Python<'_>) -> PyResult<Vec<String>> {
         self.call_inline(py, |cluster| Ok(cluster.client_ids()))
     }
@@ -463,7 +475,7 @@ impl Cluster {
         self.call(py, move |cluster| cluster.transfer_leader(&topic, partition, NodeId(to)))
     }
 
-    /// Cuts the link between two nodes, or only from a to b.
+    /// Cuts the link between two nodes, or only the direction from `a` to `b` if `one_way` is set.
     fn cut(&self, py: Python<'_>, a: i32, b: i32, one_way: bool) -> PyResult<()> {
         self.call(py, move |cluster| cluster.cut(NodeId(a), NodeId(b), one_way))
     }
@@ -473,33 +485,33 @@ impl Cluster {
         self.call(py, move |cluster| cluster.isolate(NodeId(node)))
     }
 
-    /// Delays what passes between two nodes.
+    /// Delays the messages between two nodes by `ms` milliseconds in each direction.
     fn delay(&self, py: Python<'_>, a: i32, b: i32, ms: u64) -> PyResult<()> {
         self.call(py, move |cluster| cluster.delay(NodeId(a), NodeId(b), ms))
     }
 
-    /// Loses a share of the messages between two nodes.
+    /// Drops each message between two nodes with probability `ratio`.
     fn drop_ratio(&self, py: Python<'_>, a: i32, b: i32, ratio: f64) -> PyResult<()> {
         self.call(py, move |cluster| cluster.drop_ratio(NodeId(a), NodeId(b), ratio))
     }
 
-    /// Heals all links.
+    /// Removes the faults from all links.
     fn recover(&self, py: Python<'_>) -> PyResult<()> {
         self.call(py, chronik_node::Cluster::recover)
     }
 
-    /// All nodes lose their unsynced bytes and start again.
+    /// Simulates a power failure: all nodes lose their unsynced bytes and restart.
     fn power_cut(&self, py: Python<'_>) -> PyResult<()> {
         self.call(py, chronik_node::Cluster::power_cut)
     }
 
-    /// A new node joins; its id.
+    /// Adds a node to the cluster and returns its ID.
     fn add_node(&self, py: Python<'_>, rack: Option<String>, port: Option<u16>) -> PyResult<i32> {
         let new_node = NewNode { rack, port };
         self.call(py, move |cluster| cluster.add_node(&new_node)).map(|node| node.0)
     }
 
-    /// A node leaves for good, its replicas first. Returns warnings.
+    /// Moves a node's replicas to the other nodes and then removes the node permanently. Returns warnings.
     fn remove_node(&self, py: Python<'_>, node: i32) -> PyResult<Vec<String>> {
         self.call(py, move |cluster| cluster.remove_node(NodeId(node)))
     }
@@ -509,12 +521,13 @@ impl Cluster {
         self.call(py, move |cluster| cluster.cancel_removal(NodeId(node)))
     }
 
-    /// The disk a node runs on takes the place of the one it lost. Returns a warning about lost partitions.
+    /// Admits a node's new disk as the replacement for the disk that it lost. Returns a warning if partitions
+    /// were lost.
     fn readmit(&self, py: Python<'_>, node: i32) -> PyResult<Option<String>> {
         self.call(py, move |cluster| cluster.readmit(NodeId(node)))
     }
 
-    /// Stops a node as `kill -9` would, unsynced bytes kept by the system.
+    /// Stops a node as `kill -9` would. Unsynced bytes survive, as they would in the OS page cache.
     fn kill(&self, py: Python<'_>, node: i32) -> PyResult<()> {
         self.call(py, move |cluster| cluster.kill(NodeId(node)))
     }
@@ -529,12 +542,12 @@ impl Cluster {
         self.call(py, move |cluster| cluster.crash(NodeId(node), unsynced))
     }
 
-    /// Takes a node's disk away, and stops the node if it runs.
+    /// Erases a node's disk. Stops the node first if it is running.
     fn wipe(&self, py: Python<'_>, node: i32) -> PyResult<()> {
         self.call(py, move |cluster| cluster.wipe(NodeId(node)))
     }
 
-    /// Starts a stopped node again on its address.
+    /// Restarts a stopped node on the same address.
     fn restart(&self, py: Python<'_>, node: i32) -> PyResult<()> {
         self.call(py, move |cluster| cluster.restart(NodeId(node)))
     }
@@ -544,12 +557,12 @@ impl Cluster {
         self.call(py, move |cluster| cluster.freeze(NodeId(node)))
     }
 
-    /// Lets a frozen node go on.
+    /// Resumes a frozen node.
     fn thaw(&self, py: Python<'_>, node: i32) -> PyResult<()> {
         self.call(py, move |cluster| cluster.thaw(NodeId(node)))
     }
 
-    /// The node's counters.
+    /// Returns the node's counters by name.
     fn node_stats(&self, py: Python<'_>, node: i32) -> PyResult<BTreeMap<String, u64>> {
         self.call_inline(py, |cluster| cluster.node_stats(NodeId(node)))
     }

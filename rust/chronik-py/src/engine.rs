@@ -1,5 +1,7 @@
-//! A cluster and the calls under way in it. What a signal interrupts goes on without its caller, to its end: so a
-//! cluster is never half started, half stopped or half changed, and whoever comes next lets it end first.
+//! Runs calls from Python against a cluster and tracks the calls that are in flight.
+//!
+//! A call that a signal interrupts still runs to completion, so the cluster is never left half started, half
+//! stopped or half changed. The next call waits for it first; see `calls`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,14 +14,15 @@ use pyo3::prelude::*;
 use crate::calls::{CallTracker, lifecycle_calls};
 use crate::gil;
 
-/// How long a call lets older ones end first that nobody waits for any more. Most take milliseconds; one that hangs
-/// must not keep the call waiting that would help it.
+/// How long a call waits for older abandoned calls. Most calls take milliseconds, and a hung call must not
+/// delay the call that would unblock it for long.
 const ABANDONED_CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a start lets clusters end that nobody waits for any more, and that may have its ports and files.
+/// How long a start waits for the abandoned starts and stops of other clusters, which may still hold its
+/// ports and files.
 const ABANDONED_LIFECYCLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A running cluster.
+/// A running cluster and its calls in flight.
 pub(crate) struct Engine {
     cluster: Cluster,
     calls: Arc<CallTracker>,
@@ -27,13 +30,14 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// Starts a cluster. One whose start is interrupted ends as soon as it has started.
+    /// Starts a cluster. If the call is interrupted, the cluster is stopped as soon as it has started.
     pub(crate) fn start(py: Python<'_>, options: ClusterOptions) -> PyResult<Arc<Engine>> {
         let call = lifecycle_calls().begin();
         let call_id = call.id();
         let started = gil::run_on_worker(py, move || {
             call.wait_for_abandoned(ABANDONED_LIFECYCLE_TIMEOUT);
-            // Together: where nobody takes the cluster any more the call ends after it.
+            // Return the call after the cluster in one tuple. If the caller is gone, the tuple is dropped in
+            // order, so the call finishes only after the cluster has stopped.
             Cluster::start(options).map(|cluster| (cluster, call))
         });
         lifecycle_calls().abandon(call_id);
@@ -41,7 +45,7 @@ impl Engine {
         Ok(Arc::new(Engine { cluster, calls: Arc::default(), is_stopping: AtomicBool::new(false) }))
     }
 
-    /// Stops the cluster; twice is fine.
+    /// Stops the cluster. Idempotent.
     pub(crate) fn stop(self: &Arc<Self>, py: Python<'_>) -> PyResult<()> {
         self.is_stopping.store(true, Ordering::Relaxed);
         let engine = Arc::clone(self);
@@ -55,7 +59,7 @@ impl Engine {
         stopped
     }
 
-    /// Stops the cluster on a thread that nobody waits for, unless it is stopped already.
+    /// Stops the cluster on a detached thread, unless a stop has already begun.
     pub(crate) fn stop_in_background(self: &Arc<Self>) {
         if self.is_stopping.swap(true, Ordering::Relaxed) {
             return;
@@ -65,16 +69,17 @@ impl Engine {
         lifecycle_calls().abandon(call.id());
         let stop = move || {
             let _call = call;
-            // Nobody is left to hear of a failure; the nodes have logged it.
+            // There is no caller to report an error to, and the nodes have logged it.
             let _ = engine.stop_blocking();
         };
-        // Without a thread the cluster ends where its last handle is dropped.
+        // If the thread cannot be spawned, the cluster stops when its last handle is dropped.
         let _ = Builder::new().name("chronik-end".to_owned()).spawn(stop);
     }
 
     fn stop_blocking(&self) -> Result<(), ClusterError> {
         let first_result = self.cluster.stop();
-        // Calls under way fail now that the nodes are gone, but one of them may have bound a port again meanwhile.
+        // Calls in flight fail now that the nodes have stopped, but one of them may have bound a port again.
+        // Wait for them, then stop the cluster a second time.
         self.calls.begin().wait_for_all_older(ABANDONED_CALL_TIMEOUT);
         first_result.and(self.cluster.stop())
     }
@@ -83,7 +88,8 @@ impl Engine {
         self.cluster.restart_timeline();
     }
 
-    /// A call that may wait.
+    /// Runs a blocking operation on a worker thread, after waiting for older abandoned calls. A signal can
+    /// interrupt the wait for the result.
     pub(crate) fn call<T: Send + 'static>(
         self: &Arc<Self>,
         py: Python<'_>,
@@ -100,7 +106,8 @@ impl Engine {
         outcome
     }
 
-    /// A call that waits for nothing but the end of others: without any it needs no thread.
+    /// Runs a short operation that must see the effects of abandoned calls. If no call is in flight, it runs
+    /// on the calling thread, which saves a thread spawn.
     pub(crate) fn call_inline_if_idle<T: Send + 'static>(
         self: &Arc<Self>,
         py: Python<'_>,
@@ -109,7 +116,7 @@ impl Engine {
         if self.calls.is_idle() { self.call_inline(py, work) } else { self.call(py, work) }
     }
 
-    /// A call that waits for nothing.
+    /// Runs a non-blocking operation on the calling thread, without waiting for other calls.
     pub(crate) fn call_inline<T: Send>(
         &self,
         py: Python<'_>,

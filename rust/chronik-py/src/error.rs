@@ -1,7 +1,7 @@
-//! The only place where failures become Python exceptions.
+//! Converts Rust errors to Python exceptions. All conversions go through this module.
 //!
-//! The classes are defined in Python (`chronik/errors.py`), because they derive from `ChronikError` and from a built-in
-//! class at once; here each kind of failure is given its class.
+//! The exception classes are defined in Python (`chronik/errors.py`), because they derive from both
+//! `ChronikError` and a built-in exception. This module maps each error to its class.
 
 use chronik_node::{ClusterError, NodeError};
 use pyo3::prelude::*;
@@ -10,22 +10,22 @@ use pyo3::types::PyType;
 /// Why a call from Python failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BindingError {
-    /// The cluster refused or could not.
+    /// The cluster rejected the operation or could not complete it.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     /// A node did not respond to an in-process request.
     #[error(transparent)]
     NoResponse(#[from] chronik_node::NoResponse),
-    /// A history is not one.
+    /// A client history cannot be parsed.
     #[error("invalid history: {0}")]
     History(#[from] chronik_history::ReadError),
-    /// A batch cannot be written.
+    /// A record batch cannot be encoded.
     #[error("cannot encode the batch: {0}")]
     Build(#[from] chronik_wire::batch::BuildError),
-    /// Bytes are no batch, or a damaged one.
+    /// A record batch is malformed or corrupt.
     #[error("cannot decode the records: {0}")]
     Batch(#[from] chronik_wire::batch::BatchError),
-    /// No such request, version or field, or a value that does not fit.
+    /// A request has an unknown API, version or field, or an invalid value.
     #[error("{0}")]
     Request(String),
     /// A field of a request has a value of the wrong type.
@@ -34,30 +34,30 @@ pub(crate) enum BindingError {
     /// A request that is too long for its own length fields.
     #[error("cannot encode the request: {0}")]
     Encode(#[from] chronik_wire::codec::EncodeError),
-    /// Bytes are not the answer they should be.
+    /// A response cannot be decoded.
     #[error("cannot decode the response: {0}")]
     Decode(#[from] chronik_wire::codec::DecodeError),
-    /// What Python itself raised.
+    /// An exception raised by Python, which is passed through unchanged.
     #[error(transparent)]
     Python(#[from] PyErr),
-    /// Used in the child of a fork.
+    /// The cluster was used in the child of a `fork`.
     #[error(
         "this cluster was started by process {owner} and cannot be used in its child {child}: threads do not survive \
          fork(); start a cluster in the child, or pass only cluster.bootstrap_servers to it"
     )]
     Forked {
-        /// The process that started it.
+        /// The ID of the process that started the cluster.
         owner: u32,
-        /// The process that called.
+        /// The ID of the process that made the call.
         child: u32,
     },
-    /// A broken invariant.
+    /// A panic or another violated invariant.
     #[error("internal error in chronik: {0}; please report this bug")]
     Panicked(String),
 }
 
 impl BindingError {
-    /// The name of its class in `chronik.errors`.
+    /// Returns the name of the exception class in `chronik.errors`.
     fn exception_class_name(&self) -> &'static str {
         match self {
             BindingError::Cluster(error) => cluster_error_class_name(error),
@@ -118,11 +118,11 @@ impl From<BindingError> for PyErr {
     }
 }
 
-/// The Python exception for a failure.
+/// Converts an error to the corresponding Python exception.
 pub(crate) fn to_py_err(py: Python<'_>, failure: BindingError) -> PyErr {
     let class = match import_exception_class(py, failure.exception_class_name()) {
         Ok(class) => class,
-        // The package is broken; its import error says more than ours would.
+        // The installed package is broken, and the import error is more useful than the original error.
         Err(error) => return error,
     };
     let text = failure.to_string();

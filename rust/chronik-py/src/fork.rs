@@ -1,8 +1,10 @@
-//! `fork`: the child closes its copies of what belongs to the clusters of its parent, and can start one of its own.
+//! Handles `fork`: the child closes its copies of the descriptors of its parent's clusters, and can start its
+//! own cluster.
 //!
-//! Its copies would keep ports and folders taken for as long as it lives. Python tells of a fork
-//! (`chronik/_cluster/lifetime.py`), but runs the hooks of others as well around it; so the locks that a child needs are held
-//! by hooks of the system's.
+//! Otherwise the inherited descriptors would keep ports bound and data directories locked for as long as the
+//! child lives. Python's fork hook (`chronik/_cluster/lifetime.py`) triggers the cleanup. The locks that the
+//! child needs are taken in `pthread_atfork` handlers instead, because Python also runs the hooks of other
+//! libraries around the fork, and those must not run while the locks are held.
 
 #![expect(unsafe_code, reason = "raw file descriptors and `pthread_atfork` handlers")]
 
@@ -24,13 +26,15 @@ thread_local! {
     static FORK_LOCKS: RefCell<Option<(ForkGuard, LogReceiverGuard, CallTrackerGuard<'static>)>> = const { RefCell::new(None) };
 }
 
-/// Prepares for forks; to be called before the first cluster starts.
+/// Installs the `fork` handlers. Must be called before the first cluster starts.
 #[pyfunction]
 pub(crate) fn expect_forks() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
-        // SAFETY: the functions live as long as the process, and do no more than take and release locks.
-        // It fails for want of memory only; then a child may have to wait for a lock that nobody releases.
+        // SAFETY: the handlers live as long as the process, and they only acquire and release locks.
+        //
+        // The call fails only when memory is exhausted. A child may then inherit a lock that is never
+        // released.
         let _ = unsafe {
             libc::pthread_atfork(Some(lock_before_fork), Some(unlock_after_fork), Some(unlock_after_fork))
         };
@@ -38,7 +42,7 @@ pub(crate) fn expect_forks() {
 }
 
 extern "C" fn lock_before_fork() {
-    // A thread about to end has no place for them any more, and forks all the same.
+    // An exiting thread may have destroyed its thread-local storage already. It then forks without the locks.
     let _ = FORK_LOCKS.try_with(|locks| {
         locks.replace(Some((lock_for_fork(), logs::lock_receiver_for_fork(), lifecycle_calls().lock())))
     });
@@ -48,11 +52,13 @@ extern "C" fn unlock_after_fork() {
     let _ = FORK_LOCKS.try_with(RefCell::take);
 }
 
-/// For the child of a fork: closes what belongs to the clusters of its parent.
+/// Closes the descriptors of the parent's clusters, and forgets their calls and log queue. Called in the
+/// child of a `fork`.
 #[pyfunction]
 pub(crate) fn forget_parent() {
     lifecycle_calls().lock().clear();
-    // As the other end of the queue (`take_claims`).
+    // Leak the receiver, as `take_claims` leaks the sender: the channel has internal locks that another
+    // thread may have held during the fork.
     std::mem::forget(logs::lock_receiver_for_fork().take());
     let claims = take_claims();
     if !claims.is_empty() {
@@ -60,24 +66,26 @@ pub(crate) fn forget_parent() {
     }
 }
 
-/// Where the system lists the descriptors of this process.
+/// The directory that lists the open file descriptors of this process.
 const FD_DIRECTORY: &str = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
 
 fn close_claimed(claims: &Claims) {
-    // Without the list the child keeps what it has, as any program does that forks.
+    // If the descriptors cannot be listed, the child keeps them, as the child of any other program does.
     let Ok(entries) = std::fs::read_dir(FD_DIRECTORY) else { return };
     let fds = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<RawFd>().ok());
     for fd in fds.collect::<Vec<_>>() {
         if is_claimed(fd, claims) {
-            // SAFETY: what owns it in the parent lives on threads that this process does not have, and the handles of
-            // clusters are never dropped here (`Cluster`).
+            // SAFETY: the descriptor's owner lives on a thread that exists only in the parent, and the child
+            // never drops the parent's clusters (see the `Drop` implementation of `Cluster`), so nothing else
+            // uses or closes the descriptor.
             drop(unsafe { OwnedFd::from_raw_fd(fd) });
         }
     }
 }
 
 fn is_claimed(fd: RawFd, claims: &Claims) -> bool {
-    // SAFETY: it is used for questions only, which the system refuses if the list itself was the descriptor.
+    // SAFETY: the descriptor is only queried. If it belonged to the directory listing, which is closed by
+    // now, the queries fail.
     let descriptor = unsafe { BorrowedFd::borrow_raw(fd) };
     if let Ok(kind) = socket_type(descriptor) {
         let local = getsockname(descriptor).ok().and_then(|address| SocketAddr::try_from(address).ok());

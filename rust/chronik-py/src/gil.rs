@@ -1,8 +1,9 @@
-//! Leaving the interpreter for a call: every call that takes its time goes through here.
+//! Runs Rust code for Python without holding the global interpreter lock (GIL).
 //!
-//! The work has a thread of its own. The caller's waits for it without the interpreter, and looks for signals
-//! meanwhile: Python runs their handlers on its main thread only, and Ctrl-C must not wait for a cluster. Holding the
-//! interpreter instead would deadlock with the thread that hands log lines to Python. A panic turns into an error.
+//! Blocking work runs on a worker thread. The calling thread releases the GIL, waits for the result and polls
+//! for signals, because Python runs signal handlers only on its main thread and Ctrl-C must not have to wait
+//! for the cluster. Holding the GIL instead would deadlock with the thread that forwards log lines to Python.
+//! A panic is converted to an error.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,27 +16,28 @@ use pyo3::prelude::*;
 
 use crate::error::{self, BindingError};
 
-/// How soon a waiting call hears a signal. People notice a tenth of a second.
+/// How often a waiting call checks for signals. This is well below the 100 ms delay that users notice.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The process that started something whose threads a fork does not copy.
+/// The process that created an object with background threads. The object is unusable in the child of a
+/// `fork`, which does not inherit the threads.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OwnerProcess {
     process_id: u32,
 }
 
 impl OwnerProcess {
-    /// The process that runs now.
+    /// Returns the current process.
     pub(crate) fn current() -> OwnerProcess {
         OwnerProcess { process_id: std::process::id() }
     }
 
-    /// True in the process that made it, false in a child made by `fork`.
+    /// Whether the owner is the current process. False in the child of a `fork`.
     pub(crate) fn is_current(self) -> bool {
         self.process_id == std::process::id()
     }
 
-    /// An error in a child made by `fork`.
+    /// Returns an error if called in the child of a `fork`.
     pub(crate) fn check(self) -> Result<(), BindingError> {
         if self.is_current() {
             return Ok(());
@@ -44,16 +46,17 @@ impl OwnerProcess {
     }
 }
 
-/// Runs `work` without the interpreter. A panic inside becomes `BindingError::Panicked`.
+/// Runs `work` on a worker thread and waits for it with the GIL released. A panic becomes
+/// `BindingError::Panicked`.
 ///
-/// When a signal handler raises, as that of Ctrl-C does, its exception is returned at once. The work goes on to its end
-/// nevertheless, and what it returns is dropped there.
+/// If a signal handler raises an exception, as the one for Ctrl-C does, that exception is returned
+/// immediately. The work still runs to completion, and the worker thread drops its result.
 pub(crate) fn run_on_worker<T: Send + 'static, E: Into<BindingError>>(
     py: Python<'_>,
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> PyResult<T> {
     let (sender, outcome) = sync_channel(1);
-    // Nobody takes the outcome of an interrupted call.
+    // The send fails if the call was interrupted and the receiver is gone.
     let run = move || drop(sender.send(catch_panic(work)));
     let worker = Builder::new().name("chronik-call".to_owned()).spawn(run);
     let worker = worker.map_err(|source| {
@@ -61,14 +64,15 @@ pub(crate) fn run_on_worker<T: Send + 'static, E: Into<BindingError>>(
     })?;
     let outcome = py.detach(move || {
         let outcome = wait_for_result(&outcome)?;
-        // Whoever counts threads after a call finds none of ours.
+        // Join the worker, so that a caller that counts threads after the call does not see it.
         let _ = worker.join();
         Ok::<_, PyErr>(outcome)
     })?;
     outcome.map_err(|failure| error::to_py_err(py, failure))
 }
 
-/// Runs `work`, which waits for nothing, on this thread and without the interpreter.
+/// Runs `work` on the calling thread with the GIL released. Python's signal handlers do not run until it
+/// returns.
 pub(crate) fn run_inline<T: Send, E: Into<BindingError>>(
     py: Python<'_>,
     work: impl FnOnce() -> Result<T, E> + Send,
@@ -83,12 +87,13 @@ fn catch_panic<T, E: Into<BindingError>>(work: impl FnOnce() -> Result<T, E>) ->
     }
 }
 
-/// `Err` is what a signal handler raised meanwhile.
+/// Waits for the worker's result and polls for signals. The outer `Err` is an exception raised by a signal
+/// handler.
 fn wait_for_result<T>(receiver: &Receiver<Result<T, BindingError>>) -> PyResult<Result<T, BindingError>> {
     loop {
         match receiver.recv_timeout(SIGNAL_POLL_INTERVAL) {
             Ok(result) => return Ok(result),
-            // An interpreter that is about to end has no handlers any more.
+            // Attaching fails while the interpreter shuts down. There are no signal handlers to run then.
             Err(RecvTimeoutError::Timeout) => {
                 Python::try_attach(|py| py.check_signals()).unwrap_or(Ok(()))?;
             }

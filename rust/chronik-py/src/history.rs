@@ -1,4 +1,4 @@
-//! The checker of histories for Python: JSON lines in, a `CheckResult` out.
+//! Exposes the consistency checker and the timeline renderer of `chronik-history` to Python.
 
 use std::collections::BTreeMap;
 
@@ -26,14 +26,15 @@ impl From<CheckReport> for CheckResult {
     }
 }
 
-/// Judges a history of JSON lines. Other Python threads run meanwhile.
+/// Checks the consistency of a client history in JSON lines format. Releases the GIL while it runs.
 #[pyfunction]
 pub(crate) fn check_history(py: Python<'_>, lines: PyBackedBytes) -> PyResult<CheckResult> {
     gil::run_on_worker(py, move || Ok::<_, BindingError>(CheckResult::from(check(&History::read(&*lines)?))))
 }
 
-/// The page of a timeline, from its events and from histories, each with the time of its clock at which the timeline
-/// began.
+/// Renders a timeline as an HTML page from the cluster's events and from client histories.
+///
+/// Each history is paired with the start time of the timeline on that history's own clock, in nanoseconds.
 #[pyfunction]
 pub(crate) fn timeline_page(
     py: Python<'_>,

@@ -1,4 +1,5 @@
-//! `PendingResponse`: a Kafka request that the test has sent to one of its nodes without a socket.
+//! `PendingResponse`, the handle of a Kafka request that a test has sent to a node in process, without a
+//! socket.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::gil::OwnerProcess;
 #[pyclass(frozen, module = "chronik._chronik")]
 pub(crate) struct PendingResponse {
     owner: OwnerProcess,
-    /// Taken only on drop.
+    /// `None` only during drop.
     pending: Option<chronik_node::PendingResponse>,
 }
 

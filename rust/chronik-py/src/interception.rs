@@ -1,4 +1,5 @@
-//! `Interception`: the handle of an interception, its options, and the names that they accept.
+//! The Python bindings for request interception: its options, its handle, and the API and error names that it
+//! accepts.
 
 use chronik_node::{Chance, InterceptionSpec, NodeId};
 use pyo3::prelude::*;
@@ -83,27 +84,28 @@ pub(crate) struct Interception(pub(crate) chronik_node::Interception);
 
 #[pymethods]
 impl Interception {
-    /// Kafka's name of the API that it filters by.
+    /// Returns the name of the Kafka API that the interception matches, or `None` if it matches every API.
     fn api(&self) -> Option<&'static str> {
         self.0.rule().api.map(|api| api.name())
     }
 
-    /// How many requests it has intercepted.
+    /// Returns the number of intercepted requests.
     fn count(&self) -> u64 {
         self.0.count()
     }
 
-    /// The newest requests that it has intercepted, oldest first.
+    /// Returns the most recently intercepted requests, oldest first.
     fn requests(&self) -> Vec<InterceptedRequest> {
         self.0.requests().into_iter().map(InterceptedRequest::from).collect()
     }
 
-    /// True until it is removed or has intercepted `times` requests.
+    /// Whether the interception is still active, which it is until it is removed or has intercepted `times`
+    /// requests.
     fn is_active(&self) -> bool {
         self.0.is_active()
     }
 
-    /// Removes it; idempotent.
+    /// Removes the interception. Idempotent.
     fn remove(&self) {
         self.0.remove();
     }

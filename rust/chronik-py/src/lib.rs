@@ -1,9 +1,9 @@
-//! The extension module `chronik._chronik`: a thin binding to `chronik_node::Cluster` and the checker of
-//! histories.
+//! The extension module `chronik._chronik`, a thin binding to `chronik_node::Cluster` and the consistency
+//! checker.
 //!
-//! Owns the crossing and nothing else: arguments and results change language here, the interpreter is left while a call
-//! waits, errors become the classes of `chronik.errors`, and no panic passes. What users touch is written in Python
-//! (`python/chronik`), checks of arguments included. Importing does no work.
+//! This crate only converts arguments and results, releases the GIL while a call waits, maps errors to the
+//! classes of `chronik.errors`, and catches panics. The public API, including argument validation, is written
+//! in Python (`python/chronik`). Importing the module has no side effects.
 
 mod batch;
 mod calls;
@@ -23,7 +23,7 @@ mod snapshot;
 
 use pyo3::prelude::*;
 
-/// The module Python imports.
+/// The native part of the `chronik` package.
 #[pymodule]
 fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add("__version__", env!("CARGO_PKG_VERSION"))?;

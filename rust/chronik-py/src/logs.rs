@@ -1,7 +1,8 @@
-//! The feed of log lines to Python: one queue per process, taken from by one Python thread.
+//! Forwards log lines to Python through one queue per process, which a single Python thread drains.
 //!
-//! The nodes fill the queue without waiting; its bound is `chronik_node`'s. Python owns the thread
-//! (`chronik/_cluster/logs.py`), so that nothing of ours calls into the interpreter while it ends.
+//! The nodes add lines without blocking, and `chronik_node` bounds the queue. The draining thread belongs to
+//! Python (`chronik/_cluster/logs.py`), so that no Rust thread calls into the interpreter while it shuts
+//! down.
 
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,7 +11,7 @@ use std::time::Duration;
 use chronik_node::LogLine;
 use pyo3::prelude::*;
 
-/// Lines handed to Python at once at most.
+/// The maximum number of lines that one call of `next_log_lines` returns.
 const LINES_PER_CALL_MAX: usize = 256;
 
 /// A log line and its origin.
@@ -41,7 +42,7 @@ impl From<LogLine> for LogRecord {
 /// Not a `parking_lot` mutex: the child of a `fork` uses it (see `chronik_node::fork`).
 static LOG_RECEIVER: Mutex<Option<Receiver<LogLine>>> = Mutex::new(None);
 
-/// From here on log lines of all nodes of the process queue for `next_log_lines`, within a bound.
+/// Starts to queue the log lines of all nodes in this process for `next_log_lines`. The queue is bounded.
 #[pyfunction]
 pub(crate) fn subscribe_logs(py: Python<'_>) {
     py.detach(|| {
@@ -50,21 +51,23 @@ pub(crate) fn subscribe_logs(py: Python<'_>) {
     });
 }
 
-/// Ends the queue; `next_log_lines` returns None once it is empty.
+/// Closes the queue. `next_log_lines` returns `None` once the queue is empty.
 #[pyfunction]
 pub(crate) fn unsubscribe_logs(py: Python<'_>) {
     py.detach(chronik_node::unsubscribe_logs);
 }
 
-/// Lines that found the queue full.
+/// Returns the number of log lines that were dropped because the queue was full.
 #[pyfunction]
 pub(crate) fn log_lines_dropped() -> u64 {
     chronik_node::log_lines_dropped()
 }
 
-/// Queued lines, oldest first; empty at the timeout, None at the end of the queue.
+/// Returns queued log lines, oldest first. Returns an empty list on timeout, and `None` if the queue is
+/// closed and empty.
 ///
-/// The receiver leaves its slot while one waits: a lock held for that long would stay locked in the child of a fork.
+/// The receiver is taken out of its mutex during the wait, so that a `fork` never finds the mutex locked for
+/// that long.
 #[pyfunction]
 pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogRecord>> {
     py.detach(|| {
@@ -82,10 +85,10 @@ pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogR
     })
 }
 
-/// Held over a fork.
+/// A lock on the receiving end of the log queue.
 pub(crate) type LogReceiverGuard = MutexGuard<'static, Option<Receiver<LogLine>>>;
 
-/// Keeps every other thread from the queue.
+/// Locks the receiver. The forking thread holds this lock across a `fork`.
 pub(crate) fn lock_receiver_for_fork() -> LogReceiverGuard {
     lock_receiver()
 }

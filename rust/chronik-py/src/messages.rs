@@ -1,6 +1,8 @@
-//! Requests and answers for the small client of `chronik.testing`, as dictionaries with the field names of Kafka.
+//! Encodes requests and decodes responses for the Kafka client of `chronik.testing`. Python sees each message
+//! as a dictionary with Kafka's field names.
 //!
-//! Knows no message: which fields stand where is what `chronik-wire` declares for the broker.
+//! The code is not specific to any message: it follows the schemas that `chronik-wire` declares for the
+//! broker.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +22,7 @@ use crate::error::BindingError;
 
 type Value<'py> = Bound<'py, PyAny>;
 
-/// The key of a request, and what follows the client's id in its frame.
+/// Encodes a request. Returns its API key and the part of the frame that follows the client ID.
 #[pyfunction]
 pub(crate) fn encode_request(
     api: &str,
@@ -36,7 +38,7 @@ pub(crate) fn encode_request(
     Ok((api as i16, into_bytes(writer)))
 }
 
-/// The fields of an answer, from what follows the correlation id in its frame.
+/// Decodes a response into a dictionary. `body` is the part of the frame that follows the correlation ID.
 #[pyfunction]
 pub(crate) fn decode_response<'py>(
     py: Python<'py>,
@@ -54,7 +56,7 @@ pub(crate) fn decode_response<'py>(
     Ok(response)
 }
 
-/// Kafka's name of an error code, or its number where it has none.
+/// Returns Kafka's name for an error code, or the number if the code is unknown.
 #[pyfunction]
 pub(crate) fn error_name(code: i16) -> String {
     let code = ErrorCode(code);
@@ -69,8 +71,8 @@ pub(crate) struct Membership {
     assignment: Vec<(String, Vec<i32>)>,
 }
 
-/// What a consumer put into the opaque bytes of its classic group: the topics it wishes to read, and, from the
-/// assignment, the partitions it was given. Both are empty while the group has not agreed on a protocol.
+/// Decodes the subscribed topics and the assigned partitions from the opaque metadata and assignment of a
+/// classic group member. Both are empty until the group has selected a protocol.
 #[pyfunction]
 pub(crate) fn decode_membership(metadata: Bytes, assignment: Bytes) -> Result<Membership, BindingError> {
     let subscription: ConsumerProtocolSubscription = decode_as_version_0(metadata)?;
@@ -107,7 +109,7 @@ fn find_api(name: &str, version: i16) -> Result<(ApiKey, Layout), BindingError> 
     Ok((api, Layout::new(version, api.flexible_from())))
 }
 
-/// Appends a value, the default if there is none.
+/// Encodes a value, or the default of its type if `value` is `None`.
 fn write_value(
     kind: Kind,
     value: Option<&Value<'_>>,
@@ -224,7 +226,8 @@ fn write_field(
     })
 }
 
-/// Reads a value. Null is None wherever it stands: the client shows what a node answered, right or wrong.
+/// Decodes a value. A null becomes `None` even where the schema forbids it, so that the client shows exactly
+/// what the node sent.
 fn read_value<'py>(
     py: Python<'py>,
     kind: Kind,
@@ -267,7 +270,7 @@ fn read_array<'py>(
     let Some(count) = reader.read_length(layout.flexible)? else {
         return Ok(py.None().into_bound(py));
     };
-    // Refuses a count that the bytes left cannot hold.
+    // Rejects a count that is too large for the remaining bytes.
     reader.allocate_array::<()>(count, 1)?;
     let values = PyList::empty(py);
     for _ in 0..count {
@@ -303,7 +306,7 @@ fn read_fields<'py>(
     Ok(values.into_any())
 }
 
-/// The fields that a version has.
+/// Returns the fields of `schema` that exist in the layout's version.
 fn fields_in_version(schema: &Schema, layout: Layout) -> impl Iterator<Item = &'static FieldSchema> {
     schema.fields.iter().filter(move |field| field.versions.contains(&layout.version))
 }

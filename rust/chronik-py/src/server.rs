@@ -1,4 +1,4 @@
-//! `chronik-server` from Python: the console script of the wheel runs the same main function as the binary.
+//! Runs `chronik-server` from Python. The wheel's console script calls the same main function as the binary.
 
 use std::ffi::OsString;
 use std::iter::once;
@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use crate::error::BindingError;
 use crate::gil;
 
-/// Runs `chronik-server` with these arguments, the program's name left out, until it ends; the exit code.
+/// Runs `chronik-server` until it exits and returns its exit code. `args` does not include the program name.
 #[pyfunction]
 pub(crate) fn run_server(py: Python<'_>, args: Vec<String>) -> PyResult<i32> {
     let argv = once("chronik-server".to_owned()).chain(args).map(OsString::from);

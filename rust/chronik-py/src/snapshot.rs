@@ -1,4 +1,4 @@
-//! `Snapshot`, and its file.
+//! The Python class `Snapshot`, and the functions that write and read snapshot files.
 
 use std::path::PathBuf;
 use std::sync::Arc;
