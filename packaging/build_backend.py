@@ -1,7 +1,6 @@
-"""What pip builds the package with: maturin, after a look at the tools.
+"""The PEP 517 build backend. It checks that the build tools are installed, and then delegates to maturin.
 
-Compiling takes minutes, and without this look the first missing tool would be told in the middle of it, in a compiler's
-words.
+Compiling takes minutes. Without the check, a missing tool would show up halfway through, as an obscure compiler error.
 """
 
 from __future__ import annotations
@@ -39,8 +38,8 @@ _CHECK_TOOLS_SCRIPT = Path(__file__).resolve().parent.parent / ".ci" / "check-to
 
 
 def get_requires_for_build_wheel(config_settings: Mapping[str, Any] | None = None) -> list[str]:
-    """What else pip installs first; ends the build if a tool is missing. pip calls this before anything else."""
-    # Where there is no Rust at all, maturin brings one for the time of the build.
+    """Returns the extra build requirements, or exits if a build tool is missing. pip calls this hook first."""
+    # If Rust is not installed, maturin installs a temporary toolchain for the build.
     installs_rust = not os.environ.get("MATURIN_NO_INSTALL_RUST") and shutil.which("cargo") is None
     if not installs_rust and shutil.which("bash") is not None:
         result = subprocess.run(["bash", str(_CHECK_TOOLS_SCRIPT), "build"], check=False)

@@ -108,10 +108,11 @@ __all__ = [
     "__version__",
 ]
 
-# Called with every cluster that has started. Here, so that the pytest plugin can listen without loading anything.
+# Callbacks that are called with each cluster after it has started. The list is defined here so that the pytest plugin
+# can register a callback without importing the rest of the package.
 _on_start: list[Callable[[Cluster], None]] = []
 
-# Where the names are that do not come from `errors`.
+# The module that defines each lazily imported name. Names that are not listed come from `errors`.
 _MODULES = {
     "Acl": "_cluster.auth",
     "AclOperation": "_cluster.option_types",
@@ -151,7 +152,7 @@ def _import_attribute(name: str) -> object:
         return importlib.import_module(f".{name}", __name__)
     if name not in __all__:
         suggestion = ""
-        # `from . import _submodule` tries the attribute first, and must not pay for a suggestion.
+        # `from . import _submodule` looks up the attribute first. Skip the costly suggestion for such names.
         if not name.startswith("_"):
             from ._common.suggestions import did_you_mean
 
@@ -162,7 +163,7 @@ def _import_attribute(name: str) -> object:
     return value
 
 
-# A type checker that saw a module-level __getattr__ would accept every name.
+# Hidden from type checkers, which accept any attribute name of a module that has a `__getattr__`.
 if not TYPE_CHECKING:
     __getattr__ = _import_attribute
 

@@ -189,19 +189,19 @@ class Interception:
     """The handle of an interception."""
 
     def api(self) -> str | None:
-        """Kafka's name of the API that it filters by."""
+        """Returns Kafka's name of the intercepted API, or None if the interception matches every API."""
 
     def count(self) -> int:
-        """How many requests it has intercepted."""
+        """Returns the number of requests that have been intercepted."""
 
     def requests(self) -> list[InterceptedRequest]:
-        """Returns the most recent requests that it has intercepted, oldest first."""
+        """Returns the most recently intercepted requests, oldest first."""
 
     def is_active(self) -> bool:
-        """True until it is removed or has intercepted `times` requests."""
+        """Returns True until the interception is removed or has intercepted `times` requests."""
 
     def remove(self) -> None:
-        """Removes it; idempotent."""
+        """Removes the interception. Calling this again has no effect."""
 
 @final
 class PendingResponse:
@@ -212,7 +212,7 @@ def first_response(requests: list[PendingResponse], limit_ms: int) -> bytes | No
 
 @final
 class Cluster:
-    """A running cluster. Every call is bounded in time and lets other Python threads run while it waits."""
+    """A running cluster. Every call that waits has a timeout, and releases the GIL while it waits."""
 
     @staticmethod
     def start(
@@ -236,7 +236,7 @@ class Cluster:
         http: int | None,
         snapshot: Snapshot | None,
     ) -> Cluster:
-        """Starts the nodes; returns when every node's Metadata shows every node."""
+        """Starts the nodes, and returns when the metadata of every node lists all nodes."""
 
     def stop(self) -> None:
         """Stops all nodes. Does nothing if they are already stopped."""
@@ -245,19 +245,19 @@ class Cluster:
         """Stops all nodes on a detached thread, for finalizers."""
 
     def name(self) -> str:
-        """The cluster's name."""
+        """Returns the cluster's name."""
 
     def warnings(self) -> list[str]:
         """Returns warnings about settings that were accepted but have no effect."""
 
     def bootstrap_servers(self) -> str:
-        """The addresses of all nodes, comma-separated."""
+        """Returns the addresses of all nodes, separated by commas."""
 
     def http_url(self) -> str | None:
         """Returns the URL of the web UI, if it is enabled."""
 
     def node_ids(self) -> list[int]:
-        """The ids of all nodes."""
+        """Returns the IDs of all nodes."""
 
     def node(self, id: int) -> NodeInfo:
         """Returns the addresses and the current state of a node."""
@@ -266,22 +266,25 @@ class Cluster:
         """Returns the currently known leader of every partition, without waiting."""
 
     def leader(self, topic: str, partition: int) -> int:
-        """The leader's node id; waits for one, bounded."""
+        """Returns the node ID of the partition's leader. Waits, with a timeout, until there is a leader."""
 
     def followers(self, topic: str, partition: int) -> list[int]:
-        """The ids of the other replicas' nodes."""
+        """Returns the node IDs of the partition's replicas, except the leader."""
 
     def controller(self) -> int:
-        """The node that leads the metadata group; waits for one, bounded."""
+        """Returns the ID of the node that leads the metadata group. Waits, with a timeout, until there is one."""
 
     def preferred_node(self) -> int:
-        """The node that is most likely to answer for the whole cluster; does not wait."""
+        """Returns the best node for a cluster-wide request, without waiting.
+
+        This is the controller if it is running and not frozen, and otherwise the first node that is.
+        """
 
     def known_leaders(self, topic: str) -> list[int] | None:
-        """The leader of each partition of a topic, if all are known; does not wait."""
+        """Returns the leader of each partition of a topic, or None unless all are known. Does not wait."""
 
     def broker_time_ms(self) -> int:
-        """The broker clock, in milliseconds since the Unix epoch."""
+        """Returns the broker clock, in milliseconds since the Unix epoch."""
 
     def send_request(self, node: int, frame: bytes) -> PendingResponse:
         """Starts to execute a request frame, without its length prefix, at a node."""
@@ -290,10 +293,10 @@ class Cluster:
         """Starts a wait that ends when a node knows the topic, or after `limit_ms`."""
 
     def create_topic(self, name: str, partitions: int, replication_factor: int | None, config: dict[str, str]) -> None:
-        """Creates a topic; returns when every node knows every leader."""
+        """Creates a topic, and returns when every node knows the leader of each partition."""
 
     def delete_topic(self, name: str) -> None:
-        """Deletes a topic; returns when no node shows it."""
+        """Deletes a topic, and returns when it is gone from the metadata of every node."""
 
     def set_password(self, user: str, password: str | None) -> None:
         """Sets a user's password, or deletes the user if it is None."""
@@ -323,10 +326,10 @@ class Cluster:
         """Starts a new timeline."""
 
     def timeline_events(self) -> str | None:
-        """What the timeline holds, as lines of JSON; None if the cluster keeps none."""
+        """Returns the timeline's events as JSON lines, or None if the cluster does not record a timeline."""
 
     def snapshot(self) -> Snapshot:
-        """Takes the state of all nodes."""
+        """Captures the state of all nodes."""
 
     def restore(self, snapshot: Snapshot) -> None:
         """Restores a snapshot of this cluster."""
@@ -338,7 +341,7 @@ class Cluster:
         """Advances the broker clock and waits until the cluster reflects the new time."""
 
     def coordinator(self, group: str) -> int:
-        """The id of the node that coordinates a group."""
+        """Returns the ID of the node that coordinates a group."""
 
     def rebalance(self, group: str) -> None:
         """Starts a rebalance of a consumer group."""
@@ -365,7 +368,7 @@ class Cluster:
         """Closes the connections of one client or of all, and returns their number."""
 
     def client_ids(self) -> list[str]:
-        """The ids of the clients that have connected."""
+        """Returns the IDs of the clients that have connected."""
 
     def transfer_leader(self, topic: str, partition: int, to: int) -> None:
         """Moves leadership and waits until it is confirmed."""
@@ -386,7 +389,7 @@ class Cluster:
         """Heals all links."""
 
     def power_cut(self) -> None:
-        """All nodes crash and start again. Disks in memory lose their unsynced bytes."""
+        """Crashes and restarts all nodes. In-memory disks lose their unsynced bytes."""
 
     def add_node(self, rack: str | None, port: int | None) -> int:
         """Adds a node and returns its ID."""
@@ -419,39 +422,43 @@ class Cluster:
         """Resumes a frozen node."""
 
     def node_stats(self, node: int) -> dict[str, int]:
-        """The node's counters."""
+        """Returns the node's counters by name."""
 
     def node_logs(self, node: int) -> list[LogRecord]:
         """Returns the node's most recent log lines, oldest first."""
 
 def encode_batch(values: list[bytes], key: bytes | None, producer: tuple[int, int, int], timestamp_ms: int) -> bytes:
-    """One uncompressed batch; the producer is its id, its epoch and the first sequence number."""
+    """Encodes one uncompressed batch. `producer` is the producer ID, the epoch and the base sequence number."""
 
 def encode_columns(
     keys: list[bytes | None], values: list[bytes | None], producer: tuple[int, int, int], timestamp_ms: int
 ) -> bytes:
-    """One uncompressed batch from lists of keys and values, with a common timestamp."""
+    """Encodes one uncompressed batch from lists of keys and values. All records get the same timestamp."""
 
 def encode_records(
     records: list[tuple[int, bytes | None, bytes | None, list[tuple[str, bytes | None]]]],
     producer: tuple[int, int, int],
     compression: str,
 ) -> bytes:
-    """One batch of records, each its milliseconds, key, value and headers."""
+    """Encodes one batch. Each record is a tuple of its timestamp in milliseconds, key, value and headers."""
 
 def error_name(code: int) -> str:
-    """Kafka's name of an error code, or its number where it has none."""
+    """Returns Kafka's name of an error code, or the number as a string if the code is unknown."""
 
 def decode_records(
     data: bytes,
 ) -> list[tuple[int, bytes | None, bytes | None, int, list[tuple[str, bytes | None]], int, bool]]:
-    """Offset, key, value, milliseconds, headers, leader epoch and "is a marker" of every record in whole batches."""
+    """Decodes the records of all complete batches, and ignores a truncated batch at the end.
+
+    Each record is a tuple of its offset, key, value, timestamp in milliseconds, headers, leader epoch, and whether
+    it is a transaction marker.
+    """
 
 def end_of_markers(data: bytes) -> int | None:
-    """The offset after the last whole batch where all are markers of transactions; None where one has records."""
+    """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""
 
 def encode_request(api: str, version: int, fields: dict[str, object]) -> tuple[int, bytes]:
-    """The key of a request, and what follows the client's id in its frame."""
+    """Encodes a request. Returns the API key, and the part of the frame that follows the client ID."""
 
 def decode_response(api: str, version: int, body: bytes) -> dict[str, Any]:
     """Decodes the part of a response that follows the correlation ID."""
@@ -460,31 +467,34 @@ def decode_membership(metadata: bytes, assignment: bytes) -> Membership:
     """Decodes the subscription and the assignment of a member of a classic consumer group."""
 
 def expect_forks() -> None:
-    """Prepares for forks; to be called before the first cluster starts."""
+    """Installs the extension's fork handlers. Must be called before the first cluster starts."""
 
 def forget_parent() -> None:
-    """For the child of a fork: closes what belongs to the clusters of its parent."""
+    """Closes the sockets and files that the child of a fork has inherited from its parent's clusters."""
 
 def leave_running() -> None:
-    """At interpreter exit: clusters end with the process from now on, and not when they are dropped."""
+    """Called at interpreter exit. From then on, dropping a cluster does not stop it; it ends with the process."""
 
 def subscribe_logs() -> None:
-    """From here on log lines of all nodes of the process queue for `next_log_lines`, within a bound."""
+    """Starts to collect the log lines of all nodes in this process in a bounded queue, for `next_log_lines`."""
 
 def unsubscribe_logs() -> None:
-    """Ends the queue; `next_log_lines` returns None once it is empty."""
+    """Closes the log queue. `next_log_lines` returns None once the remaining lines have been read."""
 
 def next_log_lines(timeout_ms: int) -> list[LogRecord] | None:
-    """Returns the queued lines, an empty list after the timeout, or None when the queue has ended."""
+    """Returns the queued lines, an empty list after the timeout, or None if the queue is closed and empty."""
 
 def log_lines_dropped() -> int:
     """Returns the number of lines that were dropped because the queue was full."""
 
 def check_history(lines: bytes) -> CheckResult:
-    """Checks a history of JSON lines."""
+    """Checks a client history, given as JSON lines, against the consistency guarantees."""
 
 def timeline_page(events: str, histories: list[tuple[bytes, int]]) -> str:
-    """The page of a timeline; each history comes with the nanosecond of its clock at which the timeline began."""
+    """Renders a timeline as an HTML page.
+
+    Each history is paired with the start time of the timeline, in nanoseconds on the clock of that history.
+    """
 
 def run_server(args: list[str]) -> int:
-    """Runs `chronik-server` with these arguments until it ends; the exit code."""
+    """Runs `chronik-server` with these arguments until it exits, and returns the exit code."""

@@ -446,5 +446,5 @@ async def _wait_for_group(wait: GroupWait) -> None:
                 return
             await sleep(pause)
     finally:
-        # On a thread: a look that was cancelled still uses the connections.
+        # Closes on another thread, because `close` blocks while a cancelled check is still using the connections.
         await on_thread(wait.close)

@@ -21,7 +21,7 @@ EXIT_UNREAD = 141
 
 
 def main(args: Sequence[str] | None = None) -> int:
-    """The command ``chronik``; returns the exit code."""
+    """Runs the ``chronik`` command and returns its exit code."""
     try:
         return _main(args)
     except BrokenPipeError:
@@ -82,7 +82,7 @@ def _prepare_streams() -> None:
 
 
 def _run(argv: list[str]) -> int:
-    # `chronik-server` starts without these.
+    # Imported here so that `chronik-server`, which does not need these modules, starts faster.
     from ._cli import arguments, completion
     from ._cli.properties import load_settings
     from ._cli.run_cluster import run_cluster
@@ -96,7 +96,7 @@ def _run(argv: list[str]) -> int:
     if "run" in options:
         with contextlib.closing(Brokers(load_settings(options))) as brokers:
             options.run(brokers, options)
-        # A result that cannot be written is a failure.
+        # Flush here, so that the command fails if its output cannot be written.
         sys.stdout.flush()
     elif options.command == "cluster":
         run_cluster(options)
@@ -115,11 +115,11 @@ def _run(argv: list[str]) -> int:
 
 
 def server() -> int:
-    """The command ``chronik-server``, the same program as the stand-alone binary."""
+    """Runs the ``chronik-server`` command, which is the same program as the standalone binary."""
     return _run_server(sys.argv[1:])
 
 
 def _run_server(argv: list[str]) -> int:
-    # The server handles SIGINT and SIGTERM itself; Python's handler would only note them until the call returns.
+    # The server handles SIGINT and SIGTERM itself. Python's handler would only defer the signal until the call returns.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     return _chronik.run_server(argv)

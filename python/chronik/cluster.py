@@ -87,7 +87,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             producer.close()
     """
 
-    # What it starts with, if it was opened from a file.
+    # The snapshot to start from, if the cluster was created by `open`.
     _initial_snapshot: Snapshot | None = None
 
     @suggests_options
@@ -200,7 +200,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             try:
                 self._start()
             except BaseException:
-                # Ctrl-C comes at any time, and a filter may turn a warning into an error.
+                # Also covers Ctrl-C, which can arrive at any point, and warnings that a filter turns into errors.
                 runtime.release_engine()
                 raise
         return self
@@ -233,14 +233,14 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         try:
             return self.start()
         except BaseException:
-            # Ctrl-C may come between the end of the start and the block, which would stop the cluster.
+            # If Ctrl-C arrives after the start but before the block is entered, `__exit__` does not run.
             self.stop()
             raise
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        # A child that falls out of the block after a fork has nothing to stop: the cluster is its parent's.
+        # A forked child that leaves the block must not stop the cluster, which belongs to its parent.
         if self._runtime.is_in_own_process:
             self.stop()
 
@@ -622,7 +622,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         engine = self._runtime.engine
         if engine is None or not self._runtime.is_in_own_process:
             return f"<chronik.Cluster{name} of {self._runtime.options.nodes} nodes, not running>"
-        # Those of the cluster itself say nothing about a test.
+        # Internal topics are omitted, because they are not relevant to a test.
         leaders = [partition for partition in engine.leaders() if not partition.topic.startswith("__")]
         shown = [
             f"{partition.topic}/{partition.partition}->{partition.leader or '?'}"

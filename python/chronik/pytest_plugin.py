@@ -288,7 +288,7 @@ def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[Cluster
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> Generator[None]:
-    """Notes which fixture starts a cluster, so that later tests with that fixture get its timeline too."""
+    """Records which fixture starts a cluster, so that later tests with that fixture get its timeline too."""
     is_shared = fixturedef.scope != "function"
     if is_shared:
         _SHARED_FIXTURES.append(fixturedef.argname)
@@ -335,7 +335,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Resul
     """Adds records, offsets, timelines, cluster state and node logs to the report of a failed test."""
     outcome = yield
     watches = _WATCHES.get(item, [])
-    # An exception of another plugin is left alone: pluggy warns of wrappers of this style that raise.
+    # If another plugin's hook has raised, do not call `get_result`. It would raise again, and pluggy warns about
+    # old-style wrappers that raise.
     if outcome.excinfo is not None:
         return
     report = outcome.get_result()
@@ -350,7 +351,10 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Resul
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Lists timelines and snapshots, those of failed tests first. Reports carry the paths from xdist's workers."""
+    """Lists the timeline and snapshot files, those of failed tests first.
+
+    The paths are taken from the test reports, so those from pytest-xdist workers are included.
+    """
     files = {
         _display_text(entry[0], str(entry[1])): None
         for outcome in ("failed", "error", "passed", "xfailed", "xpassed", "skipped")

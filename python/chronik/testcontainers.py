@@ -40,7 +40,8 @@ _DEFAULT_ENV = {
     "KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS": "1",
     "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS": "0",
 }
-# A container runs until it is stopped, even if the test keeps only its address.
+# Keeps running clusters from being garbage-collected. Like a container, a cluster must run until it is stopped, even if
+# the test keeps only its address.
 _running: set[Cluster] = set()
 
 

@@ -52,7 +52,7 @@ def parse(top: Parser, words: list[str]) -> Namespace:
     """Parses the arguments. The result has ``run`` for a command that connects to a cluster, else ``command``."""
     command, rest = top.find_command(words)
     if command is top.children["run"]:
-        # Only the words that argparse leaves over are checked, because the options after COMMAND belong to it.
+        # Only the words that argparse leaves unparsed are checked, because the options after COMMAND belong to COMMAND.
         options, unknown = command.parse_known_args(rest)
         if unknown:
             message = explain_unknown_option("run", unknown, command.options())
@@ -71,7 +71,8 @@ def _reject_unknown_words(top: Parser, command: Parser, words: list[str]) -> Non
         known = {flag for parser in (command, *command.children.values()) for flag in parser.options()}
         if message := explain_unknown_option(command.prog.split()[1], words, known):
             command.error(message)
-    # In `cluster`, a later word may be the value of an abbreviated option, which only argparse can tell.
+    # In `cluster`, only the first word is checked. A later word may be the value of an abbreviated option, which only
+    # argparse can recognize.
     candidates = words[:1] if command is top.children["cluster"] else words
     if command.children and (indexes := command.positional_indexes(candidates)):
         word, kind = words[indexes[0]], "command" if command is top else "action"
@@ -82,6 +83,7 @@ def _reject_unknown_words(top: Parser, command: Parser, words: list[str]) -> Non
 def _add_client_command(
     parent: Parser, name: str, run: Callable[[Brokers, Namespace], None], description: str
 ) -> Parser:
+    """Adds a command that connects to a cluster, with the options that all such commands share."""
     command = parent.add_child(name, description)
     command.set_defaults(run=run)
     add = command.add_argument_group("common options").add_argument

@@ -20,7 +20,7 @@ from . import limits
 from .failures import UsageError
 
 _TASK_FIELDS = ("node", "kind", "topic", "partition", "done", "total", "unit")
-# The first version of DescribeLogDirs with tagged fields.
+# The first version of DescribeLogDirs with tagged fields, in which chronik nodes report the progress of their tasks.
 _PROGRESS_VERSION_MIN = 2
 
 
@@ -32,7 +32,7 @@ class NodeStorage(NamedTuple):
 
 
 def read_storage(brokers: Brokers, node: int) -> NodeStorage:
-    """Sends DescribeLogDirs to one node."""
+    """Reads the replica sizes and background tasks of one node with DescribeLogDirs."""
     with brokers.connection_to(brokers.address(node)) as connection:
         tagged = {"include_progress": True} if connection.version("DescribeLogDirs") >= _PROGRESS_VERSION_MIN else {}
         response = connection.request("DescribeLogDirs", topics=None, **tagged)
@@ -51,7 +51,11 @@ def read_storage(brokers: Brokers, node: int) -> NodeStorage:
 
 
 def collect_tasks(brokers: Brokers, storages: dict[int, NodeStorage], unhealthy: list[FieldDict]) -> list[FieldDict]:
-    """Returns the reported tasks, and for other out-of-sync replicas their size relative to the leader's."""
+    """Returns the tasks that the nodes report, and estimated tasks for out-of-sync replicas.
+
+    If no node reports a task for an unhealthy partition, the progress of each of its out-of-sync replicas is estimated
+    as the replica's size relative to the leader's.
+    """
     tasks = [task for storage in storages.values() for task in storage.tasks]
     reported = {(task["topic"], task["partition"]) for task in tasks}
     lagging = [
@@ -75,7 +79,7 @@ def _adding_replicas(brokers: Brokers) -> dict[TopicPartition, list[int]]:
         timeout_ms = int(BEST_EFFORT_SECONDS * 1000)
         topics = brokers.request(brokers.controller, "ListPartitionReassignments", timeout_ms=timeout_ms)["topics"]
     except ChronikError:
-        # Without a controller such a replica is shown as catching up, which is also true.
+        # Without a controller, a replica that is being added is shown as catching up, which is also true.
         return {}
     return {
         (topic["name"], partition["partition_index"]): partition["adding_replicas"]

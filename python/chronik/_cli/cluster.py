@@ -74,7 +74,7 @@ def _read_state(brokers: Brokers) -> FieldDict:
     controller, voters = _read_quorum(brokers)
     storages: dict[int, NodeStorage] = {}
     nodes = []
-    # Metadata does not list a node that is down, but its replicas still name it.
+    # A Metadata response omits a node that is down, but the replica lists of its partitions still include it.
     for node in sorted({*brokers.nodes, *replicas}):
         state = "up"
         try:
@@ -108,7 +108,10 @@ def _read_state(brokers: Brokers) -> FieldDict:
 
 
 def _read_quorum(brokers: Brokers) -> tuple[int, list[int]]:
-    """Returns the controller and the voters. Kafka's Metadata reports an arbitrary broker as the controller."""
+    """Returns the controller and the voters from DescribeQuorum, or else the controller from Metadata and no voters.
+
+    DescribeQuorum is preferred because Apache Kafka's Metadata response names an arbitrary broker as the controller.
+    """
     with contextlib.suppress(ChronikError):
         topics = [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]
         for topic in brokers.request(brokers.controller, "DescribeQuorum", topics=topics)["topics"]:

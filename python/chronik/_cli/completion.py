@@ -1,4 +1,7 @@
-"""Completion in bash, zsh and fish. Each script hands the line to ``chronik``, so that none gets out of date."""
+"""Shell completion for bash, zsh and fish.
+
+Each script passes the command line to ``chronik __complete``, so an installed script never becomes outdated.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from .groups import list_group_names
 from .parsing import Parser
 from .properties import load_settings
 
-# What the scripts call, and the exit code by which it leaves the word to the shell's completion of files.
+# The hidden command that the scripts call, and the exit status with which it makes the shell complete file names.
 COMMAND = "__complete"
 _EXIT_FILES = 3
 
@@ -71,7 +74,10 @@ complete --command chronik --no-files --arguments '(__chronik_complete)'
 
 
 def complete(top: Parser, line: str) -> int:
-    """Prints what the last word of the line may become, each with a tab and its description if it has one."""
+    """Prints the completions of the line's last word, one per line, and returns the exit status.
+
+    A completion that has a description is followed by a tab and the description.
+    """
     *before, prefix = _split_words(line)
     command, words = top.find_command(before[1:])
     action = command.resolve_action(words)
@@ -101,7 +107,7 @@ def complete(top: Parser, line: str) -> int:
 
 
 def _split_words(line: str) -> list[str]:
-    """The words of a line whose last one may be empty or in an open quote."""
+    """Splits a command line into words. The last word may be empty or end inside an unclosed quote."""
     for closing in ("", "'", '"'):
         with contextlib.suppress(ValueError):
             *before, last = shlex.split(f"{line}.{closing}")
@@ -126,7 +132,7 @@ def _candidate_values(argument: argparse.Action, action: Parser, words: list[str
 
 
 def _settings_from_words(action: Parser, words: list[str]) -> Settings:
-    """Those of a line that is not whole yet, and that argparse would refuse."""
+    """Returns the client settings of an incomplete command line, which argparse would reject."""
     options = argparse.Namespace(
         bootstrap_server=None, command_config=None, properties=[], timeout=limits.COMPLETION_SECONDS
     )

@@ -11,7 +11,7 @@ from ..errors import NotFoundError
 from .failures import UsageError
 from .terminal import format_table, print_notice, print_result
 
-# Kafka's numbers.
+# The resource types, config operations and config sources of the Kafka protocol.
 _RESOURCE_TYPES = {"topic": 2, "broker": 4, "group": 32}
 _SET, _DELETE = 0, 1
 _SOURCES = {
@@ -105,6 +105,6 @@ def unset(brokers: Brokers, options: Namespace) -> None:
 def _alter(brokers: Brokers, options: Namespace, verb: str, changes: list[FieldDict]) -> None:
     resource = _Resource(brokers, options, is_required=True)
     resource.request("changing", "IncrementalAlterConfigs", "responses", configs=changes)
-    # A value may be a password.
+    # Only the names are printed, because a value may be a password.
     names = [change["name"] for change in changes]
     print_result(options.json, {verb: names}, [f"{verb} {', '.join(names)} for {resource.title}"])

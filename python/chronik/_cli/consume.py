@@ -19,7 +19,7 @@ from ..errors import ChronikError
 from . import limits
 from .terminal import Progress, format_count, format_size, is_file, json_line, print_lines, print_notice
 
-# In the order of Kafka's numbers.
+# The index of each name is its isolation level in the Kafka protocol.
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
 
 
@@ -78,7 +78,7 @@ def _read_and_commit(
         else min(remaining, sum(max(0, cursor.end - cursor.offset) for cursor in cursors.values()))
     )
     committed: Offsets = {}
-    # If the records may reach a terminal, a progress bar would be mixed in with them.
+    # The progress bar is shown only if the output goes to a file. Otherwise it could be mixed in with the records.
     with Progress("reading", "record", total, enabled=is_file(sys.stdout) and not options.quiet) as progress:
         while remaining and not consumer.is_done():
             for batch in consumer.poll():

@@ -35,11 +35,11 @@ class UsageError(ChronikError):
     """The options are invalid. The exit status is 2."""
 
 
-# The errors that end a command with exit code 2.
+# The errors that end a command with exit status 2.
 USAGE_ERRORS = (UsageError, InputOptionError, SettingsError)
 
 
 def format_error(error: ChronikError) -> str:
-    """The cause, and the remedy where one is known."""
+    """Returns the error message, followed by a remedy if one is known for its Kafka error code."""
     remedy = _REMEDIES.get(kafka_error_name(error))
     return f"{error}; {remedy}" if remedy else str(error)

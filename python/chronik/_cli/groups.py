@@ -14,7 +14,7 @@ from .terminal import Progress, confirm, format_count, format_table, print_notic
 
 
 def list_group_names(brokers: Brokers) -> list[str]:
-    """The groups of all brokers."""
+    """Returns the sorted names of the groups on all brokers."""
 
     def attempt() -> list[str]:
         brokers.metadata([])
@@ -24,7 +24,7 @@ def list_group_names(brokers: Brokers) -> list[str]:
 
 
 def list_all(brokers: Brokers, options: Namespace) -> None:
-    """A row for each group."""
+    """Prints one row per group, with its type, state, member count and total lag."""
     names = [name for name in list_group_names(brokers) if options.search in name]
     states = []
     with Progress("reading", "group", len(names)) as progress:
@@ -40,7 +40,7 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
 
 
 def describe(brokers: Brokers, options: Namespace) -> None:
-    """The partitions of a group with their lag, and its members."""
+    """Prints the members of a group, and its committed offset and lag in each partition."""
     state = read_group(brokers, options.group)
     group = state.group
     if group.state == "Dead" and not state.offsets:
@@ -106,7 +106,7 @@ def reset(brokers: Brokers, options: Namespace) -> None:
 
 
 def delete(brokers: Brokers, options: Namespace) -> None:
-    """Deletes groups."""
+    """Deletes groups and their committed offsets, after confirmation."""
     if not (options.yes or confirm(f"Delete {', '.join(options.groups)} and all committed offsets?")):
         raise ChronikError("nothing was deleted")
     for name in options.groups:
@@ -120,6 +120,6 @@ def _compute_lags(state: GroupState, ends: Offsets) -> Offsets:
 
 def _summary_row(state: GroupState, ends: Offsets) -> FieldDict:
     group, lags = state.group, _compute_lags(state, ends)
-    # A partial sum would understate the lag.
+    # The total lag is unknown if the lag of any partition is, because a partial sum would understate it.
     lag = sum(lags.values()) if lags and len(lags) == len(state.offsets) else None
     return {"name": group.name, "type": group.type, "state": group.state, "members": len(group.members), "lag": lag}

@@ -14,5 +14,5 @@ HTTP_BODY_BYTES_MAX = 1 << 20
 
 # Keys and values are truncated to this size in a terminal.
 SHOWN_BYTES_MAX = 4096
-# The rows of each list that `chronik cluster describe` shows in a terminal.
+# The maximum number of rows per list that `chronik cluster describe` shows in a terminal.
 SHOWN_ROWS_MAX = 10

@@ -30,16 +30,16 @@ class Parser(argparse.ArgumentParser):
         self.default_action: Parser | None = None
 
     def add_child(self, name: str, description: str) -> Parser:
-        """Adds a command or an action."""
+        """Adds a command or an action, and returns its parser."""
         self.children[name] = Parser(f"{self.prog} {name}", description)
         return self.children[name]
 
     def options(self) -> dict[str, argparse.Action]:
-        """The options by their flags."""
+        """Returns the options, keyed by each of their flags."""
         return {flag: action for action in self._actions for flag in action.option_strings}
 
     def positionals(self) -> list[argparse.Action]:
-        """The arguments without a flag."""
+        """Returns the positional arguments."""
         return [action for action in self._actions if not action.option_strings]
 
     def flags_with_value(self) -> set[str]:
@@ -57,14 +57,18 @@ class Parser(argparse.ArgumentParser):
         ]
 
     def find_command(self, words: list[str]) -> tuple[Parser, list[str]]:
-        """The command or action that the words name, and the other words."""
+        """Returns the parser of the command or action that the words name, and the remaining words."""
         for index in self.positional_indexes(words)[:1]:
             if words[index] in self.children:
                 return self.children[words[index]].find_command(words[:index] + words[index + 1 :])
         return self, words
 
     def resolve_action(self, words: list[str]) -> Parser:
-        """Chooses an action if none is given: the only one if an option is specific to it, else the default."""
+        """Returns the parser to use when the words name no action.
+
+        If this command has a single action and the words contain an option that only that action accepts, the result
+        is that action. Otherwise it is the default action, or this parser if there is none.
+        """
         if len(self.children) == 1:
             (only,) = self.children.values()
             flags = {word.partition("=")[0] if word.startswith("--") else word[:2] for word in words}
@@ -99,7 +103,7 @@ class Parser(argparse.ArgumentParser):
         self.exit(2, f"{self.prog}: {escape_unprintable(message)}{help_hint}\n")
 
     def _print_message(self, message: str, file: SupportsWrite[str] | None = None) -> None:
-        # Before Python 3.11 a closed pipe would change the exit status.
+        # Before Python 3.11, argparse raises on a closed pipe, which would change the exit status.
         with contextlib.suppress(BrokenPipeError):
             super()._print_message(message, file)
 
@@ -128,12 +132,12 @@ def int_in_range(minimum: int, maximum: int = 2**31 - 1) -> Callable[[str], int]
 
 
 def parse_int_list(text: str) -> list[int]:
-    """``0,3,4``."""
+    """Parses a comma-separated list of non-negative integers, such as ``0,3,4``."""
     return [int_in_range(0)(part.strip()) for part in text.split(",")]
 
 
 def parse_seconds(text: str) -> float:
-    """A timeout in seconds."""
+    """Parses a timeout in seconds, which must be positive and at most ``TIMEOUT_SECONDS_MAX``."""
     with contextlib.suppress(ValueError):
         if 0 < float(text) <= limits.TIMEOUT_SECONDS_MAX:
             return float(text)
@@ -143,7 +147,7 @@ def parse_seconds(text: str) -> float:
 
 
 def parse_name_value(text: str) -> tuple[str, str]:
-    """``NAME=VALUE``."""
+    """Parses ``NAME=VALUE``. The value may be empty."""
     name, equals, value = text.partition("=")
     if not (name and equals and name.isprintable()):
         raise argparse.ArgumentTypeError("the name or the value is missing; expected NAME=VALUE")
@@ -151,27 +155,27 @@ def parse_name_value(text: str) -> tuple[str, str]:
 
 
 def parse_header(text: str) -> tuple[str, bytes]:
-    """``NAME=VALUE``, with the bytes that the shell gave."""
+    """Parses a record header given as ``NAME=VALUE``. The value keeps the exact bytes that the shell passed."""
     name, value = parse_name_value(text)
     return name, os.fsencode(value)
 
 
 def parse_separator(text: str) -> str:
-    """A field separator, in which a tab may be written as a backslash and ``t``."""
+    """Parses a field separator, in which a tab may be written as a backslash followed by ``t``."""
     if not text:
         raise argparse.ArgumentTypeError("the separator is empty; use a character, or \\t for a tab")
     return text.replace("\\t", "\t")
 
 
 def parse_delimiter(text: str) -> str:
-    """One character between the fields of CSV."""
+    """Parses a CSV delimiter: a single character other than a double quote or a line ending."""
     if len(character := parse_separator(text)) != 1 or character in '"\r\n':
         raise argparse.ArgumentTypeError(f"{text!r} is not a valid delimiter; use one character, or \\t for a tab")
     return character
 
 
 def parse_columns(text: str) -> list[str]:
-    """``id,name``."""
+    """Parses a comma-separated list of unique column names, such as ``id,name``."""
     names = [name.strip() for name in text.split(",")]
     if len(set(names) - {""}) < len(names):
         raise argparse.ArgumentTypeError("a column name is empty or repeated; names must be unique")
@@ -179,7 +183,7 @@ def parse_columns(text: str) -> list[str]:
 
 
 def parse_encoding(name: str) -> str:
-    """The name of an encoding of text."""
+    """Checks that Python knows the text encoding, and returns its name."""
     try:
         "a".encode(name)
     except (LookupError, ValueError):

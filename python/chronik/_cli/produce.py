@@ -30,7 +30,7 @@ class _InputError(ChronikError):
 def produce(brokers: Brokers, options: Namespace) -> None:
     """Writes all input and reports the number of records written, even after a failure."""
     paths = options.files or [_STANDARD_INPUT]
-    # Report a wrong address before reading a large file.
+    # Connect first, so that a wrong address is reported before a large file is read.
     brokers.metadata([])
     total = _validate_files(paths, options)
     is_new = _is_topic_missing(brokers, options.topic)
@@ -60,7 +60,10 @@ def _is_topic_missing(brokers: Brokers, topic: str) -> bool:
 
 
 def _validate_files(paths: list[str], options: Namespace) -> int | None:
-    """Validates files first, so that none is partially written. Returns the record count, or None for a pipe."""
+    """Validates all regular files before anything is written, so that an invalid file is not partially written.
+
+    Returns the total number of records, or None if an input is a pipe or a terminal, which cannot be read twice.
+    """
     count, is_count_known = 0, True
     with Progress("checking", "record", None, enabled=not options.quiet) as progress:
         for path in paths:
@@ -91,7 +94,7 @@ def _write_inputs(producer: Producer, paths: list[str], options: Namespace, prog
                     producer.send(record)
                     progress.show(producer.written)
     except _InputError:
-        # Write exactly the lines that precede the invalid one.
+        # Flush, so that exactly the records before the invalid line are written.
         flush()
         raise
     flush()
@@ -129,7 +132,11 @@ def _open_input(path: str) -> Iterator[int]:
 
 
 def _read_chunks(descriptor: int, before_waiting: Callable[[], None]) -> Iterator[bytes]:
-    """Yields the available input. Calls ``before_waiting`` to flush, because `tail -f` may be idle for hours."""
+    """Yields the input in chunks as it becomes available.
+
+    Calls ``before_waiting`` before a read that would block. The caller flushes its records there, because a source
+    such as ``tail -f`` may stay idle for hours.
+    """
     while True:
         if not select.select([descriptor], [], [], 0)[0]:
             before_waiting()

@@ -1,6 +1,6 @@
 """Collects client properties from the options, the environment and a properties file.
 
-No message here shows a value or a line: either may be a password.
+Error messages never include a property value or a line of the file, because either may contain a password.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from .failures import HINTS, UsageError
 
 SERVER_VARIABLE = "CHRONIK_BOOTSTRAP_SERVER"
 FILE_VARIABLE = "CHRONIK_COMMAND_CONFIG"
-# Only librdkafka has these, and its files do not use backslash escapes.
+# These properties exist only in librdkafka, whose files have no backslash escapes, so they are not unescaped.
 _VERBATIM = ("sasl.username", "sasl.password")
 _CONSOLE_PROPERTIES = ("key.separator", "parse.key", "print.key", "print.headers", "print.offset", "print.timestamp")
 
 
 def load_settings(options: argparse.Namespace) -> Settings:
-    """The settings of a command. Options override the environment, which overrides the file."""
+    """Returns the client settings for a command. Options override the environment, which overrides the file."""
     path = options.command_config or os.environ.get(FILE_VARIABLE)
     properties = _read_properties(path) if path else []
     if servers := os.environ.get(SERVER_VARIABLE):

@@ -20,14 +20,14 @@ from .terminal import print_notice
 
 DEFAULT_PORT = "9092"
 DEFAULT_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
-# The exit statuses of POSIX shells.
+# The exit statuses that POSIX shells use for the same failures.
 _EXIT_NOT_EXECUTABLE = 126
 _EXIT_NOT_FOUND = 127
 _EXIT_SIGNAL_BASE = 128
 
 _FORWARDED_SIGNALS = {signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2}
 _KEYBOARD_SIGNALS = {signal.SIGINT, signal.SIGQUIT}
-# Python ignores these, and a child would inherit that.
+# Python ignores these signals. They are reset to their defaults for the command, which would inherit that otherwise.
 _RESET_SIGNALS = (signal.SIGPIPE, signal.SIGXFSZ)
 
 
@@ -81,7 +81,7 @@ def _spawn_and_wait(words: list[str], environment: Mapping[str, str], signal_mas
     for signum in signal.sigpending() & _FORWARDED_SIGNALS:
         if signal.getsignal(signum) != signal.SIG_IGN:
             return _EXIT_SIGNAL_BASE + int(signum)
-    # If the caller ignores SIGCHLD, the system discards the exit status.
+    # If this process inherited an ignored SIGCHLD, the kernel would discard the command's exit status.
     if signal.getsignal(signal.SIGCHLD) == signal.SIG_IGN:
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     sys.stderr.flush()

@@ -1,4 +1,7 @@
-"""All that the commands print: lines, tables, JSON and progress bars, none with a control character of the data."""
+"""The output of the commands: lines, tables, JSON and progress bars.
+
+Control characters are escaped, so that record data and names cannot inject escape sequences into a terminal.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +24,14 @@ _CLEAR_LINE = "\r\x1b[K"
 
 
 def escape_unprintable(text: str) -> str:
-    """The text with everything escaped that a terminal would act on or hide."""
+    """Returns the text with all unprintable characters escaped, because a terminal would interpret or hide them."""
     if text.isprintable():
         return text
     return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
 
 
 def print_lines(*lines: str) -> None:
-    """Prints results."""
+    """Prints lines to standard output, with unprintable characters escaped."""
     sys.stdout.writelines(f"{escape_unprintable(line)}\n" for line in lines)
 
 
@@ -39,13 +42,13 @@ def print_notice(text: str) -> None:
 
 
 def json_line(value: object) -> bytes:
-    """One line of JSON, in UTF-8 whatever the locale."""
+    """Encodes a value as one line of JSON, in UTF-8 regardless of the locale."""
     text = json.dumps(value, ensure_ascii=False)
     return f"{text if text.isprintable() else json.dumps(value)}\n".encode()
 
 
 def print_result(as_json: bool, value: object, lines: Iterable[str]) -> None:
-    """Prints a result for programs or for people."""
+    """Prints ``value`` as JSON if ``as_json`` is set, and otherwise the human-readable ``lines``."""
     if as_json:
         sys.stdout.buffer.write(json_line(value))
     else:
@@ -62,12 +65,12 @@ def confirm(prompt: str) -> bool:
 
 
 def can_redraw(stream: TextIO) -> bool:
-    """Whether the stream is a terminal that moves its cursor."""
+    """Whether the stream is a terminal that supports cursor movement."""
     return stream.isatty() and os.environ.get("TERM") != "dumb"
 
 
 def is_file(stream: TextIO) -> bool:
-    """Whether the stream goes to a file on disk."""
+    """Whether the stream is redirected to a regular file."""
     return stat.S_ISREG(os.fstat(stream.fileno()).st_mode)
 
 
@@ -76,12 +79,12 @@ def _terminal_width(stream: TextIO) -> int:
 
 
 def format_count(count: int, noun: str) -> str:
-    """``1 record``, ``2,000 records``."""
+    """Formats a count with its noun in the singular or plural, such as ``1 record`` or ``2,000 records``."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def format_size(count: float) -> str:
-    """Bytes, in the unit that suits."""
+    """Formats a number of bytes in a binary unit, such as ``512 B`` or ``1.5 MiB``."""
     units = ["B", "KiB", "MiB", "GiB", "TiB"]
     while count >= 1024 and len(units) > 1:
         count, units = count / 1024, units[1:]
@@ -89,7 +92,10 @@ def format_size(count: float) -> str:
 
 
 def format_table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]:
-    """These fields of the rows under their names. In a terminal text is shortened to fit; a number never is."""
+    """Returns the lines of a table with a header row and one column for each of the fields in ``names``.
+
+    In a terminal, text is shortened and trailing columns are dropped to fit the width. Numbers are never shortened.
+    """
     columns = [[name.upper().replace("_", "-"), *(_format_cell(row[name]) for row in rows)] for name in names]
     numeric = [any(type(row[name]) is int for row in rows) for name in names]
     full_widths = [max(map(_display_width, column)) for column in columns]
@@ -109,7 +115,11 @@ def format_table(rows: Sequence[Mapping[str, object]], *names: str) -> list[str]
 
 
 def _fit_columns(full_widths: list[int], min_widths: list[int], available: int) -> list[int]:
-    """The widths of the columns that have room: the last ones go, the widest shrink, and the first, a name, last."""
+    """Returns the widths of the leading columns that fit into ``available`` characters.
+
+    Trailing columns are dropped until the minimum widths fit. Then the widest column is narrowed repeatedly. The first
+    column usually holds a name, so it is narrowed only when no other column can be.
+    """
     count = len(full_widths)
     while count > 1 and sum(min_widths[:count]) + len(_GAP) * (count - 1) > available:
         count -= 1
@@ -134,7 +144,7 @@ def _display_width(text: str) -> int:
 
 
 def _shorten(text: str, width: int) -> str:
-    """Leaves out the middle, since names often differ only at their end."""
+    """Shortens text to ``width`` by replacing its middle with dots, because names often differ only at the end."""
     shown, kept = text, min(len(text), width)
     while _display_width(shown) > width and kept > 0:
         kept -= 1
@@ -148,7 +158,7 @@ def _pad(text: str, width: int, align_right: bool) -> str:
 
 
 def format_bar(done: int, total: int, width: int = _BAR_WIDTH) -> str:
-    """``[#####-----]  50%``."""
+    """Formats a progress bar with a percentage, such as ``[#####-----]  50%``."""
     percent = max(0, min(100, 100 * done // total)) if total > 0 else 0
     return f"[{'#' * (width * percent // 100):-<{width}}] {percent:3}%"
 
@@ -157,7 +167,7 @@ class Progress:
     """A progress line on standard error, shown only in a terminal and erased at the end."""
 
     def __init__(self, label: str, noun: str, total: int | None, *, enabled: bool = True) -> None:
-        """Without a ``total`` things are only counted."""
+        """``noun`` names the items that are counted. Without a ``total``, only their count and rate are shown."""
         self._label, self._noun, self._total = label, noun, total
         self._is_shown = enabled and can_redraw(sys.stderr)
         self._started_at = clock.monotonic()

@@ -1,4 +1,4 @@
-"""``chronik topics``: list, describe, create, alter and delete."""
+"""``chronik topics``: lists, describes, creates, alters and deletes topics."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .terminal import confirm, format_count, format_table, print_result
 
 
 def partition_row(partition: FieldDict) -> FieldDict:
-    """A partition of a Metadata response, as the commands show it."""
+    """Converts a partition of a Metadata response to an output row with its state, leader, replicas and ISR."""
     leader, replicas, in_sync = partition["leader_id"], partition["replica_nodes"], partition["isr_nodes"]
     return {
         "partition": partition["partition_index"],
@@ -26,8 +26,9 @@ def partition_row(partition: FieldDict) -> FieldDict:
 
 
 def list_all(brokers: Brokers, options: Namespace) -> None:
-    """A row for each topic."""
-    # A node without a quorum serves only this request, which tells its timeout apart from a wrong address.
+    """Prints one row per topic, with its partition count and its offline and under-replicated partitions."""
+    # A node without a quorum still serves a Metadata request for no topics. Sending one first distinguishes a lost
+    # quorum, where the next request times out, from a wrong address.
     brokers.metadata([])
     rows = []
     for topic in sorted(brokers.retry(brokers.metadata)["topics"], key=lambda topic: topic["name"]):
@@ -49,7 +50,7 @@ def list_all(brokers: Brokers, options: Namespace) -> None:
 
 
 def describe(brokers: Brokers, options: Namespace) -> None:
-    """A row for each partition."""
+    """Prints one row per partition, with its leader, replicas, ISR, and start and end offsets."""
     topic = options.topic
     rows = list(map(partition_row, brokers.partitions(topic).values()))
     with_leader = [(topic, row["partition"]) for row in rows if row["leader"] is not None]
@@ -77,7 +78,7 @@ def create(brokers: Brokers, options: Namespace) -> None:
                 raise
             print_result(options.json, {"name": name, "created": False}, [f"topic {name} already exists"])
             continue
-        # The topic was created, even if the user is not authorized to describe it.
+        # Errors are ignored, because the topic was created even if the user is not authorized to describe it.
         with contextlib.suppress(ChronikError):
             brokers.wait_for_partitions(name)
         print_result(options.json, {"name": name, "created": True}, [f"created topic {name}"])

@@ -1,18 +1,19 @@
 """The implementation of ``chronik.Cluster`` and ``chronik.Node``.
 
-- ``options``: validation of arguments;
+- ``options`` and ``kafka_version``: validation of arguments;
 - ``runtime``: the state of a cluster, and the interface that the rest of the package uses;
 - ``base``: what the base classes of ``Cluster`` may use, and ``runtime_of``;
 - ``links`` and ``security``: the base classes for network faults between nodes, and for authentication and ACLs;
 - ``control``: the base class for rebalances, evictions, compaction, quotas and time;
 - ``initial_topics``: the ``topics=`` option;
 - ``settings``: ``KAFKA_*`` variables, and settings such as ``node.id`` that correspond to an option;
+- ``launch``: the options that the pytest plugin and ``chronik run`` share;
 - ``topic_admin``: the base class for topics and leadership;
 - ``option_types`` and ``unknown_names``: the types of options, and errors for misspelled options and attributes;
 - ``auth``: users, ACLs, certificates, and the settings with which clients authenticate;
 - ``client_files``: temporary files for client settings that must be paths;
 - ``client_faults``, ``interception`` and ``kafka_names``: faults between clients and brokers;
-- ``internal_client``: the client through which the test's own calls reach the brokers;
+- ``internal_client``: the Kafka client that the methods of ``Cluster`` use to reach the brokers;
 - ``records`` and ``async_records``: the base classes for writing and reading records and offsets;
 - ``serialization`` and ``loading``: records from Python values and from files;
 - ``record_waits``: waiting for records;
@@ -22,6 +23,6 @@
 - ``logs``: forwarding of node logs to ``logging``;
 - ``lifetime``: the handling of interpreter exit and ``fork``.
 
-At run time this package may import ``_kafka``, ``_formats``, ``_waiting``, ``chronik.errors`` and the extension module.
-It imports ``Cluster``, ``Node``, ``LogLine``, ``History`` and ``EventLog`` for type annotations only.
+At run time this package may import ``_common``, ``_kafka``, ``_formats``, ``_waiting``, ``chronik.errors`` and the
+extension module. It imports ``Cluster``, ``Node``, ``LogLine``, ``History`` and ``EventLog`` for type annotations only.
 """

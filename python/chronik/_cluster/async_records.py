@@ -43,5 +43,5 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
                 pass
             return records
         finally:
-            # On a thread, because a step that was cancelled may still be using the connections.
+            # Closes on another thread, because `close` blocks while a cancelled step is still using the connections.
             await on_thread(wait.close)

@@ -22,11 +22,11 @@ from .option_types import AclOperation, ServerCertificate
 if TYPE_CHECKING:
     from .._chronik import CertifiedKey
 
-# pytest shows the arguments of frames that are not hidden, and these have passwords.
+# pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True
 
 CERTIFICATES: Final = get_args(ServerCertificate)
-# Kafka's numbers, as access control entries have them.
+# The codes of ACL operations and resource types in the Kafka protocol.
 _OPERATIONS: Final = {
     "all": 2,
     "read": 3,
@@ -42,10 +42,11 @@ _OPERATIONS: Final = {
 }
 _RESOURCES: Final = {"topic": 2, "group": 3, "cluster": 4, "transactional_id": 5}
 _CLUSTER_NAME: Final = "kafka-cluster"
-# How long clients keep a token.
+# The token lifetime that is reported to librdkafka, regardless of when the token really expires.
 _TOKEN_LIFETIME_SECONDS: Final = 1800
 
-# Type of resource, its name, whether that is a prefix, user, host, operation, whether it denies.
+# An ACL entry as a tuple: resource type, resource name, whether the name is a prefix, user, host, operation, and
+# whether the entry denies the operation.
 PlainAcl = tuple[int, str, bool, str, str, int, bool]
 
 
@@ -138,15 +139,15 @@ class ClientIdentity:
     user: str
     password: str | None
     mechanism: str
-    # Gives a signed token each time, where that says who the client is.
+    # Returns the token for OAUTHBEARER authentication. None with other mechanisms.
     token: Callable[[], str] | None
-    # In PEM; None where nothing is encrypted.
+    # The CA certificate to trust, in PEM format. None without TLS.
     ca_certificate: str | None
-    # A certificate and its key, where they say who the client is.
+    # The client certificate and its private key, for mutual TLS authentication.
     certified_key: CertifiedKey | None
-    # In PEM, where the client is to check the nodes' certificates against it.
+    # The certificate revocation list in PEM format, if the client must check the nodes' certificates against it.
     revocation_list: str | None
-    # Gives a file with a text.
+    # Writes a text to a temporary file and returns its path, for settings that accept only a path.
     write_file: Callable[[str], Path]
 
     def __repr__(self) -> str:
@@ -154,10 +155,10 @@ class ClientIdentity:
 
 
 def ssl_context(ca_certificate: str, certified_key: CertifiedKey | None) -> ssl.SSLContext:
-    """Returns a TLS context that trusts the CA ``ca_certificate`` and presents an optional client certificate."""
+    """Returns a TLS context that trusts ``ca_certificate`` and presents an optional client certificate."""
     context = ssl.create_default_context(cadata=ca_certificate)
     if certified_key is not None:
-        # Python reads its own certificate from files only.
+        # The `ssl` module can load a client certificate only from a file.
         with tempfile.TemporaryDirectory() as folder:
             path = os.path.join(folder, "client.pem")
             with open(os.open(path, os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="ascii") as file:
@@ -184,7 +185,8 @@ def _librdkafka_settings(identity: ClientIdentity) -> dict[str, Any]:
         }
     if identity.token is not None:
         token = identity.token
-        # The client asks again before that time, and refuses a token that it takes for expired itself.
+        # librdkafka requests a new token before the reported expiry time. That time is always in the future, because
+        # librdkafka would otherwise reject the token without sending it to the broker.
         settings |= {
             "sasl.mechanism": OAUTHBEARER,
             "oauth_cb": lambda _: (token(), clock.unix_time() + _TOKEN_LIFETIME_SECONDS),
@@ -217,7 +219,11 @@ def _aiokafka_settings(identity: ClientIdentity) -> dict[str, Any]:
 
 
 def _token_provider(modules: Sequence[str], token: Callable[[Any], object]) -> object:
-    """What a client asks for tokens; it insists on a class of its own, which has moved between its versions."""
+    """Returns a token provider for kafka-python or aiokafka.
+
+    The provider must derive from the library's ``AbstractTokenProvider``. That class has moved between versions, so
+    each of ``modules`` is tried in order.
+    """
     for name in modules:
         with contextlib.suppress(ImportError):
             base = importlib.import_module(name).AbstractTokenProvider
@@ -276,14 +282,14 @@ def _java_settings(identity: ClientIdentity) -> dict[str, Any]:
     return settings
 
 
-# The user that this process is at its own clusters.
+# The user name with which this process authenticates to its own clusters.
 INTERNAL_USER: Final = "chronik"
 # A quoted string, a comment, or the semicolon that ends a JAAS entry.
 _JAAS_TOKEN: Final = re.compile(r"""(["'])(?:\\.|[^\\\r\n])*?(?:\1|[\r\n])|/\*.*?\*/|/[^\r\n]*|;""", re.DOTALL)
 
 
 def with_internal_user(config: dict[str, str], protocol: str, password: str) -> dict[str, str]:
-    """Adds a superuser for chronik's own requests to the broker settings."""
+    """Returns the broker settings with an additional superuser for chronik's internal requests."""
     super_users = [user for user in config.get("super.users", "").split(";") if user]
     changed = config | {"super.users": ";".join([*super_users, f"User:{INTERNAL_USER}"])}
     if protocol.startswith("SASL_"):
@@ -295,7 +301,7 @@ def with_internal_user(config: dict[str, str], protocol: str, password: str) -> 
     return changed
 
 
-# How each client names the settings.
+# The function that builds the settings for each client library.
 CLIENTS: Final[Mapping[str, Callable[[ClientIdentity], dict[str, Any]]]] = {
     "confluent-kafka": _librdkafka_settings,
     "kafka-python": _kafka_python_settings,

@@ -31,10 +31,10 @@ class ClusterBase(RuntimeHandle):
 
         @property
         def bootstrap_servers(self) -> str:
-            """The addresses of all nodes."""
+            """The addresses of all nodes, separated by commas."""
 
         def node(self, id: int) -> Node:
-            """The node with this id."""
+            """Returns the node with this ID."""
 
         def _suggesting_topic(self, topic: str) -> AbstractContextManager[None]: ...
 

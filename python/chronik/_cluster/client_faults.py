@@ -24,7 +24,7 @@ _PARTITION_MAX = 2**31 - 1
 
 
 class InterceptOptions(NamedTuple):
-    """The arguments of ``intercept`` as the extension reads them. It checks the names and the combinations."""
+    """The arguments of ``intercept`` for the extension module, which validates the names and the combinations."""
 
     api: str | None
     topic: str | None
@@ -129,7 +129,7 @@ class ClientFaults(ClusterBase):
         if checked.seed is not None:
             seed_line = f"{filters.describe()}: probability={probability}, seed={checked.seed}"
             self._runtime.interception_seeds.append(seed_line)
-        # A client whose connection was closed can come back after the test, so the cluster must not be reused.
+        # A disconnected client may reconnect after the test has ended, so the cluster must not be reused.
         self._runtime.had_faults |= drop_response
         fault = _describe_fault(checked, filters)
         span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line)
@@ -212,7 +212,7 @@ def _optional_text(argument: str, value: object) -> str | None:
 
 def _choose_seed(seed: int | None, probability: float | None) -> int | None:
     if seed is None:
-        # Not from `random`, whose sequence belongs to the test.
+        # Does not use the `random` module, because that would change the sequence of a test that has seeded it.
         return None if probability is None else int.from_bytes(os.urandom(4), "big")
     if probability is None:
         raise InvalidValueError(f"seed={seed!r} requires probability=; pass a probability, or omit seed")

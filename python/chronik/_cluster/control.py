@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
     from ..node import Node
 
-# Ten years: longer than anything a broker remembers.
+# Ten years, which is longer than any realistic retention time or timeout.
 ADVANCE_SECONDS_MAX = 10 * 365 * 86_400.0
-# The protocol carries rates as doubles, which hold integers exactly up to here.
+# The protocol encodes rates as doubles, which represent integers exactly up to this value.
 RATE_MAX = 2**53
 _ANONYMOUS = "ANONYMOUS"
 

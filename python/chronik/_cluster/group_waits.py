@@ -1,4 +1,4 @@
-"""Waiting for consumer groups. Only standard Kafka requests are used, so it works with any cluster."""
+"""Waits for consumer groups. Only standard Kafka requests are used, so the waits work with any cluster."""
 
 from __future__ import annotations
 
@@ -22,16 +22,20 @@ _REASONS_SHOWN_MAX: Final = 10
 _MEMBERS_MAX: Final = 10_000
 
 Connect = Callable[[float], Brokers]
-"""Returns a client with this timeout in seconds."""
+"""A function that returns a client with the given timeout in seconds."""
 
 
 class GroupWait:
-    """A wait for a condition of a group. Its checks may run on different threads, one at a time."""
+    """Polls a consumer group until a condition holds. The checks may run on different threads, one at a time."""
 
     def __init__(
         self, connect: Connect, group: str, missing: Callable[[Brokers], list[str]], timeout: float, failure: str
     ) -> None:
-        """``missing`` describes what keeps the condition from holding. The timeout starts now."""
+        """Starts the timeout.
+
+        ``missing`` returns the reasons why the condition does not hold yet, or an empty list once it holds.
+        ``failure`` is the beginning of the timeout's error message.
+        """
         self._group = group
         self._missing = missing
         self._timeout = timeout
@@ -46,7 +50,7 @@ class GroupWait:
             try:
                 missing, has_response = self._missing(self._brokers), True
             except ChronikError as error:
-                # A leader or the coordinator may be moving.
+                # Treated as transient, because a leader or the coordinator may be changing.
                 missing, has_response = [str(error)], False
             if missing and clock.monotonic() >= self._deadline:
                 more = [f"and {len(missing) - _REASONS_SHOWN_MAX} more"] if len(missing) > _REASONS_SHOWN_MAX else []
@@ -63,7 +67,7 @@ class GroupWait:
             self._brokers.close()
 
     def run(self) -> None:
-        """Returns when the condition holds."""
+        """Blocks until the condition holds, and then closes the connections."""
         try:
             for pause in poll_intervals():
                 if self.is_satisfied():
@@ -74,7 +78,7 @@ class GroupWait:
 
 
 def create_commit_wait(connect: Connect, group: str, topic: str | None, timeout: Duration) -> GroupWait:
-    """Returns the wait until the group has committed the end of every partition."""
+    """Returns a wait that ends when the group has committed the end offset of every partition."""
     seconds = _validate_arguments(group, topic, timeout)
 
     def describe_lag(brokers: Brokers) -> list[str]:
@@ -94,7 +98,7 @@ def create_commit_wait(connect: Connect, group: str, topic: str | None, timeout:
 
 
 def create_members_wait(connect: Connect, group: str, count: int, topic: str | None, timeout: Duration) -> GroupWait:
-    """Returns the wait until the group is stable, has ``count`` members, and every partition is assigned."""
+    """Returns a wait that ends when the group is stable, has at least ``count`` members, and is fully assigned."""
     seconds = _validate_arguments(group, topic, timeout)
     options.integer("count", count, 1, _MEMBERS_MAX)
 

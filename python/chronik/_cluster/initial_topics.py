@@ -62,7 +62,7 @@ def _validate_entry(name: str, value: object) -> InitialTopic:
 
 
 def create(topics: Iterable[InitialTopic], create_topic: Callable[..., object]) -> None:
-    """Creates the topics. One that already exists, in a data directory or a snapshot, is left unchanged."""
+    """Creates the topics. A topic that already exists in the data directory or the snapshot is left unchanged."""
     for topic in topics:
         try:
             create_topic(*topic)

@@ -43,7 +43,7 @@ class InterceptedRequest(NamedTuple):
 
 
 class Filters(NamedTuple):
-    """The filters of an interception, for messages."""
+    """The filters of an interception, used to describe it in messages and on the timeline."""
 
     api: str | None = None
     topic: str | None = None
@@ -108,7 +108,7 @@ class Interception:
     @property
     def requests(self) -> list[InterceptedRequest]:
         """The newest 1,000 requests that it has intercepted, oldest first."""
-        # Another thread of the parent may have held the lock of the list during the fork.
+        # Not allowed in the child of a fork, where the list's lock may be held by a thread that no longer exists.
         lifetime.check_process(self._pid)
         return [
             InterceptedRequest(
@@ -192,7 +192,8 @@ class Interception:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
-        # A reset ends the interception and forgets the client ids.
+        # Check the client id only if the interception is still active. `reset()` ends it and clears the known client
+        # ids.
         should_check_client = self._requires_client and kind is None and os.getpid() == self._pid and self.is_active
         self.remove()
         if should_check_client and (problem := self._missing_client()):

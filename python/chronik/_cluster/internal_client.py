@@ -1,4 +1,4 @@
-"""The client with which a test's own calls, such as ``records`` and ``wait_for_group``, reach the brokers."""
+"""Creates the Kafka client through which methods such as ``records`` and ``wait_for_group`` reach the brokers."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from .._kafka.exceptions import Hints
 
 # How long a call without a `timeout` argument retries, for example during an election.
 CALL_SECONDS: Final = 30.0
-# How long a wait lets one broker take to respond. An isolated broker must not use up the time of the whole wait.
+# The timeout for a single response during a wait. It is short so that an isolated broker cannot use up the timeout of
+# the whole wait.
 WAIT_RESPONSE_SECONDS: Final = 2.0
 _SETTINGS_CACHED_MAX: Final = 32
 
@@ -27,7 +28,7 @@ _HINTS: Final = Hints(
 
 
 def connect_in_process(engine: _chronik.Cluster, timeout: float) -> Brokers:
-    """Returns a client for a cluster in this process. It opens no socket and bypasses the faults of clients."""
+    """Returns a client for a cluster in this process. It opens no socket and bypasses injected client faults."""
     return InProcessBrokers(engine, _settings("localhost", timeout))
 
 

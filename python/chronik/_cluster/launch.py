@@ -95,10 +95,11 @@ def parse_settings(origin: str, entries: Iterable[str]) -> dict[str, str]:
     for entry in entries:
         name, equals, value = (part.strip() for part in entry.partition("="))
         if not (name and equals):
-            # After a wrong separator, the rest may be a secret.
+            # The entry may use a wrong separator followed by a secret, so the message shows only the name.
             shown = re.sub(r"(?s)([\w.-])[^\w.-].+", r"\1...", entry, count=1)
             raise InvalidValueError(f"{origin}: {shown!r} is not a setting; expected NAME=VALUE")
-        # A setting has two spellings, so the order of the names decides which value is used.
+        # Move the name to the end. The same setting may also be present in its other spelling (dotted or `KAFKA_*`),
+        # and the last one takes precedence.
         settings.pop(name, None)
         settings[name] = value
     return settings
@@ -116,5 +117,5 @@ def parse_topics(origin: str, entries: Iterable[str]) -> dict[str, int]:
 
 
 def without_remedy(error: Exception) -> str:
-    """Returns the cause in an error of ``Cluster``, whose remedy names Python arguments instead of options."""
+    """Returns the message of a ``Cluster`` error without its remedy, which refers to Python arguments."""
     return str(error).partition(";")[0]

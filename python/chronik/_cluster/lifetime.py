@@ -1,9 +1,10 @@
-"""What happens to running clusters when nobody stops them: interpreter exit, finalisers, fork.
+"""Handles clusters that are still running at interpreter exit, at garbage collection or during a fork.
 
-At exit they are left running: they end with the process, as under ``kill -9``. Until then nobody who uses them, on a
-daemon thread or in the C code of a client, sees them go. A cluster dropped while it runs warns and is stopped by a
-thread of the extension. In the child of a fork clusters are forgotten, and their ports and files closed: their threads
-live in the parent only.
+- At exit, clusters are left running and end with the process, as with ``kill -9``. Clients on daemon threads or in C
+  libraries can therefore use them until the very end.
+- A running cluster that is garbage-collected emits a warning, and a thread of the extension module stops it.
+- The child of a fork closes the ports and files that it has inherited from the parent's clusters, because their
+  threads exist only in the parent.
 """
 
 from __future__ import annotations
@@ -20,7 +21,10 @@ _installed = False
 
 
 def install_hooks() -> None:
-    """Before a cluster starts: another thread may fork as soon as it has a port."""
+    """Installs the exit and fork hooks, once.
+
+    Must be called before a cluster starts, because another thread may fork as soon as the cluster has opened a port.
+    """
     global _installed
     if not _installed:
         _installed = True
@@ -30,7 +34,7 @@ def install_hooks() -> None:
 
 
 def check_process(pid: int) -> None:
-    """Raises ForkError when this is not the process that made the cluster."""
+    """Raises ForkError unless the current process is ``pid``, the process that started the cluster."""
     if os.getpid() != pid:
         raise ForkError(
             f"this cluster was started by process {pid} and cannot be used in its child {os.getpid()}: threads do not "

@@ -1,4 +1,4 @@
-"""Reads the file of ``Cluster.load``."""
+"""Reads the input file of ``Cluster.load``."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from ..errors import InvalidTypeError, InvalidValueError, SystemRefusedError
 from . import options
 
 _SKIP_LINES_MAX: Final = 1 << 31
-# The remedies in the errors of the formats name the flags of `chronik produce`.
+# The errors of `_formats` refer to the flags of `chronik produce`. These patterns find the flags, so that they can be
+# replaced with the keyword arguments of `load`.
 _FLAG_NAMES: Final = "|".join(name.replace("_", "-") for name in InputOptions._fields)
 _FLAG: Final = re.compile(rf"--format ({'|'.join(FORMATS)})\b|--({_FLAG_NAMES})(?![\w-])")
 

@@ -1,7 +1,9 @@
-"""Node logs to Python's ``logging``: loggers ``chronik.node.<id>``, and ``chronik`` for lines of no node.
+"""Forwards node logs to Python's ``logging``.
 
-Nodes put their lines into a bounded queue in Rust and never wait for Python. One daemon thread moves them on; it lives
-while a cluster runs and is joined when the last one stops.
+A node's lines go to the logger ``chronik.node.<id>``, and all other lines to ``chronik``.
+
+Nodes put their lines into a bounded queue in Rust and never wait for Python. One daemon thread forwards them. It
+starts with the first cluster and is joined when the last cluster stops.
 
 Under gevent and eventlet that thread is a greenlet. It must not wait in the extension, which would block all other
 greenlets, so it polls the queue. A real thread is not an option: it would share green locks with the log handlers.
@@ -16,20 +18,23 @@ from types import ModuleType
 from .. import _chronik
 from .._common import clock
 
-# By the numbers of `logging`, which is imported with the first cluster: it is half the cost of `import chronik`.
+# The numeric levels of `logging`. That module is slow to import, so it is imported only when the first cluster starts.
 _DEBUG, _INFO, _WARNING, _ERROR = 10, 20, 30, 40
 _LEVELS = {"ERROR": _ERROR, "WARN": _WARNING, "INFO": _INFO, "DEBUG": _DEBUG, "TRACE": _DEBUG}
-# How soon the thread notices that the last cluster was dropped without stop(); lines themselves wake it at once.
+# How soon the thread notices that the last cluster was garbage-collected without stop(). New lines wake the thread
+# immediately.
 _POLL_MS = 1000
 _JOIN_SECONDS = 2.0
 _GREEN_POLL_SECONDS = 0.005
 _DEFERRED_LINES_MAX = 4096
 
-# Signal handlers stop clusters, also while their thread is in here.
+# Reentrant, because a signal handler may stop a cluster while its thread holds the lock.
 _lock = threading.RLock()
-# One entry per cluster that runs. A call that Ctrl-C cut short can be repeated: entries are not counted.
+# One token per running cluster. This is a set instead of a counter, so that a call that was interrupted by Ctrl-C can
+# safely be repeated.
 _owners: set[object] = set()
-# Those dropped without stop(). A finaliser may run anywhere, also under the lock, so it only appends.
+# The tokens of clusters that were garbage-collected without stop(). A finalizer can run at any point, even while the
+# lock is held, so it only appends to this list.
 _abandoned: list[object] = []
 _thread: threading.Thread | None = None
 # If eventlet patches the process while a real thread runs, the locks of log handlers become green, and using one from
@@ -38,9 +43,10 @@ _deferred: deque[_chronik.LogRecord] = deque(maxlen=_DEFERRED_LINES_MAX)
 
 
 def acquire(owner: object) -> None:
-    """One more cluster runs; the first starts the thread."""
+    """Registers a running cluster, and starts the forwarding thread if it is not running."""
     global _thread
-    # Here and not on the thread: a fork in the middle of an import leaves the child half a module.
+    # Import on this thread, not on the forwarding thread. A fork during a background import would leave the child with
+    # a partially initialized module.
     import logging  # noqa: F401
 
     with _lock:
@@ -55,7 +61,10 @@ def acquire(owner: object) -> None:
 
 
 def release(owner: object) -> None:
-    """One cluster less; the last one ends the thread, after the lines queued so far. Twice is fine."""
+    """Unregisters a cluster. Calling this twice for the same cluster has no further effect.
+
+    After the last cluster, the thread forwards the remaining lines and exits.
+    """
     with _lock:
         _owners.discard(owner)
         _unregister_abandoned()
@@ -66,12 +75,15 @@ def release(owner: object) -> None:
 
 
 def abandon(owner: object) -> None:
-    """For finalisers: one cluster less, without waiting; the thread ends by itself within ``_POLL_MS``."""
+    """Unregisters a cluster without locking or blocking, for use in finalizers.
+
+    If it was the last cluster, the thread exits by itself within ``_POLL_MS``.
+    """
     _abandoned.append(owner)
 
 
 def shut_down() -> None:
-    """At interpreter exit: ends the thread whatever still runs."""
+    """Stops the thread at interpreter exit, even if clusters are still running."""
     with _lock:
         _owners.clear()
         _stop_thread()
@@ -94,7 +106,7 @@ def _unregister_abandoned() -> None:
 
 
 def forget_after_fork() -> None:
-    """In the child of a fork the thread and whoever held the lock are gone."""
+    """Resets the state in the child of a fork, where the forwarding thread and any holder of the lock do not exist."""
     global _thread, _lock
     _lock = threading.RLock()
     _thread = None
@@ -119,7 +131,8 @@ def _forward_lines(green: ModuleType | None) -> None:
 
 def _unsubscribe_if_all_abandoned() -> bool:
     global _thread
-    # Whoever holds the lock settles the count itself, and may be waiting for this thread.
+    # Do not block. The thread that holds the lock unregisters the abandoned clusters itself, and may be joining this
+    # thread.
     if not _lock.acquire(blocking=False):
         return False
     try:

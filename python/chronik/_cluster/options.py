@@ -13,7 +13,7 @@ from ..errors import InvalidTypeError, InvalidValueError
 from .kafka_version import as_settings
 from .option_types import Durability, Transport
 
-# pytest shows the arguments of frames that are not hidden, and these have passwords.
+# pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True
 
 NODES_MAX: Final = 64
@@ -23,7 +23,7 @@ NODE_ID_MAX: Final = 1_000_000
 TIMEOUT_SECONDS_MAX: Final = 3600.0
 
 READ_GATE_SETTING: Final = "chronik.test.gate"
-# Variables that chronik-server reads too, as the defaults of these settings.
+# Environment variables that provide the defaults of these settings. chronik-server reads them too.
 _VARIABLES: Final = {
     "CHRONIK_FETCH_FROM_FOLLOWERS": "chronik.fetch.from.followers",
     "CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS": "chronik.fetch.follower.max.wait.ms",
@@ -33,7 +33,7 @@ ConfigValue = str | int | float | bool
 
 
 class Options(NamedTuple):
-    """The checked options of a cluster, in the form the extension takes them."""
+    """The validated options of a cluster, in the form that the extension module takes."""
 
     nodes: int
     racks: list[str] | None
@@ -49,15 +49,15 @@ class Options(NamedTuple):
     read_gate: bool
     security: str | None
     users: dict[str, str]
-    # None allows everything, an empty list nothing.
+    # None disables authorization. An empty list denies everything.
     acls: list[tuple[int, str, bool, str, str, int, bool]] | None
     timeline: bool
-    # A port; 0 lets the system choose.
+    # The HTTP port, or None for no HTTP listener. With 0, the operating system chooses the port.
     http: int | None
 
 
 def integer(argument: str, value: object, low: int, high: int) -> int:
-    """An int in ``low..=high``; a bool is not an int here."""
+    """Validates that ``value`` is an int from ``low`` to ``high``, inclusive, and returns it. Rejects a bool."""
     if isinstance(value, bool) or not isinstance(value, int):
         raise InvalidTypeError(f"{argument}={value!r} is not an int; expected {low} to {high}")
     if not low <= value <= high:
@@ -66,14 +66,14 @@ def integer(argument: str, value: object, low: int, high: int) -> int:
 
 
 def flag(argument: str, value: object) -> bool:
-    """True or False."""
+    """Validates that ``value`` is a bool, and returns it."""
     if not isinstance(value, bool):
         raise InvalidTypeError(f"{argument}={value!r} is not a bool; expected True or False")
     return value
 
 
 def number(argument: str, value: object, low: float, high: float) -> float:
-    """A float or int in ``low..=high``."""
+    """Validates that ``value`` is a number from ``low`` to ``high``, inclusive, and returns it as a float."""
     if isinstance(value, bool) or not isinstance(value, (int, float)):
         raise InvalidTypeError(f"{argument}={value!r} is not a number; expected {low} to {high}")
     if not low <= value <= high:
@@ -82,7 +82,7 @@ def number(argument: str, value: object, low: float, high: float) -> float:
 
 
 def text(argument: str, value: object, allowed: str = "a non-empty str") -> str:
-    """A str that is not empty."""
+    """Validates that ``value`` is a non-empty str, and returns it. ``allowed`` describes it in error messages."""
     if not isinstance(value, str):
         raise InvalidTypeError(f"{argument}={value!r} is not a str; expected {allowed}")
     if not value:
@@ -91,14 +91,14 @@ def text(argument: str, value: object, allowed: str = "a non-empty str") -> str:
 
 
 def name_or_number(argument: str, value: object) -> str:
-    """A name of Kafka's protocol or its number, as text."""
+    """Validates a Kafka API or error that is given by name or by number, and returns it as a str."""
     if isinstance(value, int) and not isinstance(value, bool):
         return str(value)
     return text(argument, value, "a name from the Kafka protocol or its number")
 
 
 def choice(argument: str, value: object, allowed: Sequence[str]) -> str:
-    """One of a few words."""
+    """Validates that ``value`` is one of the strings in ``allowed``, and returns it."""
     expected = " or ".join(repr(word) for word in allowed)
     if not isinstance(value, str):
         raise InvalidTypeError(f"{argument}={value!r} is not a str; expected {expected}")
@@ -108,7 +108,7 @@ def choice(argument: str, value: object, allowed: Sequence[str]) -> str:
 
 
 def config(argument: str, value: object) -> dict[str, str]:
-    """Kafka configuration: names to values; numbers and booleans become Kafka's text for them."""
+    """Validates a mapping of Kafka settings, and returns it with all values converted to Kafka's string format."""
     if value is None:
         return {}
     if not isinstance(value, Mapping):
@@ -133,7 +133,7 @@ def _config_value(argument: str, value: object) -> str:
 
 
 def _format_argument(argument: str, value: object) -> str:
-    """Configuration for a message; of what may hold a secret only the type."""
+    """Formats an argument for an error message. If it may contain a secret, only its type is shown."""
     formatted = f"{argument}={value!r}"
     is_secret = any(word in formatted for word in ("password", "secret", "jaas", "keystore"))
     return f"{argument}=<{type(value).__name__}>" if is_secret else formatted
@@ -213,7 +213,8 @@ def cluster_options(
     choice("clock", clock, ("real",))
     settings = _environment_settings() | config("config", config_)
     settings |= as_settings(kafka_version, settings)
-    # Not a setting of any broker: it breaks the promises, so that a test can show that it notices.
+    # This is not a broker setting. Turning the read gate off breaks linearizability on purpose, so that a test can
+    # prove that it detects stale reads.
     read_gate = choice(f"config[{READ_GATE_SETTING!r}]", settings.pop(READ_GATE_SETTING, "on"), ("on", "off")) == "on"
     return Options(
         nodes=node_count,

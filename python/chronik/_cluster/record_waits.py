@@ -1,4 +1,4 @@
-"""Waiting for records. Between two reads, a long-polling Fetch waits at each leader, so an append ends the wait."""
+"""Waits for records. Between reads, a long-polling Fetch waits at each leader, so new records are seen immediately."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from .._waiting.predicates import RequireAwait
 from ..errors import ChronikError, ClusterStateError, ClusterTimeoutError, InvalidTypeError
 from . import summaries
 
-# How long one Fetch waits. New partitions are discovered between two of them.
+# The maximum wait time of one Fetch. New partitions are discovered only between fetches.
 _LONG_POLL_SECONDS: Final = 0.5
 _TOPICS_SHOWN_MAX: Final = 10
 
@@ -121,7 +121,10 @@ def _accepts(where: Callable[[Record], object], record: Record) -> bool:
 
 
 def _transient_failure(attempt: Callable[[], object]) -> ChronikError | None:
-    """Returns the error of the attempt if it may go away, as during an election or a restart, and raises any other."""
+    """Calls ``attempt`` and returns its error if that is transient, as during an election or a restart.
+
+    Returns None on success, and raises any other error.
+    """
     try:
         attempt()
     except ChronikError as error:

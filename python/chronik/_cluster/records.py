@@ -42,7 +42,8 @@ class Records:
     """
 
     if TYPE_CHECKING:
-        # Idle writers by process id and topic. Reusing one saves a request, and the broker a producer id.
+        # Idle writers by process id and topic. Reusing a writer avoids an InitProducerId request and a new producer id
+        # on the broker.
         _writers: dict[tuple[int, str], TopicWriter]
 
         def _connect(self, timeout: float) -> Brokers: ...
@@ -354,8 +355,8 @@ class Records:
 
     @contextlib.contextmanager
     def _writer(self, topic: str) -> Iterator[TopicWriter]:
-        """Lends a writer to one call. A concurrent call gets another one, and one that has failed is not kept."""
-        # The child of a fork must not continue its parent's sequence numbers.
+        """Yields a writer for exclusive use by one call, and caches it afterwards unless the call has failed."""
+        # The key includes the process id, because the child of a fork must not reuse its parent's sequence numbers.
         key = (os.getpid(), topic)
         with self._open_client() as brokers:
             writer = self._writers.pop(key, None)

@@ -37,12 +37,12 @@ class Runtime:
     need are therefore defined here. Those modules get the runtime of a cluster or a node from ``base.runtime_of``.
 
     Attributes:
-        options: The validated options. :meth:`start` replaces them with the translated ones.
+        options: The validated options. :meth:`start` replaces them with the result of ``settings.translate``.
         lock: Held while the cluster starts or stops.
         engine: The Rust cluster, or None while the cluster is not running.
         nodes: The nodes by ID. They remain after the cluster has stopped.
-        own_password: The password with which this process authenticates to the cluster.
-        was_disturbed: Whether a fault was injected or the clock was advanced. Such a cluster must not be reused:
+        internal_password: The password with which this process authenticates to the cluster.
+        had_faults: Whether a fault was injected or the clock was advanced. Such a cluster must not be reused:
             ``reset()`` restores neither the clock nor the links, and disconnected clients can return at any time.
         steps: The marks and faults of the current timeline.
         interception_seeds: One line for the failure report per interception with a probability.
@@ -73,16 +73,16 @@ class Runtime:
 
     @property
     def is_in_own_process(self) -> bool:
-        """False in the child of a fork, where the cluster belongs to the parent."""
+        """Whether this process owns the cluster. False in the child of a fork."""
         return os.getpid() == self._pid
 
     def adopt_after_fork(self) -> None:
-        """Rejects a running cluster in the child of a fork, and lets the child adopt a stopped one."""
+        """In the child of a fork, takes ownership of a stopped cluster, or raises ForkError for a running one."""
         if self.is_in_own_process:
             return
         if self.engine is not None:
             lifetime.check_process(self._pid)
-        # A thread that held the lock during the fork does not exist in the child.
+        # The lock is replaced because it may be held by a thread that does not exist in the child.
         self._pid, self.lock = os.getpid(), threading.RLock()
 
     def start(
@@ -102,7 +102,7 @@ class Runtime:
         self.nodes = {}
         self.refresh_nodes(engine)
         self._is_node_list_current = True
-        self.steps = StepLog()  # a cluster that starts again has healthy links
+        self.steps = StepLog()  # a restarted cluster inherits no link faults
         return engine, ignored
 
     def stop(self) -> None:
@@ -165,7 +165,7 @@ class Runtime:
         return ",".join(node.bootstrap_servers for node in self.nodes.values())
 
     def connect(self, timeout: float) -> Brokers:
-        """Returns the client for the test's own requests. The child of a fork can reach the nodes only by socket."""
+        """Returns the internal Kafka client. In the child of a fork, it connects to the nodes over sockets."""
         engine = self.running_engine()
         if not self.is_in_own_process:
             return internal_client.connect_over_sockets(self.bootstrap_servers(), timeout)
@@ -209,7 +209,8 @@ class Runtime:
     ) -> Iterator[_chronik.Cluster]:
         """Yields the engine to inject a fault, and records the fault in the timeline and in the active histories.
 
-        A link fault ``lasts`` until a later call ``heals`` the links.
+        ``lasts`` marks a link fault that stays in effect after the block. ``heals`` marks a call that ends all link
+        faults.
         """
         engine = self.running_engine()
         self.had_faults = True
@@ -237,7 +238,7 @@ class Runtime:
             return self._client_files.write_file(text)
 
     def _secured_options(self) -> Options:
-        """Returns the options, with a superuser for chronik's own requests if clients must authenticate."""
+        """Returns the options, with a superuser for chronik's internal requests if clients must authenticate."""
         protocol = self.options.security
         if protocol in (None, "PLAINTEXT"):
             return self.options
@@ -256,7 +257,7 @@ class Runtime:
                 certified_key = None if by_password else engine.client_certificate(auth.INTERNAL_USER, "valid")
                 context = auth.ssl_context(engine.trusted_certificate(), certified_key)
             except InvalidValueError:
-                # The cluster was given certificates, whose authority only the test knows.
+                # The test has configured its own certificates, so their CA is not known here.
                 context = auth.unverified_ssl_context()
         return credential_registry.Credentials(
             auth.INTERNAL_USER, self.internal_password if by_password else None, context

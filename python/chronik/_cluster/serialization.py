@@ -1,4 +1,4 @@
-"""Converts the keys, values, headers and timestamps that a test passes into what a record holds."""
+"""Converts the keys, values, headers and timestamps that a test passes into the fields of a record."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def all_to_bytes(argument: str, items: list[Any]) -> list[bytes | None]:
 
 
 def to_list(argument: str, items: object) -> list[Any]:
-    """Returns the items of an iterable. Rejects one that is probably a single value, such as a str or a dict."""
+    """Returns the items of an iterable as a list. Rejects a str, bytes or a dict, which is probably a single value."""
     if isinstance(items, str | bytes | bytearray | memoryview | Mapping) or not isinstance(items, Iterable):
         raise InvalidTypeError(
             f"{argument}={reprlib.repr(items)} is not a list of values; use produce() to write a single record"
@@ -60,7 +60,7 @@ def to_list(argument: str, items: object) -> list[Any]:
 
 
 def to_headers(headers: object) -> list[Header]:
-    """Returns the names and values of a mapping or of pairs."""
+    """Converts a mapping or an iterable of ``(name, value)`` pairs to record headers."""
     if headers is None:
         return []
     pairs = headers.items() if isinstance(headers, Mapping) else headers

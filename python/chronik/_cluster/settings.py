@@ -22,7 +22,7 @@ _PROTOCOL_MAP: Final = "listener.security.protocol.map"
 _SECURE_PROTOCOLS: Final = ("SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "[::1]", "0.0.0.0", "")
 _DEFAULT_FIRST_NODE_ID: Final = 1
-# Setting names share long prefixes, so unrelated names already reach the usual similarity of 0.6.
+# Setting names share long prefixes, so even unrelated names reach difflib's default similarity cutoff of 0.6.
 _SIMILARITY_MIN: Final = 0.85
 
 _VARIABLE: Final = re.compile(r"[A-Z][A-Z0-9_-]*")
@@ -31,7 +31,7 @@ _PREFIX: Final = re.compile(r"KAFKA_(?:CFG_)?")
 _SEPARATORS: Final = {"___": "-", "__": "_", "_": "."}
 _LISTENER_PREFIX: Final = re.compile(r"^listener\.name\.[^.]+\.(?:(?:plain|scram-sha-\d+|oauthbearer)\.)?")
 _LISTENER: Final = re.compile(r"([\w-]+)://(.*):(\d+)")
-# Why well-known variables of the images have no effect, by a pattern of their names.
+# Why well-known variables of the container images have no effect. The keys are patterns for variable names.
 _REASONS: Final = {
     r"ZOOKEEPER": "chronik does not use ZooKeeper",
     r"_OPTS$|_JMX_|_LOG4J_": "chronik does not run on a JVM",
@@ -138,7 +138,7 @@ def _select_host_listener(
     host = options.host if selected.host in ("", "0.0.0.0") else selected.host
     protocol = protocols.get(selected.name, selected.name)
     if protocol in _SECURE_PROTOCOLS and protocol != options.security:
-        # A listener that requires TLS or authentication must not be served by the default listener, which does not.
+        # The default listener does not use this security protocol, so the selected listener is kept as a separate one.
         config["listeners"] = f"{selected.name}://{options.host}:{selected.port}"
         config["advertised.listeners"] = f"{selected.name}://{host}:{selected.port}"
         config[_PROTOCOL_MAP] = f"{selected.name}:{protocol}"

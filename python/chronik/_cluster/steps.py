@@ -1,4 +1,4 @@
-"""What a test does to its cluster, and its own steps: the part of a timeline that the nodes do not know of."""
+"""Records the timeline events that originate in the test instead of in the nodes: marks and injected faults."""
 
 from __future__ import annotations
 
@@ -18,37 +18,37 @@ TEXT_CHARACTERS_MAX = 1000
 
 
 class FaultSpan:
-    """A fault that lasts until the test ends it."""
+    """A fault with a start and an end time, such as an interception. It is active until the test ends it."""
 
     def __init__(self, text: str, seed_line: str | None) -> None:
-        """The fault begins now. A random one has a ``seed_line`` for the report of a failed test."""
+        """Starts the span. For a random fault, ``seed_line`` shows the seed in the report of a failed test."""
         self.seed_line = seed_line
         self.text = _sanitize_text(text)
         self.began_ns = clock.monotonic_ns()
         self.ended_ns: int | None = None
 
     def end(self) -> None:
-        """The fault ends now, unless it has ended already."""
+        """Ends the span, unless it has already ended."""
         if self.ended_ns is None:
             self.ended_ns = clock.monotonic_ns()
 
     def event(self, origin_ns: int) -> dict[str, Any]:
-        """Returns its event on a timeline that began at ``origin_ns``."""
+        """Returns the span as an event on a timeline that began at ``origin_ns``. An active span is shown up to now."""
         ended_ns = clock.monotonic_ns() if self.ended_ns is None else self.ended_ns
         at_us, end_us = (max(at_ns - origin_ns, 0) // 1000 for at_ns in (self.began_ns, ended_ns))
         return {"kind": "fault", "at_us": at_us, "end_us": end_us, "text": self.text}
 
 
 def _sanitize_text(text: str) -> str:
-    # Python's texts may hold half a surrogate pair, JSON's may not.
+    # A Python string may contain an unpaired surrogate, which is not valid in the timeline's JSON.
     return text[:TEXT_CHARACTERS_MAX].encode(errors="replace").decode()
 
 
 class StepLog:
-    """The newest marks and faults since a timeline began."""
+    """The most recent marks and faults of the current timeline."""
 
     def __init__(self, previous: StepLog | None = None) -> None:
-        """The timeline begins now, with the faults of links that an ``previous`` one leaves behind."""
+        """Starts a timeline. Link faults and spans that are still active are carried over from ``previous``."""
         self.began_ns = clock.monotonic_ns()
         self._began_at = clock.unix_time()
         self._events: deque[dict[str, Any]] = deque(previous.lasting_events() if previous else [], maxlen=STEPS_MAX)
@@ -61,7 +61,8 @@ class StepLog:
         for event in list(self._events):
             if event.get("heals"):
                 lasting.clear()
-            # A delay or loss of 0 between two nodes does not last, but ends one that does.
+            # An event with two nodes but without `lasts` sets a delay or a loss to 0. It is kept because it ends an
+            # earlier fault on that link.
             elif event.get("lasts") or len(event.get("nodes", ())) > 1:
                 lasting.append(event | {"at_us": 0})
         return lasting
@@ -71,7 +72,7 @@ class StepLog:
         return [span for span in list(self._spans) if span.ended_ns is None]
 
     def add(self, kind: str, text: str, **fields: object) -> dict[str, Any]:
-        """Notes an event of this moment; fields that are empty or false are left out."""
+        """Records an event at the current time, and returns it. Fields that are empty or false are omitted."""
         at_us = (clock.monotonic_ns() - self.began_ns) // 1000
         given = {name: value for name, value in fields.items() if value}
         event = {"kind": kind, "at_us": at_us, "text": _sanitize_text(text), **given}
@@ -80,7 +81,7 @@ class StepLog:
         return event
 
     def begin_span(self, text: str, seed_line: str | None = None) -> FaultSpan:
-        """Records a fault that lasts until the result is ended."""
+        """Records a fault that is active until ``end`` is called on the returned span."""
         span = FaultSpan(text, seed_line)
         self._spans.append(span)
         self._count += 1
@@ -97,7 +98,7 @@ class StepLog:
 
     @contextmanager
     def fault(self, text: str, nodes: Sequence[int], *, lasts: bool, heals: bool) -> Iterator[None]:
-        """Notes the fault that the block makes; if the cluster refuses it, a mark says so in its place."""
+        """Records the fault that the block injects. If the block raises ``ChronikError``, records a mark instead."""
         event = self.add("fault", text, nodes=nodes, lasts=lasts, heals=heals)
         try:
             yield
@@ -108,7 +109,11 @@ class StepLog:
             raise
 
     def merge_events(self, node_events: str, logs: Mapping[int, Sequence[LogLine]]) -> str:
-        """All events as lines of JSON: those of the nodes, these, and the log lines since the beginning."""
+        """Returns the whole timeline as JSON lines.
+
+        It combines the events of the nodes, the marks and faults, and the lines that were logged since the timeline
+        began. The first line of ``node_events`` is the header.
+        """
         import json
 
         first, _, others = node_events.partition("\n")

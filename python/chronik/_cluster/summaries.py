@@ -35,7 +35,7 @@ def last_records(records: Sequence[Record]) -> list[str]:
 
 
 def offset_ranges(brokers: Brokers, partitions: Iterable[tuple[str, int]]) -> dict[str, dict[int, range]]:
-    """Returns the offsets that each partition holds, by topic."""
+    """Returns the range from the log start offset to the end offset of each partition, by topic."""
     requested = sorted(partitions)
     starts, ends = (try_list_offsets(brokers, requested, edge) for edge in (EARLIEST, LATEST))
     topics: dict[str, dict[int, range]] = {}

@@ -1,4 +1,4 @@
-"""Writes what a cluster has recorded as one HTML file. The extension makes the page."""
+"""Writes a cluster's timeline as one HTML file. The extension module renders the page."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from ..cluster import Cluster
 
 Note = tuple[int, Mapping[str, Any]]
-"""An event that no node knows of, such as the failure of a test, after its time by ``time.monotonic_ns``."""
+"""A ``time.monotonic_ns()`` timestamp and an event from outside the cluster, such as the failure of a test."""
 
 
 class Events(NamedTuple):
@@ -26,7 +26,7 @@ class Events(NamedTuple):
     lines: str
     """One JSON object per line."""
     began_ns: int
-    """The ``time.monotonic_ns()`` from which the times of the events count."""
+    """The start of the timeline, as ``time.monotonic_ns()``. The times of the events are relative to it."""
 
 
 def events_of(cluster: Cluster) -> Events:
@@ -56,7 +56,10 @@ def write_events(
     title: str | None = None,
     notes: Iterable[Note] = (),
 ) -> Path:
-    """Writes the page of events, JSON lines whose times count from ``began_ns``; makes missing directories."""
+    """Writes the HTML page for ``events``, creating missing directories, and returns the absolute path.
+
+    ``events`` are JSON lines whose times are relative to ``began_ns``.
+    """
     if not isinstance(path, (str, os.PathLike)):
         raise InvalidTypeError(f"path={path!r} is not a path; pass a file name, such as 'timeline.html'")
     added = [{**event, "at_us": (at_ns - began_ns) // 1000} for at_ns, event in notes]

@@ -147,7 +147,7 @@ class TopicAdmin(ClusterBase):
 
     @contextmanager
     def _suggesting_topic(self, topic: str) -> Iterator[None]:
-        """Adds the nearest existing name to the error for an unknown topic."""
+        """Adds the most similar existing topic name to a ``NotFoundError`` that the block raises for ``topic``."""
         try:
             yield
         except NotFoundError:

@@ -16,7 +16,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def suggests_options(method: F) -> F:
-    """Makes a method reject an unknown keyword argument with the nearest valid name, or else with all valid names."""
+    """Decorates a method so that an unknown keyword argument raises an error with a suggestion or the valid names."""
     code = method.__code__
     known = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount]
 
@@ -32,9 +32,9 @@ def suggests_options(method: F) -> F:
 
 
 class SuggestsAttributes:
-    """Adds the nearest public name to the ``AttributeError`` for an unknown attribute."""
+    """Suggests the most similar public name in the ``AttributeError`` for an unknown attribute."""
 
-    # A type checker that saw this method would accept every attribute.
+    # Hidden from type checkers, which accept any attribute of a class that has a `__getattr__`.
     if not TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> object:

@@ -1,4 +1,4 @@
-"""The real time, whatever a test has done to the ``time`` module.
+"""Provides the real time, even if a test has patched the ``time`` module.
 
 Tests replace the functions of ``time`` with freezegun, time-machine or ``mock.patch``. A deadline on a frozen clock
 never expires, so all of chronik reads the time and sleeps through this module. ruff enforces that for ``monotonic``.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 _SIMILARITY_MIN = 0.6
-# Comparing takes quadratic time, and no valid name is longer than a topic name.
+# Longer names are truncated, because the comparison takes quadratic time. This is the maximum length of a topic name.
 _NAME_CHARACTERS_MAX = 249
 
 

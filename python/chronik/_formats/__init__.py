@@ -5,7 +5,7 @@
 - ``documents``: JSON arrays and indented JSON;
 - ``tables``: CSV with a header row;
 - ``record_json``: a complete record as JSON, as ``chronik consume --json`` prints it;
-- ``times``: timestamps and log positions as people write them.
+- ``times``: parses human-readable timestamps and log positions.
 
 This package may import ``_kafka`` and ``chronik.errors``. It opens no files and does not print.
 """

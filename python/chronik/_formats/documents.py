@@ -1,4 +1,4 @@
-"""JSON that is not one value per line: an array of records, or indented values."""
+"""Reads JSON that is not one value per line: a top-level array of records, or values that span several lines."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def _join_lines(lines: Iterator[Line]) -> tuple[int, str]:
 
 
 def _record_spans(text: str) -> Iterator[tuple[int, int]]:
-    """Yields where each record begins and ends."""
+    """Yields the start and end index of each record in the text."""
     index = _skip_whitespace(text, 0)
     while index < len(text):
         if text[index] != "[":

@@ -1,7 +1,7 @@
-"""The bounds on input."""
+"""The size limits for input files."""
 
 READ_BYTES = 256 << 10
-# Also the limit of a line, in characters. It stays below the 100 MiB that brokers allow a request.
+# The maximum size of a record, and of a line in characters. It is below the brokers' default request limit of 100 MiB.
 RECORD_BYTES_MAX = 90 << 20
 # How much of the first line is examined to recognize a header row.
 HEADER_ROW_BYTES_MAX = 4096

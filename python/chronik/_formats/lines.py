@@ -1,4 +1,4 @@
-"""Text as people save it, line by line: byte-order marks, other encodings, any system's line ends."""
+"""Decodes text line by line. Handles byte-order marks, encodings other than UTF-8, and LF, CRLF or CR line endings."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from ..errors import ChronikError
 from . import limits
 
-# A line with its number. It keeps its end, which inside a quoted field of CSV is data.
+# A line number and the line. The line keeps its line ending, which is data inside a quoted CSV field.
 Line = tuple[int, str]
 
 _ENCODINGS = (
@@ -26,23 +26,27 @@ _BINARY_SIGNATURES = {
 }
 _MIXED_LINE_ENDINGS = "lines end with CR at first and with LF here; use one kind of line end"
 _SIGNATURE_BYTES = 4
-# No decoder gives half a surrogate pair, so it can mark bytes that are no text until their line is known.
+# A decoder never produces a lone surrogate, so one can mark undecodable bytes until their line number is known.
 _UNDECODED = "\udcff"
 codecs.register_error("chronik-mark", lambda error: (_UNDECODED, getattr(error, "end", 0)))
 
 
 class LineError(ChronikError):
-    """A line that cannot be read."""
+    """A line of the input is invalid."""
 
     def __init__(self, line_number: int, cause: str) -> None:
-        """Lines count from 1."""
+        """Line numbers start at 1."""
         super().__init__(f"line {line_number}: {cause}")
 
 
 def read_lines(
     chunks: Iterable[bytes], encoding: str | None = None, remedy: str = "save it as UTF-8"
 ) -> Iterator[Line]:
-    """Each line as soon as it is whole. ``encoding`` holds where the first bytes tell none."""
+    """Yields each line with its number as soon as the line is complete.
+
+    The encoding is detected from a byte-order mark or from the NUL bytes of UTF-16. If neither is present, ``encoding``
+    applies, or else UTF-8. ``remedy`` is appended to the message of a decoding error.
+    """
     chunks, head = iter(chunks), b""
     while len(head) < _SIGNATURE_BYTES and not (head.isascii() and head.endswith(b"\n")):
         if not (chunk := next(chunks, b"")):
@@ -60,7 +64,7 @@ def read_lines(
                 raise LineError(line_number, f"the line is not valid {encoding.upper()}; {remedy}")
             if "\0" in line:
                 raise LineError(line_number, f"the line contains a NUL character; remove it, or {remedy}")
-            # Files that `cat` has joined have their byte-order marks in the middle.
+            # Files that were concatenated with `cat` have byte-order marks in the middle.
             yield line_number, line.lstrip("\ufeff")
     except UnicodeError as error:
         raise LineError(1, f"{error}; {remedy}") from None
@@ -69,7 +73,7 @@ def read_lines(
 def _split_lines(texts: Iterable[str]) -> Iterator[Line]:
     line_number, pending, end = 1, "", ""
     for text in texts:
-        # The first line says how lines end: where that is with a line feed, a lone carriage return is data.
+        # The first line determines the line ending. If that is a line feed, a lone carriage return later on is data.
         if not end and (first := re.search(r"\n|\r(?=[^\r\n])", pending[-1:] + text)):
             end = first[0]
         pending += text
@@ -86,6 +90,6 @@ def _split_lines(texts: Iterable[str]) -> Iterator[Line]:
             )
     if "\n" in pending.rstrip():
         raise LineError(line_number, _MIXED_LINE_ENDINGS)
-    # DOS ends a file with Ctrl-Z.
+    # DOS programs mark the end of a file with Ctrl-Z.
     if pending := pending.removesuffix("\x1a"):
         yield line_number, pending

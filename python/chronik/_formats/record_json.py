@@ -1,4 +1,4 @@
-"""A whole record as JSON: what ``consume --json`` prints and ``produce`` reads back, byte for byte."""
+"""The JSON form of a complete record, which ``consume --json`` prints and ``produce`` reads back without loss."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from .._kafka.protocol.batch import Record
 from .._kafka.protocol.messages import FieldDict
 from .times import parse_timestamp
 
-# By these a line is known to come from `consume --json`.
+# A JSON object that has all of these fields is recognized as output of `consume --json`.
 SIGNATURE_FIELDS = {"topic", "partition", "offset", "timestamp", "headers", "served_by"}
 _FIELDS = SIGNATURE_FIELDS | {"key", "key_base64", "value", "value_base64"}
 
 
 def to_json(topic: str, partition: int, node: int, record: Record) -> FieldDict:
-    """The fields of a record that ``node`` has served."""
+    """Returns the JSON fields of a record that ``node`` served. Bytes that are not UTF-8 are encoded as Base64."""
     return {
         "topic": topic,
         "partition": partition,
@@ -40,8 +40,8 @@ def _encode_field(name: str, data: bytes | None) -> FieldDict:
 
 
 def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool) -> NewRecord:
-    """The record that the fields describe; ValueError where they describe none."""
-    # A missing value is not taken for null, which deletes the key from a compacted topic.
+    """Builds a record from its JSON fields and ``defaults``. Raises ValueError if the fields are invalid."""
+    # A missing value is an error and not null, because a null value would delete the key from a compacted topic.
     if not isinstance(fields, dict) or not fields.keys() & {"value", "value_base64"}:
         raise ValueError('expected an object with a "value"; use --format jsonl to write each line unchanged')
     if unknown := fields.keys() - _FIELDS:
@@ -64,7 +64,7 @@ def _parse_headers(headers: Any) -> list[Header]:
         isinstance(entry, dict) and type(entry.get("name")) is str for entry in headers
     ):
         raise ValueError('"headers" is invalid; expected [{"name": "...", "value": "..."}]')
-    # Encoding refuses half a surrogate pair while the line is still known.
+    # Encoding the name rejects a lone surrogate here, where the error can still be attributed to its line.
     return [(header["name"].encode().decode(), _decode_field(header, "value")) for header in headers]
 
 
@@ -78,7 +78,7 @@ def _decode_field(fields: FieldDict, name: str) -> bytes | None:
 
 
 def as_bytes(value: object) -> bytes | None:
-    """Text as UTF-8, null as null, anything else as JSON."""
+    """Encodes a string as UTF-8 and any other value as compact JSON. None stays None."""
     if value is None:
         return None
     return (value if isinstance(value, str) else json.dumps(value, ensure_ascii=False, separators=(",", ":"))).encode()

@@ -22,7 +22,7 @@ from .times import parse_timestamp
 
 FORMATS = ("lines", "jsonl", "json", "csv", "records", "raw")
 _FORMAT_BY_SUFFIX = {".csv": "csv", ".tsv": "csv", ".json": "json", ".jsonl": "jsonl", ".ndjson": "jsonl"}
-# The formats in which an option means something.
+# The formats to which each option applies.
 _FORMATS_BY_OPTION = {
     "key_separator": ("lines",),
     "keep_empty": ("lines",),
@@ -62,7 +62,7 @@ class InputOptionError(ChronikError):
 
 
 def read_records(chunks: Iterable[bytes], path: str, options: InputOptions) -> Iterator[NewRecord]:
-    """The records of one file, each as soon as it is whole; LineError at the first that cannot be read."""
+    """Yields the records of one file, each as soon as it is complete. Raises LineError at the first invalid one."""
     if options.format == "raw":
         _check_options("raw", options)
         yield _new_record(1, _read_all(chunks), options)
@@ -105,7 +105,7 @@ def read_records(chunks: Iterable[bytes], path: str, options: InputOptions) -> I
 
 
 def looks_like_header(record: NewRecord) -> bool:
-    """Whether the value is names between delimiters: a pipe has no suffix to say that it is CSV."""
+    """Whether the value looks like a CSV header row. Piped input has no file suffix that would identify it as CSV."""
     return bool(_HEADER_ROW.fullmatch((record.value or b"")[: limits.HEADER_ROW_BYTES_MAX].decode(errors="replace")))
 
 
@@ -120,7 +120,8 @@ def _detect_format(path: str, first: str, options: InputOptions) -> str:
         return format
     if re.match(r"\s*([\[{]\s*$|\[\s*\{)", first):
         return "json"
-    # Malformed JSON is rejected, not written as text.
+    # A line that starts like a JSON object is treated as JSON, so that malformed JSON is rejected and not written as
+    # text.
     if re.match(r'\s*\{\s*"', first):
         return "jsonl"
     return "csv" if options.key_field or options.timestamp_field else "lines"

@@ -1,4 +1,4 @@
-"""CSV with a header row, as programs and spreadsheets save it."""
+"""Reads CSV with a header row, including the variants that spreadsheets export."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ _HEADER_REMEDY = "use --skip-lines to skip lines above the header row, or --colu
 def read_rows(
     lines: Iterator[Line], delimiter: str | None, names: list[str] | None
 ) -> Iterator[tuple[int, dict[str, str]]]:
-    """Each row by the names of the columns, with the number of its first line. Cells stay the text they are."""
+    """Yields the first line number of each row, and its cells by column name. Cells are not converted from text."""
     line_number, first = next(lines)
     if declared := re.fullmatch(r'"?sep=(.)"?\s*', first):
-        # Excel's way to name the delimiter.
+        # Excel declares the delimiter in a first line such as `sep=;`.
         line_number, delimiter = line_number + 1, delimiter or declared[1]
     else:
         lines = itertools.chain([(line_number, first)], lines)
     effective_delimiter = delimiter or _detect_delimiter(line_number, first)
-    # In `id, city` the blank belongs to the delimiter.
+    # If every delimiter in the first line is followed by a space, as in `id, city`, such spaces are not data.
     rows = _parse_rows(
         lines,
         line_number,
@@ -77,7 +77,7 @@ def _parse_rows(
 
 def _column_names(line_number: int, header: list[str]) -> list[str]:
     names = [cell.strip() for cell in header]
-    # Spreadsheets save the empty columns that were once touched.
+    # Spreadsheets export trailing empty columns that were once edited.
     while names and not names[-1]:
         names.pop()
     if names and names[0].startswith("# "):

@@ -1,4 +1,4 @@
-"""Times and positions in a log, as people write them."""
+"""Parses and formats human-readable times and log positions."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ POSITION_WORDS = ("beginning", "end", "today", "yesterday")
 
 
 def parse_position(text: str) -> Position:
-    """What ``--from`` and its like take."""
+    """Parses the value of ``--from``, ``--until`` or ``--to``: a named position, an offset, ``-N`` or a time."""
     named = {"beginning": BEGINNING, "earliest": BEGINNING, "end": END, "latest": END}
     if text in named:
         return named[text]
@@ -32,7 +32,7 @@ def parse_position(text: str) -> Position:
 
 
 def parse_timestamp(text: str) -> int:
-    """Milliseconds since 1970. A time without a zone is local."""
+    """Parses a time and returns it in milliseconds since the Unix epoch. A time without a zone is local time."""
     with contextlib.suppress(ValueError, OverflowError):
         seconds = _parse_epoch_seconds(text.strip().lower())
         if seconds is not None and seconds >= 0:
@@ -43,7 +43,7 @@ def parse_timestamp(text: str) -> int:
 def _parse_epoch_seconds(text: str) -> float | None:
     if text == "now":
         return time.time()
-    # By their length seconds and milliseconds cannot be taken for each other.
+    # Epoch times are distinguished by their length: 10 digits are seconds, and 13 digits are milliseconds.
     if re.fullmatch(r"@?\d{10}(\.\d+)?", text):
         return float(text.lstrip("@"))
     if re.fullmatch(r"@\d{1,14}|\d{13}(\.0*)?", text):
@@ -55,14 +55,17 @@ def _parse_epoch_seconds(text: str) -> float | None:
     text = re.sub("^(today|yesterday)", lambda day: str(date.today() - timedelta(_DAYS_AGO[day[0]])), text)
     if not (parts := _ISO.fullmatch(text)):
         return None
-    # Python 3.10 reads only the form that it writes.
+    # In Python 3.10, `fromisoformat` accepts only the format that `isoformat` writes, so the parts are normalized.
     day, clock, second, fraction, zone = parts.groups("")
     zone = "+00:00" if zone in ("z", "utc") else zone and f"{zone[:3]}:{zone[3:].lstrip(':') or '00'}"
     return datetime.fromisoformat(f"{day}T{clock or '0:00':0>5}{second or ':00'}.{fraction[:3]:0<3}{zone}").timestamp()
 
 
 def format_local_time(timestamp_ms: int) -> str:
-    """A record's time for people; producers may put any number there."""
+    """Formats a record timestamp as local time.
+
+    Producers may set any number, so a timestamp that is negative or out of range is shown as ``@MILLISECONDS``.
+    """
     with contextlib.suppress(ValueError, OverflowError, OSError):
         if timestamp_ms >= 0:
             return f"{datetime.fromtimestamp(timestamp_ms // 1000)}.{timestamp_ms % 1000:03}"

@@ -1,13 +1,15 @@
-"""Histories: what clients asked and were told, and the verdict of the checker on it.
+"""Records the requests and responses of clients as a history, which the consistency checker then verifies.
 
-- `events`: `History`, the record itself, and `Verdict`;
-- `recording`: clients of its own that fill a history in the background: `writers`, `readers`;
-- `cluster_recording`: a recording at a `chronik.Cluster`, which heals it before the last reads;
-- `wrapped`: kafka-python's producers and consumers, recorded.
+- ``events``: ``History``, the log of operations, and ``Verdict``, the result of a check;
+- ``recording``: ``Recording``, a history that is filled by the background clients in ``writers`` and ``readers``;
+- ``cluster_recording``: a recording on a ``chronik.Cluster``, which heals the cluster before the final reads;
+- ``connections``: a wrapper that records the requests of a ``Connection``;
+- ``wrapped``: wrappers that record kafka-python's producers and consumers.
 
-The rules are not here: the checker is `rust/chronik-history`, the same for the simulator and for real processes.
+The consistency rules are in ``rust/chronik-history``, which also checks the histories of the simulator.
 
-At run time this package may import `_cluster`, `_kafka`, `_waiting`, `chronik.errors` and the extension module.
+At run time this package may import ``_common``, ``_cluster``, ``_kafka``, ``_waiting``, ``chronik.errors`` and the
+extension module.
 """
 
 from .cluster_recording import ClusterRecording

@@ -1,4 +1,4 @@
-"""The raw connection, recorded: each call is one event, with everything the answer claims."""
+"""Records the requests of a ``Connection``. Each call is one event, with the offsets and records of its response."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 ACKS_ALL = -1
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
 INDETERMINATE_ERRORS = {7, 20}
-"""Codes of Produce after which the batch may or may not stay."""
+"""The Produce errors that leave the outcome unknown: REQUEST_TIMED_OUT and NOT_ENOUGH_REPLICAS_AFTER_APPEND."""
 
 
 class RecordedConnection:
-    """A ``Connection`` whose produces, fetches and questions for offsets are noted; they do as before."""
+    """Wraps a ``Connection`` and records its Produce, Fetch and ListOffsets requests in a history."""
 
     def __init__(self, connection: Connection, history: History, client: str, node: int | None) -> None:
-        """Made by ``History.wrap``; ``node`` is the one at the other end."""
+        """For internal use; call ``History.wrap``. ``node`` is the ID of the node that the connection leads to."""
         self._connection = connection
         self._history = history
         self._client = client
@@ -42,7 +42,7 @@ class RecordedConnection:
         acks: int = ACKS_ALL,
         timeout_ms: int | timedelta = 10_000,
     ) -> ProduceResult:
-        """Produces one batch of values. Without an answer its outcome is unknown."""
+        """Produces one batch of values. If no response arrives, the outcome is recorded as unknown."""
         operation = self._begin(
             "send", topic, partition, {"values": [as_text(value) for value in values], "acks": acks}
         )
@@ -69,7 +69,7 @@ class RecordedConnection:
         isolation: int = 0,
         max_bytes: int = 1 << 20,
     ) -> FetchResult:
-        """Fetches one partition. A read without an answer says nothing, so it is not noted."""
+        """Fetches one partition. A fetch without a response has observed nothing, so it is not recorded."""
         args = {"offset": offset, "isolation": ISOLATION_LEVELS[isolation], "max_wait_ms": milliseconds(max_wait_ms)}
         operation = self._begin("fetch", topic, partition, args)
         response = self._connection.fetch(
@@ -86,7 +86,7 @@ class RecordedConnection:
     def list_offsets(
         self, topic: str, timestamp: int = LATEST, *, partition: int = 0, isolation: int = 0
     ) -> ListOffsetsResult:
-        """Asks for an offset by time; -1 is the end, -2 the start."""
+        """Looks up an offset by timestamp; -1 selects the end of the log and -2 its start."""
         args = {"timestamp": timestamp, "isolation": ISOLATION_LEVELS[isolation]}
         operation = self._begin("list", topic, partition, args)
         response = self._connection.list_offsets(topic, timestamp, partition=partition, isolation=isolation)
@@ -97,7 +97,7 @@ class RecordedConnection:
         return response
 
     def assign(self, topic: str, position: int, *, partition: int = 0) -> None:
-        """Notes that this client reads on from here: its fetches that follow must join without a gap."""
+        """Records that this client now reads from ``position``. Its later fetches must continue without a gap."""
         self._begin("assign", topic, partition, {"position": position}).ok()
 
     def _begin(self, op: str, topic: str, partition: int, args: dict[str, Any]) -> Operation:
@@ -105,12 +105,12 @@ class RecordedConnection:
 
 
 def next_position(response: FetchResult, offset: int) -> int:
-    """Where a reader goes on that asked for this offset."""
+    """Returns the offset to fetch next, given the response to a fetch at ``offset``."""
     return max([offset, *(record.offset + 1 for record in response.records)])
 
 
 def _fetch_event_result(response: FetchResult, offset: int) -> dict[str, Any]:
-    # A batch is fetched whole: what lies before the offset asked for is not what the reader wanted.
+    # A broker returns whole batches, so records before the requested offset are dropped, as a consumer would do.
     records = [(record.offset, as_text(record.value)) for record in response.records if record.offset >= offset]
     result: dict[str, Any] = {
         "hw": response.high_watermark,
@@ -125,7 +125,7 @@ def _fetch_event_result(response: FetchResult, offset: int) -> dict[str, Any]:
 
 
 def as_text(value: object) -> str:
-    """A value as the history has it."""
+    """Converts a record value to the text that is stored in the history. None becomes the empty string."""
     if isinstance(value, (bytes, bytearray, memoryview)):
         return bytes(value).decode(errors="backslashreplace")
     return "" if value is None else str(value)

@@ -61,7 +61,8 @@ class EventLog:
         """Returns all events as JSON lines. Sends in flight come last, with an unknown outcome."""
         with self._lock:
             lines = list(self._lines)
-            # A send without an answer may have left its records: whoever reads them is not to be called a liar.
+            # A send without a response may have been written. It is included so that a read of its records is not
+            # reported as an anomaly.
             in_flight = [dict(event) for event in self._sends_in_flight.values()]
         lines += [
             _encode(event | {"t_ret_ns": None, "status": "info", "i": index})

@@ -1,4 +1,8 @@
-"""Clients that read: at the end, where lies show, and from the start, where losses do."""
+"""The reading clients of a recording.
+
+While the workload runs, readers fetch near the end of the log, where stale reads appear. Afterwards, the final reads
+scan every partition from its start, which reveals lost records.
+"""
 
 from __future__ import annotations
 
@@ -22,19 +26,20 @@ FINAL_WAIT_MS = 500
 
 
 class Reader(WorkloadClient):
-    """Reads at one address, whoever leads, and goes on there when the node is cut off from all others.
+    """Reads from one address, whether or not its node is the leader, and even while the node is isolated.
 
-    In the record it is two clients: a consumer, which goes on from where it was, and a probe, which does not.
+    It appears in the history as two clients: a consumer, whose fetches continue from its position, and a probe, whose
+    requests are independent of each other.
     """
 
     def __init__(self, shared: SharedState, target: Target, seed: int) -> None:
-        """A reader that is not started yet."""
+        """Creates the reader without starting it."""
         super().__init__(shared, f"reader-{target.node}{'-pinned' if target.pinned else ''}", seed)
         self._target = target
         self._positions = dict.fromkeys(shared.partitions, -1)
 
     def step(self) -> None:
-        """One read of some kind."""
+        """Sends one randomly chosen kind of read for a random partition."""
         partition = self.random.choice(self.shared.partitions)
         try:
             self.random.choice((self._probe_last_record, self._probe_end, self._list_offsets, self._consume))(partition)
@@ -69,7 +74,7 @@ class Reader(WorkloadClient):
         self._count_read(response.error_code)
 
     def _consume(self, partition: int) -> None:
-        """Reads on from where it was, as a consumer does."""
+        """Fetches from the current position, as a consumer does. Occasionally seeks to an offset near the end first."""
         connection = self._recorded_connection("")
         position = self._positions[partition]
         if position < 0 or self.random.random() < 0.02:
@@ -96,7 +101,7 @@ class Reader(WorkloadClient):
 
 
 def run_final_reads(shared: SharedState, targets: Sequence[Target]) -> None:
-    """The last phase: new clients read every partition at every node, up to the largest end anybody was told of."""
+    """Reads every partition from every node with new clients, up to the highest end offset that a client has seen."""
     shared.history.begin("phase", client="final", args={"name": "final"}).ok()
     for target in targets:
         for partition in shared.partitions:
@@ -118,14 +123,14 @@ def _read_to_end(shared: SharedState, target: Target, partition: int) -> None:
                 connection = RecordedConnection(plain, shared.history, client, target.node)
                 connection.assign(shared.topic, position, partition=partition)
                 while position < end and (reached := _fetch_next(shared, connection, partition, position)) > position:
-                    # A long log takes long to read: only time without progress counts.
+                    # The deadline restarts after each step of progress, because a long log takes long to read.
                     position, deadline = reached, clock.monotonic() + STALL_TIMEOUT_SECONDS
         except (AddressError, ClusterTimeoutError):
             clock.sleep(BACKOFF_SECONDS)
 
 
 def _fetch_next(shared: SharedState, connection: RecordedConnection, partition: int, position: int) -> int:
-    """The position after one more fetch."""
+    """Fetches once and returns the new position, which is unchanged after an error."""
     response = connection.fetch(
         shared.topic, position, partition=partition, max_wait_ms=FINAL_WAIT_MS, max_bytes=FINAL_BYTES
     )

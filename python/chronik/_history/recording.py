@@ -26,18 +26,20 @@ if TYPE_CHECKING:
     from ..node import Node
 
 READ_TIMEOUT_SECONDS = 15.0
-"""Longer than any read may take at a node that runs: its answer is wanted even when the node was frozen meanwhile."""
+"""Longer than any read takes on a running node, so that the response is recorded even if the node was briefly
+frozen.
+"""
 WRITE_TIMEOUT_SECONDS = 1.5
-"""A writer that hears nothing for so long looks for another leader."""
+"""A writer that receives no response within this time looks up the leader again."""
 DRAIN_SECONDS = 60.0
 STOP_SECONDS = 10.0
-"""A client that was interrupted ends at once, unless it is about to connect to a host that does not answer."""
+"""An interrupted client stops immediately, unless it is connecting to an unresponsive host."""
 BACKOFF_SECONDS = 0.01
 
 
 @dataclass(frozen=True)
 class Target:
-    """An address that leads to one node."""
+    """A node and one of its addresses. ``pinned`` is true for the node's pinned address."""
 
     node: int
     address: str
@@ -45,10 +47,10 @@ class Target:
 
 
 class SharedState:
-    """What all clients of a recording know: the targets, the ends proved so far, and when to stop."""
+    """The state that the clients of a recording share: targets, observed end offsets, counters and stop signals."""
 
     def __init__(self, history: History, targets: Sequence[Target], topic: str, partitions: int) -> None:
-        """Nothing is known yet."""
+        """Starts with all end offsets and counters at 0."""
         self.history = history
         self.targets = tuple(targets)
         self.topic = topic
@@ -61,46 +63,48 @@ class SharedState:
         self.failures: list[str] = []
 
     def end_offset(self, partition: int) -> int:
-        """The largest end that anybody has been told of: what every later read must know."""
+        """Returns the highest end offset that any client has observed. No later read may report a lower one."""
         return self._ends[partition]
 
     def observe_end_offset(self, partition: int, end: int) -> None:
-        """Somebody was told of this end."""
+        """Records that a response has shown the partition to extend at least to the offset ``end``."""
         with self._lock:
             self._ends[partition] = max(self._ends[partition], end)
 
     def increment(self, name: str) -> None:
-        """One more of these."""
+        """Adds 1 to a counter."""
         with self._lock:
             self._counts[name] += 1
 
     def counter(self, name: str) -> int:
-        """How many of these there are."""
+        """Returns the value of a counter."""
         return self._counts[name]
 
     def report_failure(self, text: str) -> None:
-        """Something no checker sees, for example a client that died."""
+        """Reports a failure that the history does not show, such as an exception in a client thread."""
         with self._lock:
             self.failures.append(text)
 
 
 class WorkloadClient(threading.Thread):
-    """One client: steps, one after the other, until the recording ends. A lost connection is made anew."""
+    """A client thread that calls ``step`` repeatedly until the recording ends. It reconnects after a lost
+    connection.
+    """
 
     request_timeout_seconds = READ_TIMEOUT_SECONDS
 
     def __init__(self, shared: SharedState, name: str, seed: int) -> None:
-        """A client that is not started yet."""
+        """Creates the client without starting it."""
         super().__init__(name=f"chronik-history-{name}", daemon=True)
         self.shared = shared
         self.client = name
         self.random = random.Random(f"{name}-{seed}")
         self._connections: dict[str, Connection] = {}
         self._connections_lock = threading.Lock()
-        """Only the client's own thread uses the connections; another one may interrupt them."""
+        """Only the client's own thread sends requests, but another thread may abort the connections."""
 
     def run(self) -> None:
-        """Steps until the end; what the cluster does to a step is no reason to stop."""
+        """Calls ``step`` until the recording ends. Connection errors and timeouts are expected and do not stop it."""
         try:
             while not self.shared.stop_requested.is_set():
                 try:
@@ -108,17 +112,17 @@ class WorkloadClient(threading.Thread):
                 except (AddressError, ClusterTimeoutError):
                     self.back_off()
         except Exception as error:
-            # Its thread proves nothing any more, so whoever waits for the recording must hear of it.
+            # A dead client would silently weaken the check, so the recording's waits and `finish` raise this failure.
             self.shared.report_failure(f"client {self.client} failed: {error!r}")
         finally:
             self.close()
 
     def step(self) -> None:
-        """One request or a few, with their records."""
+        """Sends one request or a few, and records them in the history."""
         raise NotImplementedError
 
     def connection(self, target: Target) -> Connection:
-        """The connection to an address, made when there is none."""
+        """Returns the connection to a target, and opens it if necessary."""
         connection = self._connections.get(target.address)
         if connection is None:
             connection = Connection(target.address, timeout=self.request_timeout_seconds, client_id=self.client)
@@ -129,7 +133,7 @@ class WorkloadClient(threading.Thread):
         return connection
 
     def disconnect(self, target: Target) -> None:
-        """Closes the connection to an address: an answer may be missing on it."""
+        """Closes the connection to a target, because a late response may still arrive on it."""
         with self._connections_lock:
             connection = self._connections.pop(target.address, None)
         if connection is not None:
@@ -143,13 +147,13 @@ class WorkloadClient(threading.Thread):
             self._connections.clear()
 
     def interrupt(self) -> None:
-        """Ends whatever the client waits for, from another thread; the recording was given up before."""
+        """Aborts the client's requests in flight from another thread. The caller must set ``abandoned`` first."""
         with self._connections_lock:
             for connection in self._connections.values():
                 connection.abort()
 
     def back_off(self) -> None:
-        """Lets a moment pass after a failure."""
+        """Waits briefly after a failure, unless the recording has been abandoned."""
         self.shared.abandoned.wait(BACKOFF_SECONDS)
 
 
@@ -212,7 +216,7 @@ class Recording(History):
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if os.getpid() != self._pid:
-            # The child of a fork has none of the clients.
+            # The client threads do not exist in a forked child.
             return
         if kind is None:
             self.finish()

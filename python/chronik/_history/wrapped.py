@@ -1,7 +1,7 @@
-"""kafka-python's producers and consumers, recorded: what they send and return is noted, what they do is unchanged.
+"""Wrappers that record what kafka-python's producers send and its consumers return, without changing their behaviour.
 
-A consumer of that library tells its records and nothing about the end of the log, so these are checked: order, holes,
-values, repetitions. What it fetched ahead is noted when ``poll`` hands it out.
+That library's consumer exposes records but not the end of the log, so the checker can verify only order, gaps, values
+and duplicates. Prefetched records are recorded when ``poll`` returns them.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 class RecordedProducer:
-    """A ``KafkaProducer`` whose sends are noted; everything else is the producer's own."""
+    """Wraps a ``KafkaProducer`` and records its sends. All other attributes are delegated to the producer."""
 
     def __init__(self, producer: Any, history: History, client: str) -> None:
-        """Made by ``History.wrap``."""
+        """For internal use; call ``History.wrap``."""
         self._producer = producer
         self._history = history
         self._client = client
@@ -35,7 +35,7 @@ class RecordedProducer:
     def send(
         self, topic: str, value: bytes | None = None, *extra_args: Any, partition: int | None = None, **kwargs: Any
     ) -> Any:
-        """Sends and notes one record; the partition must be named unless the topic has only one."""
+        """Sends one record and adds it to the history. ``partition`` is required unless the topic has only one."""
         if partition is None:
             partition = self._only_partition(topic)
         args: dict[str, Any] = {"values": [as_text(value)], "acks": self._acks}
@@ -48,7 +48,8 @@ class RecordedProducer:
             operation.info()
             raise
         future.add_callback(lambda metadata: operation.ok({"offset": metadata.offset}))
-        # The library may have sent it several times and tells the last outcome only: an earlier one may have stayed.
+        # The library may have retried and reports only the last error. An earlier attempt may have been written, so the
+        # outcome is unknown.
         future.add_errback(lambda _: operation.info())
         return future
 
@@ -60,10 +61,10 @@ class RecordedProducer:
 
 
 class RecordedConsumer:
-    """A ``KafkaConsumer`` whose records are noted; everything else is the consumer's own."""
+    """Wraps a ``KafkaConsumer`` and records what it returns. All other attributes are delegated to the consumer."""
 
     def __init__(self, consumer: Any, history: History, client: str) -> None:
-        """Made by ``History.wrap``."""
+        """For internal use; call ``History.wrap``."""
         self._consumer = consumer
         self._history = history
         self._client = client
@@ -74,27 +75,27 @@ class RecordedConsumer:
         return getattr(self._consumer, name)
 
     def assign(self, partitions: Any) -> None:
-        """Assigns; reading begins anew."""
+        """Assigns partitions. The recorded position of each restarts at the next record that is returned."""
         self._consumer.assign(partitions)
         self._positions.clear()
 
     def seek(self, partition: Any, offset: int) -> None:
-        """Seeks; reading goes on there."""
+        """Seeks to an offset and records the new position."""
         self._consumer.seek(partition, offset)
         self._record_position(partition, offset)
 
     def seek_to_beginning(self, *partitions: Any) -> Any:
-        """Seeks; reading goes on at the first record that comes."""
+        """Seeks to the beginning. The recorded positions restart at the next record that is returned."""
         self._positions.clear()
         return self._consumer.seek_to_beginning(*partitions)
 
     def seek_to_end(self, *partitions: Any) -> Any:
-        """Seeks; reading goes on at the first record that comes."""
+        """Seeks to the end. The recorded positions restart at the next record that is returned."""
         self._positions.clear()
         return self._consumer.seek_to_end(*partitions)
 
     def poll(self, *args: Any, **kwargs: Any) -> Any:
-        """Polls and notes what came."""
+        """Polls the consumer and adds the returned records to the history."""
         started_ns = self._history.now()
         polled = self._consumer.poll(*args, **kwargs)
         self._record_fetches(started_ns, polled)
@@ -132,7 +133,7 @@ class RecordedConsumer:
 
 
 def wrap(client: Any, history: History, name: str | None, node: int | None) -> Any:
-    """The recorded twin of a client."""
+    """Returns the recording wrapper for a client. Raises InvalidTypeError if its type is not supported."""
     if isinstance(client, Connection):
         return RecordedConnection(client, history, name or client.client_id, node)
     if hasattr(client, "send") and hasattr(client, "partitions_for"):

@@ -1,4 +1,4 @@
-"""Clients that write: an idempotent producer with several requests in flight, and a plain one."""
+"""The writing clients of a recording: an idempotent producer with several requests in flight, and a plain producer."""
 
 from __future__ import annotations
 
@@ -11,35 +11,39 @@ from .recording import WRITE_TIMEOUT_SECONDS, SharedState, Target, WorkloadClien
 
 REQUEST_TIMEOUT_MS = 1000
 IN_FLIGHT_MAX = 5
-"""As many unanswered requests as an idempotent producer may have."""
+"""The maximum number of requests that Kafka allows an idempotent producer to have in flight."""
 VALUES_MAX = 3
 ACKS_LEADER = 1
 ACKS_LEADER_PROBABILITY = 0.05
 NO_IDENTITY = ProducerIdentity(0, -1, -1)
 OUT_OF_ORDER_SEQUENCE = 45
 RETRIABLE_ERRORS = {3, 5, 6, 19, 56} | INDETERMINATE_ERRORS
-"""Codes after which the same batch is sent again."""
+"""The errors after which the same batch is sent again.
+
+Besides the indeterminate errors, these are UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER,
+NOT_ENOUGH_REPLICAS and KAFKA_STORAGE_ERROR.
+"""
 
 
 class Writer(WorkloadClient):
-    """What both writers share: fresh values, and the way to the leader."""
+    """The base class of both writers. It generates unique values and tracks the leader of each partition."""
 
     request_timeout_seconds = WRITE_TIMEOUT_SECONDS
 
     def __init__(self, shared: SharedState, name: str, seed: int) -> None:
-        """A writer that is not started yet."""
+        """Creates the writer without starting it."""
         super().__init__(shared, name, seed)
         self._written = 0
         self._leaders: dict[int, Target] = {}
 
     def next_values(self) -> list[str]:
-        """One to three values that nobody has written yet."""
+        """Returns one to three values that are unique within the recording."""
         count = self.random.randint(1, VALUES_MAX)
         self._written += count
         return [f"{self.client}:{self._written - back}" for back in reversed(range(count))]
 
     def leader(self, partition: int) -> Target:
-        """The leader as some node knows it; any node where none is known."""
+        """Returns the cached leader, or else queries a random node. If that node knows no leader, it is used itself."""
         known = self._leaders.get(partition)
         if known is None:
             known = self._discover_leader(partition)
@@ -47,7 +51,7 @@ class Writer(WorkloadClient):
         return known
 
     def invalidate_leader(self, partition: int) -> None:
-        """The leader was not where it was thought to be."""
+        """Forgets the cached leader and closes the connection to it, so that the next send looks it up again."""
         target = self._leaders.pop(partition, None)
         if target is not None:
             self.disconnect(target)
@@ -63,22 +67,22 @@ class Writer(WorkloadClient):
         return next((target for target in self.shared.targets if target.node in leaders), queried)
 
     def on_acknowledged(self, partition: int, end: int) -> None:
-        """A send succeeded, and everything below this end is known to be there."""
+        """Counts a successful send, which shows that the partition extends at least to the offset ``end``."""
         self.shared.observe_end_offset(partition, end)
         self.shared.increment("writes")
 
     def on_rejected(self, partition: int) -> None:
-        """A send was refused: the leader may be elsewhere."""
+        """Counts a rejected send, forgets the leader in case it has changed, and backs off."""
         self.shared.increment("writes refused")
         self.invalidate_leader(partition)
         self.back_off()
 
 
 class PlainWriter(Writer):
-    """A producer without idempotence: it never sends a value twice, so an answer that fails to come stays unknown."""
+    """A non-idempotent producer. It never retries, so the outcome of a send without a response stays unknown."""
 
     def step(self) -> None:
-        """One send."""
+        """Sends one batch to a random partition, usually with ``acks=all`` and occasionally with ``acks=1``."""
         partition = self.random.choice(self.shared.partitions)
         acks = ACKS_LEADER if self.random.random() < ACKS_LEADER_PROBABILITY else ACKS_ALL
         values = [value.encode() for value in self.next_values()]
@@ -98,37 +102,37 @@ class PlainWriter(Writer):
 
 
 class PendingBatch:
-    """A batch of an idempotent producer, from its first sending to its acknowledgement: one send in the record."""
+    """A batch of an idempotent producer. All attempts to send it form a single operation in the history."""
 
     def __init__(self, values: list[str], sequence: int, operation: Operation) -> None:
-        """A batch that is about to be sent."""
+        """Creates a batch that has not been sent yet."""
         self.values = values
         self.sequence = sequence
         self.is_acknowledged = False
         self._operation = operation
 
     def acknowledge(self, result: dict[str, int]) -> None:
-        """It was acknowledged."""
+        """Records that the batch was acknowledged."""
         self.is_acknowledged = True
         self._operation.ok(result)
 
     def abandon(self) -> None:
-        """Nobody asks for it any more."""
+        """Records the outcome as unknown, unless the batch was acknowledged. It is not sent again."""
         if not self.is_acknowledged:
             self._operation.info()
 
 
 class IdempotentWriter(Writer):
-    """An idempotent producer: up to five batches under way, each sent again until it is acknowledged."""
+    """An idempotent producer with up to five batches in flight. It retries each batch until it is acknowledged."""
 
     def __init__(self, shared: SharedState, name: str, seed: int) -> None:
-        """A writer that is not started yet."""
+        """Creates the writer without starting it."""
         super().__init__(shared, name, seed)
         self._identity = NO_IDENTITY
         self._sequences = dict.fromkeys(shared.partitions, 0)
 
     def step(self) -> None:
-        """A few batches, sent and sent again until all are acknowledged."""
+        """Requests a producer ID if there is none yet. Otherwise sends a few batches until all are acknowledged."""
         if self._identity is NO_IDENTITY:
             self._init_producer_id()
             return
@@ -178,7 +182,7 @@ class IdempotentWriter(Writer):
         return batches
 
     def _send(self, partition: int, batches: list[PendingBatch]) -> None:
-        """Sends all batches at once, and settles those that are acknowledged."""
+        """Sends all batches without waiting, then reads the responses and completes the acknowledged batches."""
         connection = self.connection(self.leader(partition))
         correlation_ids = [
             connection.start_produce(
@@ -193,7 +197,8 @@ class IdempotentWriter(Writer):
                 batch.acknowledge({"offset": response.base_offset})
                 self.on_acknowledged(partition, response.base_offset + len(batch.values))
                 continue
-            # Behind a batch that was refused the next one is out of order; the first one never is.
+            # OUT_OF_ORDER_SEQUENCE_NUMBER is expected after a rejected batch, but is a broker bug if all earlier
+            # batches were acknowledged.
             if response.error_code not in RETRIABLE_ERRORS and (
                 all_acknowledged or response.error_code != OUT_OF_ORDER_SEQUENCE
             ):
@@ -216,5 +221,5 @@ class IdempotenceBrokenError(Exception):
     """A batch whose predecessors are all acknowledged was permanently rejected."""
 
     def __init__(self, client: str, sequence: int, code: int) -> None:
-        """Who was refused, and how."""
+        """Builds the message from the client's name, the batch's base sequence and the Kafka error code."""
         super().__init__(f"{client}: the batch with sequence {sequence} was rejected with error {code}")

@@ -30,13 +30,17 @@ class RetryTimeoutError(ChronikError):
 
 
 def raise_for_error(code: int, action: str, message: str | None = None) -> None:
-    """Raises KafkaError unless the code is 0. ``message`` is the broker's error message."""
+    """Raises KafkaError unless the code is 0.
+
+    ``action`` describes what the client was doing, such as ``"creating topic 'orders'"``. ``message`` is the broker's
+    error message.
+    """
     if code != 0:
         raise kafka_error(code, action, message)
 
 
 def kafka_error(code: int, action: str, message: str | None = None) -> KafkaError:
-    """The error for a code of a broker."""
+    """Returns the exception for a Kafka error code. The arguments are those of ``raise_for_error``."""
     detail = f" ({message.rstrip('.')})" if message else ""
     return KafkaError(f"{action}: {_chronik.error_name(code)}{detail}", code)
 

@@ -1,6 +1,6 @@
 """The timeouts and buffer sizes of the client."""
 
-# How long one broker may be silent before another is asked.
+# How long the client waits for one broker's response before it retries or tries another broker.
 RESPONSE_TIMEOUT_SECONDS = 10.0
 # The timeout for information that the caller can do without.
 BEST_EFFORT_SECONDS = 2.0
@@ -8,20 +8,22 @@ BEST_EFFORT_SECONDS = 2.0
 TOPIC_CREATION_SECONDS = 3.0
 BACKOFF_SECONDS_MIN = 0.02
 BACKOFF_SECONDS_MAX = 1.0
-# How often a consumer looks for new partitions.
+# How often a consumer refreshes its metadata to find new partitions.
 METADATA_REFRESH_SECONDS = 5.0
 
-# Half of what Kafka allows a batch by default.
+# The target size of a batch: about half of Kafka's default `max.message.bytes`.
 BATCH_BYTES = 512 << 10
-# What a producer holds before it sends.
+# How many bytes a producer buffers before it flushes.
 PENDING_BYTES_MAX = 2 << 20
 FETCH_WAIT_MS = 500
 FETCH_BYTES = 8 << 20
 FETCH_PARTITION_BYTES = 1 << 20
-# What is read to check whether only transaction markers remain; more than 800 of them fit.
+# The fetch size for checking whether only transaction markers remain. More than 800 markers fit.
 MARKER_FETCH_BYTES = 64 << 10
-# How often a wait for an in-process response lets signal handlers run, and other greenlets under gevent or eventlet.
+# How often a wait for an in-process response pauses so that signal handlers can run. The second value applies under
+# gevent or eventlet, where other greenlets must run too.
 WAIT_SLICE_MS = 20
 GREEN_WAIT_SLICE_MS = 1
-# Kafka allows no fewer, and more would let a broker keep the client busy for minutes.
+# The accepted SCRAM iteration counts. The minimum is Kafka's, and the maximum prevents a broker from keeping the client
+# busy for minutes.
 SCRAM_ITERATIONS = range(4096, 1_000_001)

@@ -28,12 +28,13 @@ PARTITIONS_MAX: Final = 10
 ERRORS_MAX: Final = 20
 # A topic with at most this many offsets is read completely, so its count excludes markers and aborted records.
 COUNTED_OFFSETS_MAX: Final = 1000
-# Of a larger topic, this many offsets are read at the end of each partition.
+# For a larger topic, only this many offsets at the end of each partition are read.
 TAIL_OFFSETS: Final = 2 * summaries.RECORDS_SHOWN_MAX
-# After this time a section starts no further topic or group, so that a broken cluster delays a report only briefly.
+# After this time a section skips its remaining topics or groups, so that a broken cluster delays the report only
+# briefly.
 SECTION_SECONDS: Final = 5.0
 
-# These are steps of the protocol, which every client goes through.
+# These errors are a normal part of the protocol for every client, so they are not reported.
 _ROUTINE_ERRORS: Final = {
     ("ApiVersions", "UNSUPPORTED_VERSION"),
     ("Heartbeat", "REBALANCE_IN_PROGRESS"),
@@ -102,7 +103,7 @@ class DataReport:
 
 
 def _sort_used_first(names: Iterable[str], used: set[str]) -> list[str]:
-    """A cluster that lasts for a session also holds the topics and groups of earlier tests."""
+    """Sorts the names that this test has used first, because a session cluster also has those of earlier tests."""
     return sorted(names, key=lambda name: (name not in used, name))
 
 

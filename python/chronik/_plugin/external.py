@@ -1,6 +1,6 @@
-"""Any Kafka cluster behind the names of ``chronik.Cluster``, for ``--chronik-bootstrap HOST:PORT``.
+"""Wraps an external Kafka cluster in the interface of ``chronik.Cluster``, for ``--chronik-bootstrap HOST:PORT``.
 
-What only an in-process cluster can do (faults, counters, pinned addresses) skips the test and says so.
+A test that uses a feature of in-process clusters (faults, counters, pinned addresses) is skipped with an explanation.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from ..node import Node
 
 
 def _skip_unsupported(kind: type, name: str) -> NoReturn:
-    """Skips the test that uses what chronik's class has and a foreign cluster cannot have."""
+    """Skips the current test if ``name`` is a public attribute of ``kind``, and otherwise raises AttributeError."""
     if name.startswith("_") or not hasattr(kind, name):
         raise AttributeError(name)
     pytest.skip(
@@ -33,7 +33,7 @@ def _skip_unsupported(kind: type, name: str) -> NoReturn:
 
 
 class ExternalNode:
-    """A broker of a foreign cluster."""
+    """A broker of an external cluster."""
 
     is_running = True
 
@@ -58,7 +58,7 @@ class ExternalNode:
 
 
 class ExternalCluster(Records):
-    """A foreign cluster; remembers the topics made through it and deletes those only."""
+    """An external cluster. It tracks the topics that are created through it, so that cleanup deletes only those."""
 
     is_running = True
 
@@ -72,26 +72,26 @@ class ExternalCluster(Records):
 
     @property
     def nodes(self) -> list[ExternalNode]:
-        """The brokers Metadata lists."""
+        """The brokers in the cluster's Metadata response."""
         return [ExternalNode(broker) for broker in self._metadata([]).brokers]
 
     def node(self, id: int) -> ExternalNode:
-        """The broker with this id."""
+        """Returns the broker with this id."""
         for node in self.nodes:
             if node.id == id:
                 return node
         raise NotFoundError(f"no broker {id} at {self.bootstrap_servers}")
 
     def controller(self) -> ExternalNode:
-        """The controller Metadata names."""
+        """Returns the controller, according to the Metadata response."""
         return self.node(self._metadata([]).controller_id)
 
     def leader(self, topic: str, partition: int = 0) -> ExternalNode:
-        """The leader Metadata names."""
+        """Returns the leader of a partition, according to the Metadata response."""
         return self.node(self._leader_and_replicas(topic, partition)[0])
 
     def followers(self, topic: str, partition: int = 0) -> list[ExternalNode]:
-        """The other replicas Metadata names."""
+        """Returns the replicas of a partition except the leader, according to the Metadata response."""
         leader, replicas = self._leader_and_replicas(topic, partition)
         return [self.node(id) for id in replicas if id != leader]
 
@@ -102,7 +102,7 @@ class ExternalCluster(Records):
         replication_factor: int | None = None,
         config: Mapping[str, options.ConfigValue] | None = None,
     ) -> None:
-        """Creates a topic and waits until it has leaders."""
+        """Creates a topic, and waits until every partition has a leader."""
         self.track_topic(name)
         factor = min(3, len(self.nodes)) if replication_factor is None else replication_factor
         with Connection(self.controller().bootstrap_servers) as connection:
@@ -117,11 +117,11 @@ class ExternalCluster(Records):
             connection.delete_topic(name)
 
     def track_topic(self, name: str) -> None:
-        """The topic may be made by the test and is to be deleted after it."""
+        """Registers a topic that the test may create, so that it is deleted after the test."""
         self._topics_to_delete.add(name)
 
     def delete_tracked_topics(self) -> None:
-        """Deletes the topics made through this object."""
+        """Deletes the tracked topics, ignoring those that do not exist."""
         for name in sorted(self._topics_to_delete):
             try:
                 self.delete_topic(name)
@@ -130,7 +130,7 @@ class ExternalCluster(Records):
                     raise
 
     def mark(self, text: str) -> None:
-        """Does nothing: a foreign cluster has no timeline, and that is no reason to skip a test."""
+        """Does nothing. An external cluster has no timeline, but a test should not be skipped because of a mark."""
 
     def wait_for(self, predicate: Callable[[], object], timeout: Duration = 5) -> None:
         """As :meth:`chronik.Cluster.wait_for`."""

@@ -38,7 +38,7 @@ def _raise_unavailable(kind: type, name: str) -> NoReturn:
 
 
 class SharedNode(ExternalNode):
-    """A node of the controller's cluster, as a worker sees it."""
+    """A node of the cluster in the pytest-xdist controller process, as seen from a worker."""
 
     def __init__(self, node: ExternalNode) -> None:
         vars(self).update(vars(node))
@@ -48,7 +48,10 @@ class SharedNode(ExternalNode):
 
 
 class SharedCluster(ExternalCluster):
-    """The controller's cluster, as a worker sees it. A test that needs more than the Kafka protocol fails."""
+    """The cluster in the pytest-xdist controller process, as seen from a worker.
+
+    A test that needs more than the Kafka protocol fails.
+    """
 
     def __getattr__(self, name: str) -> Any:
         _raise_unavailable(Cluster, name)
@@ -98,7 +101,7 @@ def start(config: pytest.Config, arguments: Namespace, listen: str) -> Cluster |
 
 
 def _find_or_start(config: pytest.Config, arguments: Namespace, options: dict[str, Any]) -> Cluster | ExternalCluster:
-    # Removed, so that a pytest run that a test starts does not mistake itself for a worker.
+    # The variable is removed so that a nested pytest run, started by a test, does not act as a worker.
     shared = os.environ.pop(_ADDRESS_VARIABLE, None)
     if arguments.chronik_bootstrap is not None:
         external = ExternalCluster(arguments.chronik_bootstrap)

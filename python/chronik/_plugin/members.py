@@ -1,4 +1,4 @@
-"""Lists the members of consumer groups, for reports and to name the consumers that outlive their test."""
+"""Lists the members of consumer groups, for failure reports and to identify consumers that outlive their test."""
 
 from __future__ import annotations
 

@@ -38,13 +38,16 @@ _left_running: deque[Cluster] = deque()
 
 
 class Pool:
-    """Holds one idle cluster per set of options, and the clusters that still have clients. Both are bounded."""
+    """Holds one idle cluster per set of options, and quarantines clusters that still have clients.
+
+    The number of both is bounded; the oldest cluster is stopped first.
+    """
 
     def __init__(self) -> None:
         self._idle: OrderedDict[str, Cluster] = OrderedDict()
         self._quarantined: deque[Cluster] = deque()
         self.leaked_members: deque[str] = deque(maxlen=LEAKED_MEMBERS_MAX)
-        """Members of consumer groups that outlived their test, each with the test."""
+        """One line per consumer group member that outlived its test, with the ID of that test."""
 
     def acquire(self, options: Mapping[str, Any]) -> Cluster:
         """Returns a running cluster in its initial state."""
@@ -56,7 +59,10 @@ class Pool:
         return idle
 
     def release(self, cluster: Cluster, options: Mapping[str, Any], test: str) -> None:
-        """Resets the cluster for the next test, unless clients or faults of this test could affect that test."""
+        """Takes a cluster back after a test.
+
+        The cluster is reset and reused, unless clients or faults from this test could affect the next one.
+        """
         if not cluster.is_running:
             return
         has_clients = _has_clients(cluster)
@@ -158,7 +164,8 @@ def create_missing_topics(cluster: Cluster | ExternalCluster, topics: object) ->
     """Applies ``topics=`` to a cluster that is already running."""
     requested = initial_topics.validate(topics)
     if requested:
-        # An external cluster deletes every topic that it was asked to create, and existing ones are not the test's.
+        # Skip the topics that an external cluster already has. `ExternalCluster.create_topic` would register them for
+        # deletion after the test.
         existing = cluster.topics() if not isinstance(cluster, Cluster) else []
         initial_topics.create([topic for topic in requested if topic.name not in existing], cluster.create_topic)
 

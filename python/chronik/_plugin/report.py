@@ -1,4 +1,4 @@
-"""The sections that a failed test's report gets for its clusters, and the detection of unexpected errors in logs."""
+"""Adds sections about clusters to the report of a failed test, and detects unexpected errors in the node logs."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def section(title: str, lines: Callable[[], Sequence[str]]) -> list[Section]:
 
 
 class ClusterWatch:
-    """A cluster lent to a test, and which errors in its logs are allowed."""
+    """Watches a test's cluster for unexpected ERROR log lines, and builds the report sections for the cluster."""
 
     def __init__(self, cluster: Cluster, allowed: Sequence[str], leaked_members: Collection[str] = ()) -> None:
         self.cluster = cluster
@@ -81,15 +81,16 @@ class ClusterWatch:
         self._seen: set[tuple[int, LogLine]] = set()
 
     def begin(self, allowed: Sequence[str], at_ms: int) -> None:
-        """Another test has the cluster: it allows errors of its own, and its report begins at this time."""
-        # What the test before allows may be logged after its end.
+        """Switches to the next test on the same cluster. Its report shows the log lines from ``at_ms`` on."""
+        # An error that the previous test allowed may be logged after that test has ended. Mark such lines as seen
+        # before the patterns are replaced.
         for id, lines in self._logs(self._errors_since_ms).items():
             self._seen.update((id, line) for line in lines if line.level == "ERROR" and self._is_allowed(line))
         self._allowed = _compile_patterns(allowed)
         self._shown_since_ms = at_ms
 
     def new_errors(self) -> list[str]:
-        """ERROR lines that are not allowed, since the cluster was lent and the last call."""
+        """Returns the ERROR lines that are not allowed and that no earlier call has returned."""
         found = []
         for id, lines in self._logs(self._errors_since_ms).items():
             for line in lines:

@@ -1,4 +1,4 @@
-"""Which clusters a test has used, and the files that it leaves of them: timelines and snapshots."""
+"""Tracks the clusters that a test uses, and writes their timelines and snapshots."""
 
 from __future__ import annotations
 
@@ -27,12 +27,13 @@ DETAILS_MAX: Final = 20_000
 
 
 class Timelines:
-    """The clusters of the test that runs, and those of fixtures that outlive a test."""
+    """Tracks the clusters of the current test, and those of fixtures that outlive a test."""
 
     def __init__(self, config: pytest.Config, *, always: bool) -> None:
         self._config = config
         self._always = always
-        # Weak, so that a cluster that is dropped stops as it does without the plugin. A traceback keeps it alive.
+        # Weak references, so that an unreferenced cluster is stopped just as it would be without the plugin. If the
+        # test fails, its traceback keeps the cluster alive.
         self._test_clusters: deque[weakref.ref[Cluster]] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
         self._fixture_clusters: weakref.WeakKeyDictionary[Cluster, str] = weakref.WeakKeyDictionary()
         self._strong_references: deque[Cluster] = deque(maxlen=CLUSTERS_PER_TEST_MAX)
@@ -40,7 +41,7 @@ class Timelines:
         self._has_failed = False
 
     def begin(self, item: pytest.Item) -> None:
-        """Another test is set up."""
+        """Resets the state for the next test, and adds the running clusters of the shared fixtures that it uses."""
         self._test_clusters.clear()
         self._strong_references.clear()
         self._notes = []
@@ -51,7 +52,7 @@ class Timelines:
                 self._notes = [(clock.monotonic_ns(), {"kind": "mark", "text": f"{item.name} starts"})]
 
     def add(self, cluster: Cluster, fixture: str | None = None) -> None:
-        """The test uses this cluster, and so do later ones that use the fixture."""
+        """Registers a cluster for the current test and, if ``fixture`` is given, for later tests with that fixture."""
         if not runtime_of(cluster).options.timeline or weakref.ref(cluster) in list(self._test_clusters):
             return
         self._test_clusters.append(weakref.ref(cluster))
@@ -61,7 +62,7 @@ class Timelines:
             self._fixture_clusters[cluster] = fixture
 
     def report(self, item: pytest.Item, report: pytest.TestReport) -> None:
-        """Writes the files that this outcome calls for, and names them in the report."""
+        """Writes the timelines and snapshots that the test's outcome requires, and adds their paths to the report."""
         should_write = report.failed or (self._always and report.when == "call")
         if self._has_failed or not should_write:
             return
@@ -69,7 +70,7 @@ class Timelines:
         clusters = [cluster for reference in list(self._test_clusters) if (cluster := reference()) is not None]
         if report.failed and clusters:
             self._notes.append((clock.monotonic_ns(), _failure_event(report)))
-        # After its teardown a cluster is no longer as the test left it.
+        # After teardown, a cluster no longer has the state in which the test left it.
         has_state = report.failed and report.when != "teardown"
         is_snapshot_enabled = self._config.getoption("chronik_snapshot") or self._config.getini("chronik_snapshot")
         writers = {"timeline": self._write_timeline}
@@ -83,10 +84,10 @@ class Timelines:
                 try:
                     name, text = f"chronik_{kind}", str(write(cluster, stem, title))
                 except Exception as error:
-                    # Whatever goes wrong here, the result of the test stands.
+                    # A failure to write the file must not change the result of the test.
                     name, text = "chronik_not_written", f"no {kind} for {title}: {error}"
                 report.sections.append((f"chronik {kind}", display_text(name, text)))
-                # JUnit takes the properties from the report of the teardown, which copies those of the item.
+                # The JUnit report takes its properties from the teardown report, which copies them from the item.
                 for properties in (item.user_properties, report.user_properties):
                     if (name, text) not in properties:
                         properties.append((name, text))
@@ -106,7 +107,7 @@ class Timelines:
             return config.invocation_params.dir / Path(given).expanduser()
         if given := config.getini("chronik_timeline_dir"):
             return config.rootpath / Path(given).expanduser()
-        # pytest removes the temporary files of old runs; hooks have no public way to them.
+        # Prefer pytest's temporary directory, which pytest cleans up. Hooks have no public API to access it.
         factory = getattr(config, "_tmp_path_factory", None)
         return Path(tempfile.mkdtemp(prefix="chronik-")) if factory is None else Path(factory.getbasetemp(), "chronik")
 
@@ -121,7 +122,7 @@ def display_text(name: str, value: str) -> str:
 
 
 def _file_stem(test: str) -> str:
-    """A name that every file system takes, the same in every run, and different for every test."""
+    """Returns a portable file name without a suffix, which is unique to the test and stable across runs."""
     readable = re.sub(r"[^a-zA-Z0-9_]+", "-", test.partition("::")[2] or test)[:FILE_STEM_MAX].strip("-")
     return f"{readable}-{hashlib.sha256(test.encode(errors='backslashreplace')).hexdigest()[:8]}"
 

@@ -23,7 +23,7 @@ from .threads import start_call
 P = ParamSpec("P")
 T = TypeVar("T")
 S = TypeVar("S")
-# Covariant, so that the twin of a class can use the methods that the class inherits.
+# Covariant, so that the wrapper of a class can also wrap the methods that the class inherits.
 S_co = TypeVar("S_co", covariant=True)
 
 
@@ -36,7 +36,7 @@ class AsyncWrapper(Generic[S_co]):
 def as_coroutine(
     method: Callable[Concatenate[S, P], T],
 ) -> Callable[Concatenate[AsyncWrapper[S], P], Coroutine[Any, Any, T]]:
-    """Turns a blocking method into a coroutine method of the ``AsyncWrapper``, with the same signature and docstring."""
+    """Turns a blocking method into a coroutine method of an ``AsyncWrapper``, keeping its signature and docstring."""
 
     @functools.wraps(method)
     async def run(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
@@ -57,7 +57,7 @@ async def sleep(seconds: float) -> None:
 
 
 def _start_on_thread(function: Callable[[], T]) -> asyncio.Future[T]:
-    """Starts a call on a new thread. The result is not a task, because a loop that shuts down cancels all tasks."""
+    """Starts a call on a new thread. Returns a future instead of a task, because a closing loop cancels all tasks."""
     loop = asyncio.get_running_loop()
     outcome: asyncio.Future[T] = loop.create_future()
 
@@ -78,7 +78,7 @@ def _start_on_thread(function: Callable[[], T]) -> asyncio.Future[T]:
 
 
 async def run_to_completion(function: Callable[[], T], undo: Callable[[], object] | None = None) -> T:
-    """Like ``on_thread``, but a cancelled caller waits until the call has finished, and then undoes it."""
+    """Like ``on_thread``, but a cancelled caller waits for the call to finish, and calls ``undo`` if it succeeded."""
     if trio_calls.is_running():
         return await trio_calls.run_to_completion(function, undo)
     call = _start_on_thread(function)

@@ -44,7 +44,8 @@ class RequireAwait:
         _active.discard(self)
         _update_hook()
         gc.callbacks.remove(self._on_collection)
-        # A task that is dropped while it is suspended in the block is closed from another context.
+        # A task that is garbage-collected while suspended in the block is closed from another context, in which the
+        # token cannot be reset.
         if kind is not GeneratorExit:
             _current.reset(self._token)
         if kind is None and self._discarded is not None:
@@ -69,7 +70,8 @@ def _on_discarded(coroutine: CoroutineType[Any, Any, Any]) -> None:
 
 
 def _update_hook() -> None:
-    # Not a lock, which a signal handler or the child of a fork could find held.
+    # Retries until the hook matches `_active`. A lock is not safe here, because a signal handler or the child of a fork
+    # could find it held and deadlock.
     while _original_hook is not None:
         is_needed = bool(_active)
         setattr(warnings, _HOOK_NAME, _on_discarded if is_needed else _original_hook)

@@ -1,4 +1,4 @@
-"""The counterparts of ``asynchronous.on_thread`` and ``asynchronous.run_to_completion`` for programs that run on trio."""
+"""The trio implementations of ``asynchronous.on_thread`` and ``asynchronous.run_to_completion``."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def on_thread(function: Callable[[], T]) -> T:
 
 
 async def run_to_completion(function: Callable[[], T], undo: Callable[[], object] | None) -> T:
-    """Like ``on_thread``, but a cancelled caller waits until the call has finished, and then undoes it."""
+    """Like ``on_thread``, but a cancelled caller waits for the call to finish, and calls ``undo`` if it succeeded."""
     trio = _trio()
     call = _Call(function)
     with trio.CancelScope(shield=True):
@@ -47,7 +47,10 @@ async def run_to_completion(function: Callable[[], T], undo: Callable[[], object
 
 
 class _Call(Generic[T]):
-    """A call in progress. Unlike ``trio.to_thread.run_sync``, it starts in a cancelled scope too, as cleanup must."""
+    """A call on a dedicated thread.
+
+    Unlike ``trio.to_thread.run_sync``, it also starts in a cancelled scope, which cleanup code requires.
+    """
 
     _value: T
 

@@ -1,4 +1,4 @@
-"""The brokers of a cluster: who they are, what they lead, and requests that outlast a change of either."""
+"""Tracks the brokers and partition leaders of a cluster, and retries requests when either changes."""
 
 from __future__ import annotations
 
@@ -27,15 +27,16 @@ _TOPIC_NAME_RULE = "expected 1 to 249 ASCII letters, digits, '.', '_' or '-', an
 
 
 class Brokers:
-    """A connection to each broker, made when it is first needed."""
+    """The metadata of a cluster and one connection per broker, which is opened on first use."""
 
-    # Whether every response reflects all that was acknowledged before its request. Apache Kafka does not promise that.
+    # Whether every response reflects all writes that were acknowledged before its request was sent. Apache Kafka does
+    # not guarantee that.
     is_linearizable = False
 
     def __init__(self, settings: Settings) -> None:
-        """Connects to nobody yet."""
+        """Does not connect yet."""
         self.settings = settings
-        # Both as the last Metadata answer had them.
+        # The brokers by node ID, and the controller's ID, from the latest Metadata response.
         self.nodes: dict[int, FieldDict] = {}
         self.controller = -1
         self._connections: dict[str, BrokerConnection] = {}
@@ -53,7 +54,7 @@ class Brokers:
                 connection.abort()
 
     def address(self, node: int) -> str:
-        """Where a node listens."""
+        """Returns the address of a node. Raises AddressError if the metadata does not list the node."""
         if node not in self.nodes:
             raise AddressError("a partition has no leader" if node < 0 else f"node {node} is down")
         return self.address_of(self.nodes[node])
@@ -64,7 +65,10 @@ class Brokers:
 
     @contextlib.contextmanager
     def connection_to(self, address: str) -> Iterator[BrokerConnection]:
-        """Lends the connection to an address. One that fails is not used again: an answer may still be on its way."""
+        """Yields the connection to an address, and opens it if necessary.
+
+        If the block raises anything but ``KafkaError``, the connection is closed, because a response may still arrive.
+        """
         try:
             if address not in self._connections:
                 self._connections[address] = self._connect(address)
@@ -79,21 +83,21 @@ class Brokers:
             raise
 
     def request(self, node: int, api: str, /, **fields: object) -> FieldDict:
-        """One request to one node."""
+        """Sends one request to a node and returns its response."""
         with self.connection_to(self.address(node)) as connection:
             return connection.request(api, **fields)
 
     def request_while(self, work: Callable[[], None], node: int, api: str, /, **fields: object) -> FieldDict:
-        """Like ``request``, but calls ``work`` while the broker serves the request."""
+        """Like ``request``, but calls ``work`` while the broker processes the request."""
         with self.connection_to(self.address(node)) as connection:
             version = connection.version(api)
-            # Its type depends on the kind of connection.
+            # A correlation ID or a `PendingResponse`, depending on the kind of connection.
             pending: Any = connection.start(api, version, **fields)
             work()
             return connection.finish(api, version, pending)
 
     def request_any(self, api: str, /, **fields: object) -> FieldDict:
-        """One request to the first broker that answers."""
+        """Sends a request to the known brokers in turn until one responds. Addresses that failed before come last."""
         failures = []
         known = dict.fromkeys([*self._connections, *self.settings.servers, *map(self.address, self.nodes)])
         for address in sorted(known, key=lambda address: address in self._failed_addresses):
@@ -104,14 +108,15 @@ class Brokers:
                 failures.append(error)
         if self.nodes:
             raise failures[0]
-        # Nobody has ever answered: that is a wrong address or protocol more often than something to wait for.
+        # No broker has ever responded. A wrong address or protocol is more likely than an outage, so this error is not
+        # retriable.
         raise ChronikError(
             f"{failures[0]}; check that the broker is running, {self.settings.hints.servers_option}, "
             f"and security.protocol (now {self.settings.protocol}) with its credentials"
         )
 
     def request_controller(self, api: str, /, **fields: object) -> FieldDict:
-        """One request to the controller, which may take the whole time-out over it."""
+        """Sends one request to the controller, which may use the full operation timeout to complete it."""
         self.metadata([])
         if self.controller not in self.nodes:
             raise AddressError("the cluster has no controller")
@@ -122,11 +127,14 @@ class Brokers:
             return response
 
     def backoff(self, seconds: float | None = None) -> Backoff:
-        """A backoff that expires after ``seconds``, or by default after the timeout of the settings."""
+        """Returns a backoff that expires after ``seconds``, or by default after the timeout of the settings."""
         return Backoff(seconds or self.settings.timeout, self.settings.hints.timed_out)
 
     def retry(self, attempt: Callable[[], T], seconds: float | None = None) -> T:
-        """The result of the first attempt that succeeds within these seconds, or within the time-out."""
+        """Calls ``attempt`` until it succeeds, and returns its result.
+
+        Retriable errors are retried with backoff for ``seconds``, or by default for the timeout of the settings.
+        """
         backoff = self.backoff(seconds)
         while True:
             try:
@@ -135,7 +143,7 @@ class Brokers:
                 backoff.wait(error)
 
     def metadata(self, topics: Iterable[str] | None = None, *, create: bool = False) -> FieldDict:
-        """The cluster with these topics, or with all."""
+        """Requests the metadata of the given topics, or of all topics, and updates ``nodes`` and ``controller``."""
         requested = None if topics is None else [{"name": topic} for topic in topics]
         response = self.request_any("Metadata", topics=requested, allow_auto_topic_creation=create)
         self.nodes = {broker["node_id"]: broker for broker in response["brokers"]} or self.nodes
@@ -143,7 +151,7 @@ class Brokers:
         return response
 
     def partitions(self, topic: str, *, create: bool = False) -> dict[int, FieldDict]:
-        """The partitions of a topic by their numbers; NotFoundError where there is no such topic."""
+        """Returns the partitions of a topic by partition index. Raises NotFoundError if the topic does not exist."""
 
         found = self.retry(lambda: self.find_topic(topic, create=create))
         if found is None:
@@ -172,13 +180,13 @@ class Brokers:
         return sorted(topic["name"] for topic in self.retry(self.metadata)["topics"] if not topic["is_internal"])
 
     def unknown_topic_error(self, topic: str, remedy: str | None = None) -> NotFoundError:
-        """Returns the error for a topic that does not exist, with a similar name or else with a remedy."""
+        """Returns the error for a topic that does not exist. It suggests a similar name, or else a remedy."""
         advice = did_you_mean(topic, self.topic_names()) or f"; {remedy or self.settings.hints.unknown_topic}"
         return NotFoundError(f"topic {topic!r} does not exist{advice}")
 
     def wait_for_any(self, api: str, requests: Mapping[int, FieldDict], seconds: float) -> None:
         """Sends a request to each of several nodes, and waits until one responds. The responses are discarded."""
-        # Separate connections, because closing one is the only way to abandon its request.
+        # Each request uses a new connection, because closing the connection is the only way to cancel a request.
         with contextlib.ExitStack() as stack, selectors.DefaultSelector() as selector:
             for node, fields in requests.items():
                 connection = NegotiatedConnection(self.address(node), self.settings)
@@ -192,7 +200,10 @@ class Brokers:
         clock.sleep(min(seconds, limits.BACKOFF_SECONDS_MIN))
 
     def wait_for_partitions(self, topic: str, *, create: bool = False) -> dict[int, FieldDict]:
-        """Those of a topic that is being made, which Kafka's brokers deny for a moment."""
+        """Like ``partitions``, but waits briefly for a topic that is missing.
+
+        The brokers of Apache Kafka report a new topic as unknown until its metadata has reached them.
+        """
         backoff = self.backoff(limits.TOPIC_CREATION_SECONDS)
         while True:
             try:
@@ -221,7 +232,7 @@ def _topic_exists(topic: FieldDict) -> bool:
 
 
 def require_partitions(topic: str, requested: Iterable[int], count: int) -> None:
-    """Refuses numbers that a topic of ``count`` partitions does not have."""
+    """Raises NotFoundError if a requested partition does not exist in a topic with ``count`` partitions."""
     for partition in requested:
         if not 0 <= partition < count:
             raise NotFoundError(f"topic {topic!r} has no partition {partition}; expected 0 to {count - 1}")

@@ -1,4 +1,4 @@
-"""Reads partitions of one topic from their leaders or from chosen replicas, with a fetch under way at each node."""
+"""Reads the partitions of one topic from their leaders or from chosen replicas, with one fetch in flight per node."""
 
 from __future__ import annotations
 
@@ -20,17 +20,18 @@ from .brokers import Brokers
 from .offsets import list_offsets
 from .retry import Backoff
 
-# Of a batch: base offset, length, magic, attributes, last offset delta, producer id, number of records.
+# The fields of a batch header that are needed here: base offset, length, magic, attributes, last offset delta, producer
+# ID and record count.
 _BATCH_HEADER = struct.Struct(">qi4xb4xhi16xq6xi")
-# Base offset and length, which the length does not count.
+# The size of the base offset and length fields, which a batch's length does not include.
 _LOG_OVERHEAD = 12
 _TRANSACTIONAL, _CONTROL = 0x10, 0x20
-# The end of a partition that is followed.
+# The end offset of a cursor that follows its partition indefinitely.
 NO_END = 1 << 63
 
 
 class FetchedBatch(NamedTuple):
-    """Records of one batch, and who served them."""
+    """The records of one batch, and the replica that served them."""
 
     partition: int
     node: int
@@ -40,11 +41,11 @@ class FetchedBatch(NamedTuple):
 
 @dataclass
 class Cursor:
-    """What is left to read of a partition."""
+    """The read position in a partition: the next offset to read, and the exclusive end offset at which to stop."""
 
     offset: int
     end: int
-    # Since the first of the failures in a row, and when to fetch again.
+    # The backoff since the first of the consecutive failures, and the earliest monotonic time of the next fetch.
     backoff: Backoff | None = None
     next_fetch_at: float = 0.0
 
@@ -56,12 +57,12 @@ class _InFlightFetch(NamedTuple):
 
 
 class Consumer:
-    """Holds one answer at a time, and one batch of it decoded."""
+    """A consumer without group membership. To bound its memory, it decodes one response and one batch at a time."""
 
     def __init__(
         self, brokers: Brokers, topic: str, replica_selector: str | None, isolation: int, notify: Callable[[str], None]
     ) -> None:
-        """``at`` is a rack or the id of a node. Nothing is read before there are ``cursors``.
+        """``replica_selector`` is a rack or a node ID, or None for leaders. Set ``cursors`` to start reading.
 
         ``notify`` receives a message when the consumer skips deleted records or falls back to a leader.
         """
@@ -73,7 +74,7 @@ class Consumer:
         )
         self._notify = notify
         self.cursors: dict[int, Cursor] = {}
-        # Not those of `brokers`, whose requests would wait behind a fetch.
+        # The consumer has its own connections, because the requests of `brokers` would otherwise queue behind a fetch.
         self._connections: dict[int, NegotiatedConnection] = {}
         self._fetches: dict[int, _InFlightFetch] = {}
         self._has_reported_fallback = False
@@ -89,11 +90,11 @@ class Consumer:
             connection.close()
 
     def is_done(self) -> bool:
-        """Whether every partition is read to its end."""
+        """Whether every cursor has reached its end offset."""
         return all(cursor.offset >= cursor.end for cursor in self.cursors.values())
 
     def poll(self) -> Iterator[FetchedBatch]:
-        """The batches of the answers that come next. A cursor moves when its batch has been taken."""
+        """Yields the batches of the next responses. A cursor advances only after the caller has taken its batch."""
         if clock.monotonic() >= self._refresh_due:
             self._refresh_metadata()
         self._start_fetches()
@@ -102,7 +103,7 @@ class Consumer:
                 selector.register(self._connections[node].socket, selectors.EVENT_READ, node)
             wait = limits.FETCH_WAIT_MS / 1000 if self._fetches else limits.BACKOFF_SECONDS_MIN
             ready = {key.data for key, _ in selector.select(wait)}
-        # Taken now: a slow reader of the output is not a slow broker.
+        # Read the clock before yielding, so that a slow caller does not make a fetch appear to have timed out.
         now = clock.monotonic()
         for node, fetch in list(self._fetches.items()):
             if node in ready:
@@ -112,14 +113,14 @@ class Consumer:
                 self._disconnect(node, fetch.partitions, ClusterTimeoutError(f"node {node} did not respond to a fetch"))
 
     def _refresh_metadata(self) -> None:
-        # Once reading has begun, a broker that denies the topic may only be behind with its metadata.
+        # Once reading has begun, a broker that reports the topic as unknown may only have stale metadata.
         get_partitions = self._brokers.wait_for_partitions if self.cursors else self._brokers.partitions
         self.partitions = get_partitions(self._topic)
         self._refresh_due = clock.monotonic() + limits.METADATA_REFRESH_SECONDS
 
     def _is_selected(self, node: int) -> bool:
         nodes = self._brokers.nodes
-        # Racks may be named by numbers, too.
+        # A rack name may be a number too. It takes precedence over a node ID.
         is_rack = any(other["rack"] == self._replica_selector for other in nodes.values())
         return node in nodes and self._replica_selector == (nodes[node]["rack"] if is_rack else str(node))
 
@@ -184,7 +185,7 @@ class Consumer:
         except ChronikError as error:
             self._disconnect(node, fetch.partitions, error)
             return []
-        # Over a quota the broker reads nothing from the connection for that long (KIP-219).
+        # When a client exceeds its quota, the broker stops reading from the connection for the throttle time (KIP-219).
         for partition_id in fetch.partitions:
             self.cursors[partition_id].next_fetch_at = clock.monotonic() + response["throttle_time_ms"] / 1000
         return [result for topic in response["responses"] for result in topic["partitions"]]
@@ -207,11 +208,12 @@ class Consumer:
                 if in_range := [record for record in records if cursor.offset <= record.offset < cursor.end]:
                     yield FetchedBatch(partition_id, node, node != self._leader(partition_id), in_range)
                 cursor.offset = min(max(cursor.offset, next_offset), cursor.end)
-                # An answer is filled in the order of the request, so who had a turn goes last.
+                # A broker fills its response in request order. Moving this partition to the end keeps the others from
+                # starving.
                 self.cursors[partition_id] = self.cursors.pop(partition_id)
 
     def _handle_missing_offset(self, node: int, partition_id: int) -> None:
-        """Goes on after an offset that a replica does not have: no longer, or not yet."""
+        """Handles an offset that the replica does not have: skips deleted records, or retries if the replica lags."""
         cursor, name = self.cursors[partition_id], f"{self._topic}/{partition_id}"
         (start,) = list_offsets(self._brokers, [(self._topic, partition_id)], EARLIEST).values()
         if cursor.offset < start:
@@ -237,7 +239,10 @@ class Consumer:
 
 
 def decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tuple[list[Record], int]]:
-    """The records of each whole batch, none of a marker or an aborted transaction, and the offset after it."""
+    """Yields the records of each complete batch in a partition's Fetch response, and the offset after that batch.
+
+    The list of records is empty for a transaction marker and for a batch of an aborted transaction.
+    """
     data, position = result["records"] or b"", 0
     upcoming_aborts = sorted(
         (

@@ -1,4 +1,4 @@
-"""What is asked of a group's coordinator, wherever that is at the moment."""
+"""Requests to a group's coordinator: reading the group's state, committing offsets and deleting the group."""
 
 from __future__ import annotations
 
@@ -16,28 +16,29 @@ T = TypeVar("T")
 
 
 class GroupState(NamedTuple):
-    """A group and how far it has read."""
+    """A group and its committed offsets. For a share group, these are its start offsets."""
 
     group: Group
     offsets: Offsets
-    # Of a share group, which is done with some records beyond its offsets.
+    # The lag that the broker reports for a share group, which may have completed records beyond its start offsets.
+    # Empty for other groups.
     lags: Offsets
 
     def require_empty(self) -> None:
-        """Members would overwrite offsets that are committed for them."""
+        """Raises ChronikError if the group has members, which would overwrite offsets that another client commits."""
         if self.group.members:
             raise ChronikError(f"group {self.group.name!r} has members; stop its consumers first")
 
 
 def group_names(brokers: Brokers, node: int) -> list[str]:
-    """The groups that a node coordinates."""
+    """Returns the names of the groups that a node coordinates."""
     response = brokers.request(node, "ListGroups")
     raise_for_error(response["error_code"], f"listing the groups of node {node}")
     return [group["group_id"] for group in response["groups"]]
 
 
 def read_group(brokers: Brokers, name: str) -> GroupState:
-    """A group of any type; one that does not exist is ``Dead``."""
+    """Reads a group of any type from its coordinator. A group that does not exist has the state ``Dead``."""
     return _retry_at_coordinator(brokers, name, lambda connection: read_group_at(connection, name))
 
 
@@ -61,7 +62,7 @@ def read_group_at(connection: BrokerConnection, name: str) -> GroupState:
 
 
 def commit(brokers: Brokers, group: Group, offsets: Offsets) -> None:
-    """Sets offsets of a group without members."""
+    """Commits offsets for a group that has no members."""
     action = f"committing offsets of group {group.name!r}"
 
     def send(connection: BrokerConnection) -> None:
@@ -91,7 +92,7 @@ def delete_group(brokers: Brokers, name: str) -> None:
 
 
 def coordinator_of(brokers: Brokers, name: str) -> AbstractContextManager[BrokerConnection]:
-    """Finds the coordinator of a group in a single attempt, and lends the connection to it."""
+    """Finds the coordinator of a group in a single attempt, and returns a context manager for the connection to it."""
     found = brokers.request_any("FindCoordinator", key=name)
     raise_for_error(found["error_code"], f"looking for the coordinator of group {name!r}")
     return brokers.connection_to(brokers.address_of(found))

@@ -31,22 +31,22 @@ class InProcessBrokers(Brokers):
         return str(broker["node_id"])
 
     def request_any(self, api: str, /, **fields: object) -> FieldDict:
-        """Sends a request to the controller, which has a majority behind it, or else to any node that is awake."""
+        """Sends a request to the controller, which has a quorum, or else to any running node that is not frozen."""
         return self._connect(str(self._engine.preferred_node())).request(api, **fields)
 
     def partitions_to_write(self, topic: str) -> dict[int, FieldDict]:
-        """Saves a Metadata request by reading what the nodes know. A write to a former leader is simply retried."""
+        """Takes the leaders from the nodes' state to save a Metadata request. A write to a stale leader is retried."""
         leaders = self._engine.known_leaders(topic)
         if leaders is None:
             return super().partitions_to_write(topic)
         return {partition_id: {"leader_id": leader} for partition_id, leader in enumerate(leaders)}
 
     def address(self, node: int) -> str:
-        """Returns the node id as text. No Metadata is needed for that."""
+        """Returns the node ID as text, without consulting the metadata."""
         return super().address(node) if node < 0 else str(node)
 
     def wait_for_any(self, api: str, requests: Mapping[int, FieldDict], seconds: float) -> None:
-        """As ``Brokers.wait_for_any``."""
+        """Sends a request to each of several nodes, and waits until one responds. The responses are discarded."""
         pending = []
         for node, fields in requests.items():
             connection = self._connect(self.address(node))

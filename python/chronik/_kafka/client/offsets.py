@@ -1,4 +1,4 @@
-"""Where logs begin and end, and which offset a position stands for."""
+"""Looks up the start and end offsets of partitions, and resolves positions to offsets."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Offsets = dict[TopicPartition, int]
 
 
 class Position(NamedTuple):
-    """A place in each partition: an offset, so many offsets before the end, or the first record since a time."""
+    """A position in each partition: an offset, a distance before the end, or the first record at or after a time."""
 
     kind: Literal["offset", "before_end", "time"]
     value: int
@@ -28,7 +28,7 @@ END = Position("before_end", 0)
 
 
 def group_by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: str = "name") -> list[FieldDict]:
-    """Fields of partitions, nested as requests have them."""
+    """Groups per-partition fields by topic, as requests nest them. ``name`` is the field for the topic name."""
     topics: dict[str, list[FieldDict]] = {}
     for (topic, partition), fields in entries:
         topics.setdefault(topic, []).append({"partition_index": partition, **fields})
@@ -38,7 +38,10 @@ def group_by_topic(entries: Iterable[tuple[TopicPartition, FieldDict]], name: st
 def list_offsets(
     brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int = 0
 ) -> Offsets:
-    """The offset of each partition at a time, ``EARLIEST`` or ``LATEST``; -1 where no record is as late."""
+    """Returns the offset of each partition for a timestamp, ``EARLIEST`` or ``LATEST``.
+
+    The offset is -1 if the partition has no record at or after the timestamp.
+    """
     found: Offsets = {}
     brokers.retry(lambda: _query_leaders(brokers, partitions, timestamp, isolation, found))
     return found
@@ -64,7 +67,7 @@ def list_available_offsets(brokers: Brokers, partitions: Collection[TopicPartiti
 def resolve_position(
     brokers: Brokers, partitions: Collection[TopicPartition], position: Position, isolation: int = 0
 ) -> Offsets:
-    """The offset that a position has in each partition, or the nearest that its log has."""
+    """Returns the offset of a position in each partition, clamped to the start and end of the log."""
     starts, ends = (list_offsets(brokers, partitions, timestamp, isolation) for timestamp in (EARLIEST, LATEST))
     if position.kind == "time":
         found = list_offsets(brokers, partitions, position.value, isolation)
@@ -79,7 +82,7 @@ def resolve_position(
 def _query_leaders(
     brokers: Brokers, partitions: Collection[TopicPartition], timestamp: int, isolation: int, found: Offsets
 ) -> None:
-    """Adds to ``found`` what the leaders tell, and raises if anything is missing after that."""
+    """Queries the leaders for the offsets that ``found`` lacks, and adds them. Raises if any is still missing."""
     missing = set(partitions) - found.keys()
     leaders = {
         (topic["name"], partition["partition_index"]): partition["leader_id"]

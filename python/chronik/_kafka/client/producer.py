@@ -1,4 +1,4 @@
-"""An idempotent producer for one topic: every record once and in order, whoever leads meanwhile."""
+"""An idempotent producer for one topic, which writes each record once and in order, even across leader changes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .brokers import Brokers, require_partitions
 from .retry import is_retriable
 
 Header = tuple[str, bytes | None]
-# At most what a record takes beside its content.
+# An upper bound on the bytes that a record or header needs in addition to its content.
 RECORD_OVERHEAD = 32
 _SEQUENCE_MODULUS = 1 << 31
 _SEQUENCE_ERRORS = ("UNKNOWN_PRODUCER_ID", "OUT_OF_ORDER_SEQUENCE_NUMBER")
@@ -56,7 +56,7 @@ Batch = list[NewRecord] | ColumnBatch
 
 @dataclass
 class _PartitionQueue:
-    """The batches of a partition. Only the first is ever on its way, and it is sent again as it was."""
+    """The pending batches of a partition. Only the first is in flight, and a retry sends it unchanged."""
 
     identity: tuple[int, int]
     sequence: int = 0
@@ -65,7 +65,7 @@ class _PartitionQueue:
 
 
 def murmur2(key: bytes) -> int:
-    """The hash by which Java's producer chooses a partition, without its sign bit."""
+    """Returns the hash with which Kafka's Java producer chooses a partition, without its sign bit."""
     factor, mask = 0x5BD1E995, 0xFFFFFFFF
     words, rest = divmod(len(key), 4)
     state = 0x9747B28C ^ len(key)
@@ -79,27 +79,28 @@ def murmur2(key: bytes) -> int:
 
 
 class Producer:
-    """Holds records up to a bound, and writes them with ``acks=all``."""
+    """Buffers records up to ``PENDING_BYTES_MAX``, and writes them with ``acks=all``."""
 
-    # Whether the brokers may lose acknowledged records while this producer lives, as when a test restores a snapshot.
+    # Whether the brokers may lose acknowledged records while this producer is in use, as when a test restores a
+    # snapshot.
     _outlives_broker_state = False
 
     def __init__(self, brokers: Brokers, topic: str, compression: str) -> None:
-        """Looks the topic up; brokers that make topics for producers make it."""
+        """Looks up the topic, creating it if the cluster auto-creates topics, and requests a producer ID."""
         self._brokers, self._topic, self._compression = brokers, topic, compression
         self._partitions = brokers.wait_for_partitions(topic, create=True)
-        # Stays, so that a key keeps its partition within one run.
+        # The count is not refreshed with the metadata, so that a key maps to the same partition throughout one run.
         self._partition_count = len(self._partitions)
         identity = brokers.retry(self._init_producer_id)
         self._queues: dict[int, _PartitionQueue] = defaultdict(lambda: _PartitionQueue(identity))
         self._keyless_cursor = random.randrange(self._partition_count)
         self._pending_bytes = 0
-        # How many records are acknowledged, and by partition how many were sent without a final answer.
+        # The number of acknowledged records, and per partition the number that were sent but whose outcome is unknown.
         self.written = 0
         self.uncertain: dict[int, int] = {}
 
     def send(self, record: NewRecord) -> None:
-        """Takes a record; waits while too many are held."""
+        """Adds a record to the buffer, and flushes if the buffer is full."""
         if record.partition is None:
             partition = (
                 self._choose_keyless_partition() if record.key is None else murmur2(record.key) % self._partition_count
@@ -122,7 +123,7 @@ class Producer:
             self.flush()
 
     def flush(self) -> None:
-        """Returns when all that is held is acknowledged."""
+        """Sends all buffered records, and returns when they are acknowledged."""
         backoff = self._brokers.backoff()
         while waiting := [partition_id for partition_id, queue in self._queues.items() if queue.batches]:
             by_leader = defaultdict(list)
@@ -134,7 +135,7 @@ class Producer:
                 for failure in self._send_batches(leader, partitions)
             ]
             if failures:
-                # One that is final comes first.
+                # A non-retriable error takes precedence, and `wait` raises it.
                 backoff.wait(min(failures, key=is_retriable))
                 self._partitions = self._brokers.wait_for_partitions(self._topic)
             else:
@@ -147,7 +148,10 @@ class Producer:
         return self._keyless_cursor
 
     def _on_flushed(self) -> None:
-        """Records without a key stay with one partition until a flush, which fills the batches (KIP-480)."""
+        """Moves on to the next partition for records without a key.
+
+        Such records go to a single partition between flushes, which produces larger batches (KIP-480).
+        """
         self._keyless_cursor = (self._keyless_cursor + 1) % self._partition_count
 
     def _while_waiting(self) -> None:
@@ -160,7 +164,7 @@ class Producer:
         data = [
             {"index": partition_id, "records": self._encode(self._queues[partition_id])} for partition_id in partitions
         ]
-        # The broker gives up before the connection does, and so can say why.
+        # The broker's timeout is half the connection's, so that the broker times out first and returns an error code.
         timeout_ms = int(self._brokers.settings.response_timeout * 1000 / 2)
         retried = set(self.uncertain)
         self.uncertain |= {partition_id: len(self._queues[partition_id].batches[0]) for partition_id in partitions}
@@ -200,7 +204,7 @@ class Producer:
             queue.batches[0] = batch[len(batch) // 2 :]
             queue.batches.appendleft(batch[: len(batch) // 2])
         elif error == "UNKNOWN_PRODUCER_ID" and queue.sequence > 0 and not is_retry:
-            # The broker has forgotten a producer that was idle for long.
+            # The broker has expired the state of this producer, for example because it was idle for too long.
             queue.identity, queue.sequence = self._brokers.retry(self._init_producer_id), 0
         elif error in _SEQUENCE_ERRORS and queue.sequence > 0 and self._outlives_broker_state:
             # The batch is not in the log, or the broker would have recognized it as a duplicate.

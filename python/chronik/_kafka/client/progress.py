@@ -1,4 +1,4 @@
-"""How far a group has read, compared with the ends of its topics. Nothing here retries."""
+"""Computes the lag of a group from its committed offsets and the end offsets of its topics, without retrying."""
 
 from __future__ import annotations
 
@@ -43,7 +43,11 @@ def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) ->
 
 
 def _has_only_markers(brokers: Brokers, leader: int, key: TopicPartition, position: int, end: int) -> bool:
-    """Some clients commit the offset after their last record, and never see the marker that ends its transaction."""
+    """Whether the offsets from ``position`` to ``end`` contain only transaction markers.
+
+    Some clients commit the offset after their last record and never move past the marker that follows it. That marker
+    must not count as lag.
+    """
     topic, partition_id = key
     partition = {"partition": partition_id, "fetch_offset": position, "partition_max_bytes": limits.MARKER_FETCH_BYTES}
     response = brokers.request(

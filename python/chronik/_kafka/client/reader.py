@@ -63,11 +63,11 @@ class TopicReader:
         return True
 
     def wait_for_more(self, seconds: float) -> None:
-        """Returns when the last ``read`` may be out of date, or after ``seconds``. The brokers end the wait."""
+        """Long-polls the leaders, and returns when the last ``read`` may be out of date, or after ``seconds``."""
         if not self._leaders:
             self._brokers.wait_for_topic(self._topic, seconds)
             return
-        # The responses are discarded, so they are kept as small as a broker makes them: one batch.
+        # The responses are discarded, so the size limit is 1 byte. The broker then returns at most one batch.
         fetches = {
             leader: self._fetch_request(partitions, 1) | {"min_bytes": 1, "max_wait_ms": round(seconds * 1000)}
             for leader, partitions in self._leaders.items()
@@ -75,7 +75,7 @@ class TopicReader:
         self._brokers.wait_for_any("Fetch", fetches, seconds + limits.BEST_EFFORT_SECONDS)
 
     def _confirmed_ends(self) -> dict[int, int]:
-        """Returns the end offsets, unless those in Fetch responses can be trusted.
+        """Returns the end offsets from ListOffsets, or an empty dict if those in Fetch responses can be trusted.
 
         A new leader of Apache Kafka may report an old high watermark in a Fetch, but not in ListOffsets (KIP-207).
         """
@@ -116,7 +116,7 @@ class TopicReader:
             raise_for_error(result["error_code"], f"reading {self._topic}/{partition_id}")
         reported = result["last_stable_offset" if self._isolation == READ_COMMITTED else "high_watermark"]
         self.has_open_transaction |= result["last_stable_offset"] < result["high_watermark"]
-        # The first end is kept, so that a busy producer cannot prolong the read.
+        # The first reported end offset is kept, so that a busy producer cannot prolong the read.
         end = ends.setdefault(partition_id, reported)
         records = self.records.setdefault(partition_id, [])
         for batch, next_offset in decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):

@@ -25,21 +25,21 @@ _RETRIABLE = {
     "REQUEST_TIMED_OUT",
     "THROTTLING_QUOTA_EXCEEDED",
     "UNKNOWN_LEADER_EPOCH",
-    # Callers look a topic up first, so this is a broker that has not heard of it yet.
+    # Callers look up the topic first, so this error comes from a broker whose metadata is stale.
     "UNKNOWN_TOPIC_OR_PARTITION",
 }
 
 
 def is_retriable(error: ChronikError) -> bool:
-    """Whether asking again may succeed."""
+    """Whether the request may succeed if it is retried."""
     return isinstance(error, AddressError | ClusterTimeoutError) or kafka_error_name(error) in _RETRIABLE
 
 
 class Backoff:
-    """Growing pauses between attempts, up to a deadline."""
+    """Exponential backoff between attempts, with a deadline."""
 
     def __init__(self, seconds: float, remedy: str) -> None:
-        """The time counts from now. ``remedy`` ends the message of the error that is raised after the deadline."""
+        """Sets the deadline to ``seconds`` from now. ``remedy`` is appended to the message of the timeout error."""
         self._seconds = seconds
         self._remedy = remedy
         self._deadline = clock.monotonic() + seconds
@@ -50,7 +50,10 @@ class Backoff:
         return clock.monotonic() >= self._deadline
 
     def next_delay(self, error: ChronikError) -> float:
-        """The seconds until the next attempt; raises where there is to be none."""
+        """Returns the delay before the next attempt, in seconds.
+
+        Raises ``error`` if it is not retriable, and ``RetryTimeoutError`` if the deadline has passed.
+        """
         if not is_retriable(error):
             raise error
         if self.is_expired():
@@ -59,5 +62,5 @@ class Backoff:
         return delay
 
     def wait(self, error: ChronikError) -> None:
-        """Sleeps until the next attempt; raises where there is to be none."""
+        """Sleeps until the next attempt. Raises the same errors as ``next_delay``."""
         clock.sleep(self.next_delay(error))

@@ -11,7 +11,7 @@ from ..protocol.messages import FieldDict
 from .brokers import Brokers
 from .producer import RECORD_OVERHEAD, Batch, ColumnBatch, NewRecord, Producer, murmur2
 
-# The share of `BATCH_BYTES` that a batch is sized for, so that it rarely has to be measured twice.
+# The fraction of `BATCH_BYTES` that a batch is sized for. The margin makes it rare that a batch has to be cut again.
 _BATCH_FILL = 0.9
 
 
@@ -32,7 +32,9 @@ class TopicWriter(Producer):
         self._results: list[Record] = []
 
     def resume(self, brokers: Brokers) -> None:
-        """Prepares for another call, over other connections. The topic may have changed in the meantime."""
+        """Prepares the writer for reuse with ``brokers``. Reloads the partitions, because the topic may have
+        changed.
+        """
         self._brokers = brokers
         self._partitions = brokers.partitions_to_write(self._topic)
         self._partition_count = len(self._partitions)
@@ -59,7 +61,7 @@ class TopicWriter(Producer):
     def write_columns(self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int) -> list[Record]:
         """Writes the values, with one key each or with none, and returns their records in the same order."""
         self._acknowledged = []
-        # The placeholder remains only until each position has received its own record.
+        # Every placeholder is replaced by its record once the batch is acknowledged.
         records = self._results = [Record(-1, None, None, -1)] * len(values)
         for partition, columns in self._distribute(keys, values, now_ms):
             self._queues[partition].batches.extend(_split_into_batches(columns))
@@ -85,7 +87,7 @@ class TopicWriter(Producer):
         self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int
     ) -> Iterator[tuple[int, ColumnBatch]]:
         if keys is None or self._partition_count == 1:
-            # Slices, because a loop over the records would take longer than the brokers do.
+            # Slicing is used because a Python loop over the records would take longer than the write itself.
             columns = ColumnBatch(range(len(values)), now_ms, keys or [None] * len(values), values)
             for index in range(min(self._partition_count, len(values))):
                 yield (self._keyless_cursor + index) % self._partition_count, columns[index :: self._partition_count]
@@ -112,7 +114,7 @@ class TopicWriter(Producer):
         return partition
 
     def _on_flushed(self) -> None:
-        """The partition changes with every record instead."""
+        """Does nothing, because this producer changes the partition with every record that has no key."""
 
     def _on_acknowledged(self, batch: Batch, result: FieldDict) -> None:
         if self._acknowledged is not None:

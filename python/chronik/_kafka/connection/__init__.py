@@ -1,7 +1,8 @@
 """Requests to one broker at a time, without retries. This layer may import ``protocol``, but not ``client``.
 
 - ``basic``: ``Connection``, public in ``chronik.testing``, which sends requests of fixed versions;
-- ``logins``: the credentials that a ``Connection`` uses for the clusters of this process;
+- ``credential_registry``: the credentials that a ``Connection`` uses for the clusters of this process;
+- ``limited_nodes``: the addresses at which a ``Connection`` must use older request versions;
 - ``negotiated``: ``NegotiatedConnection``, which adds version negotiation, and TLS and SASL according to ``Settings``;
 - ``in_process``: ``InProcessConnection``, which reaches a node of this process without a socket;
 - ``settings``: ``Settings``, the validated client properties;

@@ -41,7 +41,7 @@ _FETCH_RACK_VERSION_MIN = 11
 
 
 def parse_address(address: str) -> tuple[str, int]:
-    """The first ``host:port`` of a bootstrap string."""
+    """Returns the host and port of the first address in a comma-separated list of bootstrap servers."""
     host, _, port = address.split(",", maxsplit=1)[0].strip().rpartition(":")
     if not host or not port.isdigit():
         raise AddressError(f"invalid address {address!r}; expected host:port")
@@ -126,7 +126,8 @@ class Connection:
 
     def abort(self) -> None:
         """Shuts the connection down from any thread. A thread that waits for a response gets ``AddressError``."""
-        # A socket that is closed under its reader leaves it waiting, and its number may be another's by then.
+        # The socket is shut down and not closed. Closing it would leave a blocked reader waiting, and its file
+        # descriptor could be reused.
         with contextlib.suppress(OSError):
             self.socket.shutdown(socket.SHUT_RDWR)
 
@@ -209,7 +210,9 @@ class Connection:
         return {api["api_key"]: (api["min_version"], api["max_version"]) for api in response["api_keys"]}
 
     def _version_up_to(self, api: str, preferred: int) -> int:
-        """The preferred version of a request, or the highest one that the node's ``kafka_version`` allows."""
+        """Returns the preferred version of a request, capped at the highest that the node's ``kafka_version``
+        allows.
+        """
         if self.address not in limited_nodes.addresses:
             return preferred
         if self._supported_versions is None:

@@ -9,16 +9,16 @@ if TYPE_CHECKING:
 
 
 class Credentials(NamedTuple):
-    """Who to be at an address, and how."""
+    """The user name, password and TLS context for connections to one address."""
 
     user: str
-    # None where the certificate says who the client is.
+    # None if the client authenticates with a certificate instead of SASL.
     password: str | None
-    # None where nothing is encrypted.
+    # None if the listener does not use TLS.
     context: ssl.SSLContext | None
 
     def __repr__(self) -> str:
-        # Failed tests print their variables, and reports are published.
+        # The password is omitted, because failed tests print their variables and test reports may be published.
         return f"Credentials({self.user!r})"
 
 
@@ -26,15 +26,15 @@ _by_address: dict[str, Credentials] = {}
 
 
 def register(address: str, credentials: Credentials) -> None:
-    """Connections to this address log in from now on."""
+    """Makes new connections to the address use these credentials."""
     _by_address[address] = credentials
 
 
 def unregister(address: str) -> None:
-    """The address may be anybody's."""
+    """Removes the credentials of an address, which another server may use from now on."""
     _by_address.pop(address, None)
 
 
 def credentials_for(address: str) -> Credentials | None:
-    """How to log in there; None where nobody asks."""
+    """Returns the credentials for an address, or None if none are registered."""
     return _by_address.get(address)

@@ -1,4 +1,4 @@
-"""Requests about groups that read topics: their members and their committed offsets."""
+"""Requests that list and describe consumer, share and streams groups, and read their committed offsets."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .basic import Connection
 from .in_process import InProcessConnection
 
 GROUP_ID_NOT_FOUND = 69
-# Some brokers name a request and do not serve its kind of groups.
+# Some brokers advertise a describe API but do not support its group type, and return this error.
 _UNSUPPORTED_VERSION = 35
 _DEAD = "Dead"
 _CONSUMING_PROTOCOL_TYPES = ("consumer", "streams")
@@ -29,7 +29,7 @@ _GROUP_TYPE_BY_API = {
 
 @dataclass(frozen=True)
 class Member:
-    """A member of a group, with the topics it wants and the partitions it was given."""
+    """A member of a group, with its subscribed topics and assigned partitions."""
 
     member_id: str
     client_id: str
@@ -40,7 +40,7 @@ class Member:
 
 @dataclass(frozen=True)
 class Group:
-    """A group; ``state`` is Kafka's name of it, such as ``Stable``."""
+    """A group and its members. ``state`` is Kafka's name for the group state, such as ``Stable``."""
 
     name: str
     state: str
@@ -49,20 +49,20 @@ class Group:
 
     @property
     def topics(self) -> set[str]:
-        """The topics that the members subscribe to, and those assigned to them, since a pattern names no topic."""
+        """The subscribed and the assigned topics. A pattern subscription shows its topics only in the assignment."""
         subscribed = {topic for member in self.members for topic in member.topics}
         return subscribed | {topic for member in self.members for topic, _ in member.partitions}
 
 
 def list_groups(connection: Connection | InProcessConnection) -> list[str]:
-    """The groups of consumers and of Kafka Streams that this broker coordinates."""
+    """Returns the names of the consumer and Kafka Streams groups that this broker coordinates."""
     response = connection.ask("ListGroups", 2)
     raise_for_error(response["error_code"], f"listing the groups at {connection.address}")
     return [group["group_id"] for group in response["groups"] if group["protocol_type"] in _CONSUMING_PROTOCOL_TYPES]
 
 
 def committed_offsets(connection: Connection | InProcessConnection, group: str) -> dict[tuple[str, int], int]:
-    """What the group has committed, by topic and partition; its coordinator knows."""
+    """Returns the committed offsets of a group by topic and partition. The connection must lead to its coordinator."""
     response = connection.ask("OffsetFetch", 5, group_id=group)
     found = [(topic["name"], partition) for topic in response["topics"] for partition in topic["partitions"]]
     for error_code in (response["error_code"], *(partition["error_code"] for _, partition in found)):
@@ -72,7 +72,10 @@ def committed_offsets(connection: Connection | InProcessConnection, group: str) 
 
 
 def describe_group(connection: Connection | InProcessConnection, group: str) -> Group:
-    """The group and its members, of any protocol; its coordinator knows. One that does not exist is ``Dead``."""
+    """Describes a classic, consumer or streams group. A group that does not exist has the state ``Dead``.
+
+    The connection must lead to the group's coordinator.
+    """
     described = _describe(connection, group, "DescribeGroups", 2, _classic_members, groups=[group])
     newer = (
         (_CONSUMER_GROUP_DESCRIBE, "ConsumerGroupDescribe", _consumer_members),
@@ -85,7 +88,7 @@ def describe_group(connection: Connection | InProcessConnection, group: str) -> 
 
 
 def describe_share_group(connection: Connection | InProcessConnection, group: str) -> Group:
-    """The same of a share group, which has no committed offsets."""
+    """Like ``describe_group``, for a share group. The state is also ``Dead`` if the broker has no share groups."""
     if connection.api_versions().get(_SHARE_GROUP_DESCRIBE, (0, 0))[1] < 1:
         return Group(group, _DEAD)
     return _describe(connection, group, "ShareGroupDescribe", 1, _consumer_members, group_ids=[group])
@@ -109,7 +112,7 @@ def _describe(
 def _classic_members(group: FieldDict) -> Iterable[Member]:
     for member in group["members"]:
         if group["protocol_type"] != "consumer":
-            # Kafka Connect and others put bytes of their own there.
+            # Other protocol types, such as Kafka Connect's, use their own formats for metadata and assignment.
             yield _member(member, (), ())
             continue
         membership = _chronik.decode_membership(member["member_metadata"], member["member_assignment"])
@@ -123,7 +126,11 @@ def _consumer_members(group: FieldDict) -> Iterable[Member]:
 
 
 def _streams_members(group: FieldDict) -> Iterable[Member]:
-    """Each reads, of the topics of a subtopology, the partitions of its active tasks; the others process no records."""
+    """Yields the members of a streams group.
+
+    A member's partitions are those of its active tasks, in each source topic of the task's subtopology. Standby and
+    warm-up tasks process no records, so they are left out.
+    """
     sources: dict[str, list[str]] = {
         subtopology["subtopology_id"]: subtopology["source_topics"]
         + [topic["name"] for topic in subtopology["repartition_source_topics"]]

@@ -1,6 +1,6 @@
 """Requests to a node of a cluster in this process, without a socket.
 
-The node treats them as the requests of the program that runs it. They need no authentication, and ACLs, quotas and
+The node treats them as internal requests of the embedding program. They need no authentication, and ACLs, quotas and
 interceptions do not apply to them.
 """
 

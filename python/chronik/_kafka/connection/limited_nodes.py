@@ -1,7 +1,7 @@
-"""The addresses of nodes in this process that present an older Kafka release.
+"""The addresses of nodes in this process that emulate an older Kafka release.
 
-``Connection`` sends fixed request versions so that one call is exactly one request. At these addresses it has to ask
-for the supported versions first.
+``Connection`` sends fixed request versions so that one call is exactly one request. At these addresses it must first
+query the supported versions with ApiVersions.
 """
 
 from __future__ import annotations

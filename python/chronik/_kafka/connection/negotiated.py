@@ -1,4 +1,4 @@
-"""A connection to a broker of any make: TLS, the versions both sides know, and the login."""
+"""A connection to any Kafka-compatible broker, with TLS, version negotiation and SASL authentication."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class NegotiatedConnection(Connection):
     """A ``Connection`` that has negotiated request versions, and set up TLS and SASL according to ``Settings``."""
 
     def __init__(self, address: str, settings: Settings) -> None:
-        """Connects and logs in."""
+        """Connects, negotiates versions and authenticates."""
         super().__init__(address, timeout=settings.response_timeout, client_id=settings.client_id)
         try:
             if settings.tls is not None:
@@ -52,11 +52,11 @@ class NegotiatedConnection(Connection):
         self.socket.settimeout(seconds)
 
     def api_versions(self) -> dict[int, tuple[int, int]]:
-        """What the broker offered when the connection was made."""
+        """Returns the version ranges that the broker advertised when the connection was opened."""
         return self._advertised_versions
 
     def version(self, api: str) -> int:
-        """The newest version of a request that both sides know."""
+        """Returns the newest version of a request that both the client and the broker support."""
         first, last = VERSIONS[api]
         key, _ = _chronik.encode_request(api, first, {})
         oldest, newest = self._advertised_versions.get(key, (0, -1))
@@ -67,7 +67,7 @@ class NegotiatedConnection(Connection):
         return min(last, newest)
 
     def request(self, api: str, /, **fields: object) -> FieldDict:
-        """One request and its answer."""
+        """Sends a request in the negotiated version, and returns its response."""
         return self.ask(api, self.version(api), **fields)
 
     def _start_tls(self, context: ssl.SSLContext) -> None:
@@ -93,7 +93,8 @@ class NegotiatedConnection(Connection):
             self._sasl_exchange(f"\0{settings.user}\0{settings.password}")
         elif mechanism == OAUTHBEARER:
             if self._sasl_exchange(f"n,,\x01auth=Bearer {settings.token()}\x01\x01"):
-                # A challenge is a refusal, whose error follows once it is acknowledged (RFC 7628).
+                # A non-empty reply is an error challenge. The broker returns the error code after the client has
+                # acknowledged it (RFC 7628).
                 self._sasl_exchange("\x01")
         else:
             self._authenticate_scram(mechanism.replace("SCRAM-SHA-", "sha"), settings)
@@ -104,7 +105,7 @@ class NegotiatedConnection(Connection):
         return str(response["auth_bytes"] or b"", "utf-8", "replace")
 
     def _authenticate_scram(self, digest: str, settings: Settings) -> None:
-        """RFC 5802; like Kafka, without normalising the password."""
+        """Authenticates with SCRAM (RFC 5802). As in Kafka, the password is not normalized with SASLprep."""
         nonce = secrets.token_hex(16)
         user = settings.user.replace("=", "=3D").replace(",", "=2C")
         client_first_bare = f"n={user},r={nonce}{',tokenauth=true' if settings.is_delegation_token else ''}"

@@ -1,6 +1,6 @@
-"""Where the cluster is and how to log in, from the properties of Java's client or of librdkafka.
+"""The addresses and security settings of a client, from properties named as in Kafka's Java client or librdkafka.
 
-No message here shows a value or a line: either may be a password.
+Error messages never include a property value, because it may contain a password.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class Settings:
         self.tls = self._build_tls_context() if self.protocol.endswith("SSL") else None
 
     def token(self) -> str:
-        """The bearer token. Its file is read for each login, so that another program can renew it."""
+        """Returns the bearer token. A token file is read for each authentication, so another program can renew it."""
         token = self._values.get("sasl.oauthbearer.token", "")
         url = urlsplit(self._values.get("sasl.oauthbearer.token.endpoint.url", ""))
         if not token and url.scheme == "file":
@@ -111,13 +111,13 @@ class Settings:
         )
         try:
             context = ssl.create_default_context(cadata=ca_pem or None)
-            # Since 3.13 Python refuses home-made authorities that Kafka's clients accept.
+            # Since Python 3.13, strict verification rejects self-made CA certificates that Kafka's clients accept.
             context.verify_flags &= ~ssl.VERIFY_X509_STRICT
             if crl_pem:
                 context.load_verify_locations(os.path.expanduser(self._values["ssl.crl.location"]))
                 context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
             if client_pem:
-                # Python reads its own certificate from files only.
+                # The `ssl` module can load a client certificate only from a file.
                 with tempfile.NamedTemporaryFile(buffering=0) as file:
                     file.write(client_pem.encode())
                     context.load_cert_chain(file.name, password=self._values.get("ssl.key.password", ""))
@@ -134,7 +134,7 @@ class Settings:
             text = read_file(path).decode("ascii", "ignore")
         if text is None:
             return ""
-        # A value that goes on over several lines of properties has lost its line ends.
+        # A property value that is continued over several lines has lost its line breaks, so the PEM blocks are rebuilt.
         blocks = re.findall(r"(-----BEGIN [A-Z0-9 ]+-----)\s*([\t-~]*?)\s*(-----END [A-Z0-9 ]+-----)", text)
         if not blocks:
             raise SettingsError(f"{path or f'ssl.{kind}.pem'} is not PEM; export a JKS or PKCS #12 store to PEM first")
@@ -149,7 +149,7 @@ def _parse_server(server: str) -> str:
 
 
 def read_file(path: str) -> bytes:
-    """The contents of a configuration file; SettingsError if it cannot be read."""
+    """Returns the contents of a configuration file. Raises SettingsError if it cannot be read."""
     try:
         return Path(os.path.expanduser(path)).read_bytes()
     except OSError as error:
@@ -163,7 +163,7 @@ def unescape(text: str) -> str:
     def decode_escape(escape: re.Match[str]) -> str:
         return chr(int(escape[1], 16)) if escape[1] else {"n": "\n", "r": "\r", "t": "\t"}.get(escape[2], escape[2])
 
-    # Java escapes a character beyond 16 bits as two halves.
+    # Java escapes a character above U+FFFF as a surrogate pair, which the round trip through UTF-16 combines.
     return (
         re.sub(r"\\(?:u([0-9a-fA-F]{4})|(.))", decode_escape, text)
         .encode("utf-16", "surrogatepass")

@@ -1,4 +1,4 @@
-"""Record batches: building an uncompressed one, reading what a Fetch returned."""
+"""The ``Record`` type, the encoding of uncompressed record batches, and the decoding of fetched batches."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class _WrittenBatch(NamedTuple):
 
 
 class _LazyFields:
-    """Fills in the fields of a record from ``records_from_columns`` when the first one is read."""
+    """The base of ``Record``. It fills in the fields of a record from ``records_from_columns`` on first access."""
 
     __slots__ = ("__weakref__", "_batch", "_index")
 
@@ -142,11 +142,12 @@ def records_from_columns(
 ) -> list[Record]:
     """Returns the records of a batch that was written without headers. Their fields are filled in on first use.
 
-    Constructing a frozen dataclass takes longer than replicating its record, and a test that seeds a topic rarely looks
-    at the result. The loops are ``map`` calls for the same reason.
+    Constructing a frozen dataclass takes longer than replicating its record, and a test that seeds a topic rarely uses
+    the result. The loops are ``map`` calls for the same reason.
     """
     batch = _WrittenBatch(topic, partition, base_offset, timestamp_ms, keys, values)
-    # So many allocations would trigger several full collections, which doubles the time and frees nothing.
+    # The garbage collector is paused, because these allocations would trigger several full collections, which double
+    # the time and free nothing.
     was_collecting = gc.isenabled()
     try:
         gc.disable()
@@ -213,5 +214,5 @@ def decode_records(data: bytes, topic: str = "", partition: int = -1) -> list[Re
 
 
 def end_of_markers(data: bytes) -> int | None:
-    """The offset after the last whole batch where all are markers of transactions; None where one has records."""
+    """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""
     return _chronik.end_of_markers(data)

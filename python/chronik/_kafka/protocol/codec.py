@@ -1,4 +1,4 @@
-"""The primitive types of the Kafka protocol, for who reads the bytes of an answer himself."""
+"""A reader for the primitive types of the Kafka protocol, for callers that decode a response body themselves."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _INT64 = struct.Struct(">q")
 
 
 class Reader:
-    """Reads an answer from the front; every length is checked against what remains."""
+    """Reads a response body sequentially. Raises DecodeError if a length exceeds the remaining bytes."""
 
     def __init__(self, body: bytes) -> None:
         self._body = body
@@ -54,7 +54,7 @@ class Reader:
         return None if length == -1 else self.take(length).decode()
 
     def name(self) -> str:
-        """A string that must be there."""
+        """Reads a non-nullable string."""
         value = self.string()
         if value is None:
             raise DecodeError("a non-nullable string is null")
@@ -65,26 +65,26 @@ class Reader:
         return None if length == -1 else self.take(length)
 
     def array(self, read: Callable[[Reader], T]) -> list[T]:
-        """An array; null reads as empty."""
+        """Reads an array. A null array is returned as an empty list."""
         length = self.int32()
         if length > self.remaining:
             raise DecodeError(f"array length {length} exceeds the remaining {self.remaining} bytes")
         return [read(self) for _ in range(max(length, 0))]
 
     def compact_string(self) -> str | None:
-        """A string of the flexible form."""
+        """Reads a nullable compact string, as used in flexible versions."""
         length = self.unsigned_varint() - 1
         return None if length == -1 else self.take(length).decode()
 
     def compact_array(self, read: Callable[[Reader], T]) -> list[T]:
-        """An array of the flexible form; null reads as empty."""
+        """Reads a compact array, as used in flexible versions. A null array is returned as an empty list."""
         length = self.unsigned_varint() - 1
         if length > self.remaining:
             raise DecodeError(f"array length {length} exceeds the remaining {self.remaining} bytes")
         return [read(self) for _ in range(max(length, 0))]
 
     def tags(self) -> None:
-        """Skips the tagged fields that end every structure of the flexible form."""
+        """Skips the tagged fields that end every structure in flexible versions."""
         for _ in range(self.unsigned_varint()):
             self.unsigned_varint()
             self.take(self.unsigned_varint())

@@ -8,7 +8,8 @@ from typing import Any
 
 from .batch import Record, decode_records
 
-# A structure as the extension gives it: its fields by Kafka's names.
+# A request or response structure as the extension module represents it, keyed by Kafka's field names in snake case. The
+# commands use the same type for their output rows.
 FieldDict = dict[str, Any]
 
 # The timestamps with which ListOffsets requests the end and the start of a log.
@@ -126,7 +127,7 @@ class ProducerIdentity:
 
 
 def metadata_result(response: FieldDict) -> MetadataResult:
-    """What Metadata answered."""
+    """Converts a decoded Metadata response to its typed form."""
     brokers = tuple(BrokerInfo(**broker) for broker in response["brokers"])
     return MetadataResult(
         brokers, response["cluster_id"], response["controller_id"], tuple(map(_topic_info, response["topics"]))
@@ -150,7 +151,7 @@ def _partition_info(partition: FieldDict) -> PartitionInfo:
 
 
 def fetch_topics(partitions: Iterable[FetchPartition]) -> list[FieldDict]:
-    """The field ``topics`` of a Fetch."""
+    """Builds the ``topics`` field of a Fetch request."""
     by_topic: dict[str, list[FieldDict]] = {}
     for requested in partitions:
         by_topic.setdefault(requested.topic, []).append(
@@ -165,7 +166,7 @@ def fetch_topics(partitions: Iterable[FetchPartition]) -> list[FieldDict]:
 
 
 def fetch_results(response: FieldDict) -> list[FetchResult]:
-    """What Fetch answered, one result per partition."""
+    """Converts a decoded Fetch response to one result per partition."""
     return [
         FetchResult(
             topic["topic"],

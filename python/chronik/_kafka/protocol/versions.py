@@ -1,7 +1,8 @@
 """The request versions that the client can use."""
 
-# The first and last version that have the fields which the callers use. Kafka 2.4 has all but those of share groups
-# and of the quorum. Before CreateTopics 4, Kafka rejects -1 for the partition count and the replication factor.
+# For each API, the oldest and newest version that has the fields which the callers use. Kafka 2.4 supports all of these
+# APIs except those for share groups and DescribeQuorum. Before CreateTopics version 4, Kafka rejects -1 for the
+# partition count and the replication factor.
 VERSIONS = {
     "AlterShareGroupOffsets": (0, 0),
     "CreatePartitions": (0, 3),
