@@ -1,6 +1,11 @@
-//! Looks inside after every turn and checks what Raft and the log promise each other, whatever clients see: one leader
-//! per term, equal logs at equal indexes, leaders that hold everything committed, applied state that only moves forward
-//! and is a function of the applied index, votes and acknowledgements that survive a restart.
+//! Checks the internal invariants of Raft and the log after every turn, independently of what clients
+//! observe:
+//!
+//! - A term has at most one leader, and that leader is a voter.
+//! - A newly elected leader has every entry that any replica has applied.
+//! - A replica's applied index never decreases while its process runs.
+//! - Replicas at the same applied index agree on the term, the high watermark and the membership.
+//! - Votes and acknowledged entries survive a restart (see the `durability` module).
 
 mod durability;
 
@@ -13,49 +18,49 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use durability::DurabilityChecker;
 
-/// Violations kept; the first one matters.
+/// Maximum number of violations that are kept. Later ones are usually consequences of the first.
 const VIOLATIONS_MAX: usize = 20;
 
-/// What every replica that has applied an index must agree on.
+/// The state on which all replicas must agree at a given applied index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct AppliedState {
     term: u64,
     high_watermark: i64,
-    /// Fingerprint of the members of the group.
     members_fingerprint: u64,
 }
 
 #[derive(Clone, Debug, Default)]
 struct GroupHistory {
-    /// Who led which term.
+    /// The leader of each term.
     leaders: BTreeMap<u64, NodeId>,
-    /// What was seen at each applied index.
+    /// The first state observed at each applied index.
     applied: BTreeMap<Index, AppliedState>,
-    /// Per node: its incarnation, which member of the group it is, and the last index it applied.
+    /// The incarnation, member ID and last applied index of each node's replica.
     progress: BTreeMap<NodeId, (u64, MemberId, Index)>,
 }
 
-/// What was seen of all groups until now.
+/// The invariant checker, with everything that it has observed about each Raft group so far.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Auditor {
     groups: BTreeMap<PartitionKey, GroupHistory>,
     durability: DurabilityChecker,
-    /// Groups of topics that some node has removed: other nodes leave them when they hear of it.
+    /// Groups of deleted topics, from which at least one node has removed its replica. They are no longer
+    /// checked, because the other nodes remove theirs as soon as they learn of the deletion.
     deleted: BTreeSet<PartitionKey>,
-    /// Replicas that a node has removed, and must not create again.
+    /// Replicas of deleted topics that a node has removed and must not create again.
     removed: BTreeSet<(NodeId, PartitionKey)>,
     violations: Vec<String>,
-    /// Terms in which somebody led.
+    /// Number of terms that had a leader, over all groups.
     pub(crate) terms_led: u64,
-    /// Replicas found stopped since somebody last asked.
+    /// Descriptions of the stopped replicas found since the last call to `check_stops`.
     unchecked_stops: Vec<String>,
-    /// Replicas found stopped, by reason.
+    /// Number of stopped replicas, by stop reason.
     pub(crate) stops: BTreeMap<String, u64>,
 }
 
 impl Auditor {
-    /// A node is about to take a turn: replicas that are new in this incarnation are held against what earlier
-    /// incarnations promised.
+    /// Checks a node before its turn: no removed replica has reappeared, and each replica that is new in this
+    /// incarnation still has the votes and acknowledged entries of earlier incarnations.
     pub(crate) fn before_turn(&mut self, node: NodeId, incarnation: u64, host: &Host) {
         for replica in running_replicas(host) {
             let is_empty = replica.log().last_index() == Index::ZERO;
@@ -73,8 +78,11 @@ impl Auditor {
         }
     }
 
-    /// A node goes down, or has ended a turn: what was removed from it is promised no longer. `image` is what the node
-    /// knows of the metadata: a replica whose topic is still there has moved elsewhere.
+    /// Stops tracking the replicas that a node has removed. It is called after each turn and when the node
+    /// stops.
+    ///
+    /// `image` is the node's metadata. If it still has the topic, the replica was reassigned rather than
+    /// deleted.
     pub(crate) fn forget_removed(&mut self, node: NodeId, incarnation: u64, host: &Host, image: &MetaImage) {
         let removed = self.durability.forget_removed(node, incarnation, |key| host.replica(key).is_some());
         for key in removed.into_iter().filter(|key| image.topic_by_id(key.topic).is_none()) {
@@ -83,7 +91,7 @@ impl Auditor {
         }
     }
 
-    /// A replica of a node says something.
+    /// Checks a message that a replica on `node` sends to the node `to`.
     pub(crate) fn on_message_sent(
         &mut self,
         (node, to): (NodeId, NodeId),
@@ -97,22 +105,24 @@ impl Auditor {
         }
     }
 
-    /// The power of a node went in the middle of a turn.
+    /// Records that a node lost power in the middle of a turn.
     pub(crate) fn on_power_cut(&mut self, node: NodeId) {
         self.durability.on_power_cut(node);
     }
 
-    /// The disk of a node was wiped, and with it whatever the node had promised to keep.
+    /// Records that a node's disk was wiped, so its votes and acknowledged entries are gone.
     pub(crate) fn on_wiped(&mut self, node: NodeId) {
         self.durability.on_wiped(node);
     }
 
-    /// The disk of a node was replaced with an older copy, which lacks what the node has promised since.
+    /// Records that a node's disk was replaced with an older copy, which lacks its later votes and
+    /// acknowledged entries.
     pub(crate) fn on_restored(&mut self, node: NodeId) {
         self.durability.forget_node(node);
     }
 
-    /// Checks every replica of a node. Returns what changed about leadership, for the story.
+    /// Checks every replica of a node after a turn. Returns the partition and term of each election that the
+    /// node has just won.
     pub(crate) fn check_node(
         &mut self,
         node: NodeId,
@@ -191,7 +201,8 @@ impl Auditor {
         }
     }
 
-    /// Judges the replicas that were found stopped at the last node: none may stop if its disk never failed.
+    /// Checks the stopped replicas that the last `check_node` found. A replica may stop only if its disk has
+    /// failed.
     pub(crate) fn check_stops(&mut self, disk_failed: bool) {
         for text in std::mem::take(&mut self.unchecked_stops) {
             if !disk_failed {
@@ -216,7 +227,7 @@ impl Auditor {
             self.report_violation(format!("{key:?}: node {node} went back from applied {known} to {index}"));
             return;
         }
-        // A term below the log's first index is known from its snapshot only.
+        // The term of an index before the start of the log is known only at the snapshot's index.
         let Ok(term) = replica.log().term(index) else { return };
         let state = AppliedState {
             term: term.0,
@@ -232,8 +243,11 @@ impl Auditor {
         }
     }
 
-    /// A leader holds everything that was ever applied anywhere, unless it learns of its election only after others
-    /// were elected in later terms: such a leader was paused when its votes came, and it can commit nothing.
+    /// Checks that a new leader has the highest entry that any replica has applied (Raft's Leader
+    /// Completeness).
+    ///
+    /// The check is skipped if a later term already has a leader. In that case this node was paused when its
+    /// votes arrived, and it cannot commit anything.
     fn check_leader_completeness(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
         let Some(group) = self.groups.get(&key) else { return };
         let Some((index, state)) = group.applied.last_key_value() else { return };
@@ -241,7 +255,7 @@ impl Auditor {
             return;
         }
         let term_in_log = replica.log().term(*index).ok().map(|term| term.0);
-        // An index below the first was compacted away, which only applied entries are.
+        // An index before the start of the log is covered by a snapshot, which contains only applied entries.
         if *index < replica.log().first_index() || term_in_log == Some(state.term) {
             return;
         }
@@ -253,7 +267,7 @@ impl Auditor {
         self.report_violation(text);
     }
 
-    /// Only a voter, by the log that it has applied, may lead.
+    /// Checks that a new leader is a voter in the membership that it has applied.
     fn check_leader_is_voter(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
         let membership = replica.membership();
         if !membership.voters.contains(&replica.member()) {
@@ -270,12 +284,12 @@ impl Auditor {
         }
     }
 
-    /// What had been found before this state of the auditor was put back.
+    /// Replaces the violations, so that they survive when the auditor is restored from a cluster snapshot.
     pub(crate) fn set_violations(&mut self, violations: Vec<String>) {
         self.violations = violations;
     }
 
-    /// What was found, oldest first.
+    /// Returns the violations found so far, oldest first.
     pub(crate) fn violations(&self) -> &[String] {
         &self.violations
     }

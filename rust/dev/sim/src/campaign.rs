@@ -1,4 +1,5 @@
-//! Many schedules on all cores: hands out seeds, sums up what was seen, and stops at a time or at the last seed.
+//! Runs the schedules of a range of seeds on several threads and aggregates their outcomes. A campaign stops
+//! at its last seed, its time limit or its failure limit.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -9,43 +10,43 @@ use parking_lot::Mutex;
 use crate::plan::Plan;
 use crate::schedule::{Outcome, OutputMode, run};
 
-/// What to run.
+/// The seeds to run, and the limits of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Campaign {
     /// The first seed.
     pub from: u64,
-    /// How many seeds.
+    /// Number of consecutive seeds.
     pub seeds: u64,
-    /// Length of the phase with faults, in simulated milliseconds.
+    /// Duration of each schedule's fault phase, in simulated milliseconds.
     pub duration_ms: u64,
-    /// No schedule begins after this time.
+    /// Real time after which no further schedule is started.
     pub limit: Option<Duration>,
-    /// Schedules at a time.
+    /// Number of schedules that run in parallel.
     pub threads: usize,
-    /// No schedule begins after so many have failed.
+    /// Number of failed schedules after which no further schedule is started.
     pub failures_max: usize,
 }
 
-/// What all schedules of a campaign saw together.
+/// The aggregated outcomes of a campaign.
 #[derive(Debug, Default)]
 pub struct Totals {
-    /// Schedules that ended.
+    /// Number of completed schedules.
     pub schedules: u64,
     /// Simulated time, in microseconds.
     pub simulated_us: u64,
-    /// Operations of clients.
+    /// Number of client operations.
     pub operations: u64,
-    /// Acknowledged sends.
+    /// Number of acknowledged batches.
     pub acknowledged: u64,
-    /// Events of all traces.
+    /// Number of trace events.
     pub events: u64,
-    /// What nodes counted.
+    /// The node and coverage counters, by name.
     pub counters: BTreeMap<String, u64>,
-    /// Faults that took effect.
+    /// Number of faults that took effect, by kind.
     pub faults: BTreeMap<&'static str, u64>,
-    /// Schedules that failed, by seed.
+    /// The outcomes of the failed schedules, by seed.
     pub failures: BTreeMap<u64, Outcome>,
-    /// Real time.
+    /// Real time that the campaign took.
     pub elapsed: Duration,
 }
 
@@ -69,7 +70,8 @@ impl Totals {
 }
 
 impl Campaign {
-    /// Runs the schedules. `init_thread` runs on each thread first, `on_outcome` with each outcome, one at a time.
+    /// Runs the schedules. Each thread first calls `init_thread` and keeps its result as a guard.
+    /// `on_outcome` is called for each outcome, never concurrently.
     pub fn run<G>(
         &self,
         init_thread: impl Fn() -> G + Sync,

@@ -1,22 +1,22 @@
-//! Rare paths, each with the counter that shows that it was taken. A campaign that never took one of them proves
-//! nothing about it, and fails.
+//! The rare code paths that a campaign must cover, each with the counter that shows that it was taken. A
+//! campaign proves nothing about a path that it never took, so `run --coverage` fails in that case.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// A path and the counter of it.
+/// A rare code path and its counter.
 #[derive(Clone, Copy, Debug)]
 pub struct RarePath {
-    /// The counter, as nodes report it.
+    /// The name of the counter.
     pub counter: &'static str,
-    /// What it shows.
+    /// A description of the path for the coverage report.
     pub meaning: &'static str,
 }
 
 macro_rules! paths {
     ($($counter:ident: $meaning:literal,)*) => {
-        /// Every rare path that the product has.
+        /// The rare paths that the broker and its replicas count themselves.
         pub const RARE_PATHS: &[RarePath] =
             &[$(RarePath { counter: stringify!($counter), meaning: $meaning },)*];
     };
@@ -82,7 +82,7 @@ paths! {
 
 macro_rules! observed_paths {
     ($($counter:ident: $meaning:literal,)*) => {
-        /// Rare paths that clients notice, or the simulation itself.
+        /// The rare paths that the simulated clients or the simulator observe from outside.
         pub const OBSERVED_RARE_PATHS: &[RarePath] =
             &[$(RarePath { counter: stringify!($counter), meaning: $meaning },)*];
     };
@@ -119,23 +119,23 @@ observed_paths! {
     rollbacks_rejected: "the previous release rejects a disk of a higher level",
 }
 
-/// How often rare paths came about that no node counts, by the name of their counter. All clones count together.
+/// Counts, by name, the rare paths for which nodes have no counter. All clones share the same counts.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CoverageCounters(Rc<RefCell<BTreeMap<&'static str, u64>>>);
 
 impl CoverageCounters {
-    /// One came about.
+    /// Counts one occurrence of a rare path.
     pub(crate) fn record_path(&self, path: &'static str) {
         *self.0.borrow_mut().entry(path).or_default() += 1;
     }
 
-    /// All of them until now.
+    /// Returns the current counts.
     pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
         self.0.borrow().iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
     }
 }
 
-/// The paths that were taken less than `min_count` times, with how often they were.
+/// Returns the paths that were taken fewer than `min_count` times, each with its count.
 pub fn uncovered_paths(counters: &BTreeMap<String, u64>, min_count: u64) -> Vec<(RarePath, u64)> {
     RARE_PATHS
         .iter()

@@ -1,6 +1,9 @@
-//! What futures of nodes and clients can reach: the time, the agenda, and the connections between clients and nodes.
+//! The environment that the futures of nodes and clients share: simulated time, the event queue, the task
+//! executor, the trace, and the connections between clients and nodes.
 //!
-//! The simulation owns the other side: it takes events from the agenda and gives requests to nodes.
+//! A client's `call` schedules an `Event::Request`. The event loop in `simulation` passes the request to the
+//! node and calls `respond`, which schedules an `Event::Response`. That event wakes the client, unless it has
+//! timed out.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -21,40 +24,40 @@ use crate::random::Random;
 use crate::schedule::OutputMode;
 use crate::timeline::TimelineRecording;
 
-/// Which start of a node: the first is 1.
+/// Numbers the starts of a node, beginning at 1.
 pub(crate) type Incarnation = u64;
 
-/// What happens.
+/// An event in the simulation's event queue.
 pub(crate) enum Event {
-    /// A future's time has come.
+    /// A sleeping future is due.
     Wake(Waker),
-    /// A node's tick, heartbeat or look at retention.
+    /// One of a node's periodic timers fires.
     Timer(NodeId, Incarnation, TimerKind),
-    /// A node handles what came in.
+    /// A node runs a turn.
     Turn(NodeId, Incarnation),
-    /// A message between nodes should arrive. `receiver` is the incarnation of the receiver when it was sent.
+    /// A message between nodes is due. `receiver` is the receiver's incarnation at the time of sending.
     Deliver { link: Link, sent_us: u64, receiver: Incarnation, frame: Bytes },
-    /// A node's sync ends: the work itself, or its result if the disk was quick.
+    /// A node's sync completes.
     Synced(NodeId, Incarnation, PendingSync),
-    /// What a leader wanted from its disk has been read.
+    /// A read that missed the page cache completes.
     ColdRead(NodeId, Incarnation, ColdRead),
-    /// A node's work on a log goes on.
+    /// A node's background log task runs its next step.
     LogTask(NodeId, Incarnation, LogTaskKind),
-    /// A client's request arrives.
+    /// The client request with this number arrives at its node.
     Request(u64),
-    /// The answer to a client's request arrives.
+    /// The response to a request, or a connection error, arrives at the client.
     Response(u64, Result<Option<Bytes>, CallError>),
-    /// Fault number so-and-so begins.
+    /// The fault with this index in the plan begins.
     FaultBegins(usize),
-    /// It ends.
+    /// The fault with this index in the plan ends.
     FaultEnds(usize),
-    /// The expectation that goes with a fault is checked.
+    /// The expectation of the fault with this index is checked.
     CheckExpectation(usize),
     /// A node that was down starts.
     Start(NodeId),
-    /// Changes of members are looked at.
+    /// The membership changes in progress are polled.
     PollMembership,
-    /// A node that could not start tries again.
+    /// A node retries a failed start.
     Restart(NodeId),
 }
 
@@ -66,61 +69,62 @@ pub(crate) enum TimerKind {
     Retention,
 }
 
-/// A sync that is under way.
+/// A sync in flight.
 pub(crate) enum PendingSync {
-    /// The bytes become durable when it ends.
+    /// The data becomes durable when the sync completes.
     Job(SyncJob),
-    /// The bytes were durable when it began, and the node learns of it at the end.
+    /// The data became durable when the sync started, but the node learns the result only on completion.
     Report(SyncReport),
 }
 
-/// Why a request has no answer.
+/// The reason why a request got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallError {
-    /// No process listens there: the request was never received.
+    /// The node is not running, so the request was never received.
     ConnectionRefused,
-    /// The connection broke, or the node closed it: the request may have been carried out.
+    /// The connection broke or the node closed it. The request may have been executed.
     Closed,
-    /// No answer came in time: the request may have been carried out.
+    /// No response arrived in time. The request may have been executed.
     TimedOut,
 }
 
-/// A request on its way, or being served.
+/// A client request in flight.
 pub(crate) struct Call {
     pub(crate) connection: u64,
     pub(crate) node: NodeId,
     pub(crate) pinned: bool,
     pub(crate) frame: Bytes,
-    /// The incarnation of the node that serves it, once it arrived.
+    /// The incarnation of the node that serves the request, once it has arrived.
     pub(crate) served_by: Option<Incarnation>,
     response: Option<Result<Option<Bytes>, CallError>>,
     waker: Option<Waker>,
-    /// The client has given up; the node does not know.
+    /// Whether the client has stopped waiting. The node is not notified of that.
     abandoned: bool,
     is_response_received: bool,
 }
 
-/// The shared side of a simulation.
+/// The state that the event loop shares with the futures of nodes and clients.
 pub(crate) struct Environment {
     now_us: Cell<u64>,
     pub(crate) event_queue: RefCell<EventQueue<Event>>,
     pub(crate) tasks: RefCell<Tasks>,
     pub(crate) calls: RefCell<BTreeMap<u64, Call>>,
-    /// Connections to listeners that ask for a login, and the incarnation of the node that has accepted each.
+    /// The connections that require SASL, each with the incarnation of the node that accepted it.
     pub(crate) sasl_connections: RefCell<BTreeMap<u64, Option<Incarnation>>>,
     pub(crate) trace: RefCell<Trace>,
-    /// Kept only where the page of a timeline is wanted.
+    /// The data for the timeline page, if one was requested.
     pub(crate) recording: Option<TimelineRecording>,
     random: RefCell<Random>,
     last_id: Cell<u64>,
     last_stamp_ns: Cell<u64>,
-    /// When the last request of a connection arrives: a connection keeps its order.
+    /// Arrival time of the last request on each connection, which keeps its requests in order.
     connections: RefCell<BTreeMap<u64, u64>>,
-    /// When each node last stood still, was slowed or was down, in microseconds; `u64::MAX` while it is.
+    /// The last time at which each node was frozen, slowed or down, in microseconds; `u64::MAX` while it
+    /// still is.
     impaired_until_us: RefCell<BTreeMap<NodeId, u64>>,
 }
 
-/// Mean time between a client and a node, in microseconds.
+/// Typical one-way latency between a client and a node, in microseconds. The mean is 1.5 times this value.
 const CLIENT_LATENCY_US: u64 = 80;
 
 impl Environment {
@@ -141,7 +145,7 @@ impl Environment {
         })
     }
 
-    /// Simulated time since the start, in microseconds.
+    /// Returns the simulated time since the start, in microseconds.
     pub(crate) fn now_us(&self) -> u64 {
         self.now_us.get()
     }
@@ -150,7 +154,8 @@ impl Environment {
         self.now_us.set(now_us);
     }
 
-    /// The time for a history, in nanoseconds: two stamps of one instant differ, in the order of asking.
+    /// Returns a timestamp for the history, in nanoseconds. Timestamps increase strictly, even within one
+    /// simulated instant.
     pub(crate) fn stamp_ns(&self) -> u64 {
         let now_ns = self.now_us() * 1_000;
         let stamp_ns = now_ns.max(self.last_stamp_ns.get() + 1);
@@ -158,67 +163,69 @@ impl Environment {
         stamp_ns
     }
 
-    /// Enters an event that happens `after_us` from now.
+    /// Schedules an event for `after_us` from now.
     pub(crate) fn schedule_after(&self, after_us: u64, event: Event) {
         self.event_queue.borrow_mut().schedule(self.now_us() + after_us, event);
     }
 
-    /// Runs a client's future.
+    /// Spawns a client's future.
     pub(crate) fn spawn_client(&self, future: LocalFuture<()>) {
         self.tasks.borrow().spawn(TaskOwner::Client, future);
     }
 
-    /// All clients stop where they are.
+    /// Drops the futures of all clients.
     pub(crate) fn stop_clients(&self) {
         let tasks = self.tasks.borrow_mut().remove_all(TaskOwner::Client);
         drop(tasks);
     }
 
-    /// Waits, in simulated time and not by the clock of a node.
+    /// Sleeps for `for_us` of simulated time, independently of any node's clock.
     pub(crate) fn sleep(self: &Rc<Self>, for_us: u64) -> Sleep {
         Sleep { env: Rc::clone(self), at_us: self.now_us() + for_us, wake_scheduled: false }
     }
 
-    /// Something slows a node down, for as long as it is `is_impaired`.
+    /// Records that a node starts or stops being frozen, slowed or down. Latency bounds do not apply to such
+    /// periods.
     pub(crate) fn set_impaired(&self, node: NodeId, is_impaired: bool) {
         let until_us = if is_impaired { u64::MAX } else { self.now_us() };
         self.impaired_until_us.borrow_mut().insert(node, until_us);
     }
 
-    /// Whether anything slowed a node down since `since_us`.
+    /// Whether a node was frozen, slowed or down at any time since `since_us`.
     pub(crate) fn was_impaired_since(&self, node: NodeId, since_us: u64) -> bool {
         self.impaired_until_us.borrow().get(&node).is_some_and(|last_us| *last_us >= since_us)
     }
 
-    /// Something happened, for the trace: what kind of thing, to whom, and a digest of the rest.
+    /// Adds an event to the trace hash: its kind, the node, request or fault that it concerns, and a digest
+    /// of the rest.
     pub(crate) fn trace_event(&self, kind: u64, subject: u64, digest: u64) {
         self.trace.borrow_mut().record(self.now_us(), &[kind, subject, digest]);
     }
 
-    /// What has become of a node, for the timeline.
+    /// Records a change of a node's status in the timeline.
     pub(crate) fn record_node_status(&self, node: NodeId, status: NodeStatus, text: &'static str) {
         if let Some(recording) = &self.recording {
             recording.node_events.note_node(self.now_us(), node, status, text);
         }
     }
 
-    /// A line of the story.
+    /// Prints a line about an event, if the output mode includes events.
     pub(crate) fn print_event(&self, line: impl FnOnce() -> String) {
         self.trace.borrow().print_event(self.now_us(), line);
     }
 
-    /// A line of the story that only the long version has: an operation of a client.
+    /// Prints a line about a client operation, if the output mode includes operations.
     pub(crate) fn print_operation(&self, line: impl FnOnce() -> String) {
         self.trace.borrow().print_operation(self.now_us(), line);
     }
 
-    /// A new connection's number.
+    /// Returns a new unique ID for a connection or a request.
     pub(crate) fn allocate_id(&self) -> u64 {
         self.last_id.set(self.last_id.get() + 1);
         self.last_id.get()
     }
 
-    /// Sends a request. The answer, or why there is none, comes no later than `timeout_us` from now.
+    /// Sends a request. The future resolves to the response or an error within `timeout_us`.
     pub(crate) fn call(
         self: &Rc<Self>,
         connection: u64,
@@ -248,18 +255,18 @@ impl Environment {
         CallFuture { env: Rc::clone(self), number, timeout: self.sleep(timeout_us) }
     }
 
-    /// A connection is not used any more.
+    /// Forgets a closed connection.
     pub(crate) fn disconnect(&self, connection: u64) {
         self.connections.borrow_mut().remove(&connection);
     }
 
-    /// The node's answer leaves.
+    /// Schedules the delivery of a response to its client.
     pub(crate) fn respond(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
         let latency_us = self.client_latency_us();
         self.schedule_after(latency_us, Event::Response(number, response));
     }
 
-    /// The node's answer is here.
+    /// Stores a response and wakes its client, or discards it if the client has stopped waiting.
     pub(crate) fn deliver_response(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
         let mut calls = self.calls.borrow_mut();
         let Some(call) = calls.get_mut(&number) else { return };
@@ -276,7 +283,8 @@ impl Environment {
         }
     }
 
-    /// Clients of a node that went down notice a closed connection, or nothing at all.
+    /// Ends the requests that a stopped incarnation was serving. If `notifies_clients` is true, their clients
+    /// see a closed connection; otherwise they time out.
     pub(crate) fn drop_connections(&self, id: NodeId, incarnation: Incarnation, notifies_clients: bool) {
         let mut calls = self.calls.borrow_mut();
         let served: Vec<u64> = calls
@@ -284,7 +292,7 @@ impl Environment {
             .filter(|(_, call)| call.node == id && call.served_by == Some(incarnation))
             .map(|(number, _)| *number)
             .collect();
-        // Calls whose client has given up end here too: no answer will come.
+        // Remove abandoned calls now, because no response will arrive to remove them.
         calls.retain(|number, call| !(call.abandoned && served.contains(number)));
         drop(calls);
         if notifies_clients {
@@ -297,7 +305,7 @@ impl Environment {
     }
 }
 
-/// Ready when its time has come.
+/// A future that completes at a given simulated time.
 pub(crate) struct Sleep {
     env: Rc<Environment>,
     at_us: u64,
@@ -312,7 +320,7 @@ impl Future for Sleep {
             return Poll::Ready(());
         }
         if !self.wake_scheduled {
-            // A future here stays with its task, so the first waker is the only one.
+            // Futures never move between tasks here, so the first waker stays valid.
             self.wake_scheduled = true;
             self.env.event_queue.borrow_mut().schedule(self.at_us, Event::Wake(context.waker().clone()));
         }
@@ -320,7 +328,7 @@ impl Future for Sleep {
     }
 }
 
-/// A request that waits for its answer. When it is dropped the node still handles the request.
+/// A future that resolves to the response to a request. If it is dropped, the node still handles the request.
 pub(crate) struct CallFuture {
     env: Rc<Environment>,
     number: u64,

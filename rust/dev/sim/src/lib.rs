@@ -1,11 +1,16 @@
-//! A seeded simulation of whole clusters: the production broker under faults of network, disk and clock.
+//! A deterministic simulation of whole clusters, which runs the production broker under network, disk and
+//! clock faults.
 //!
-//! A [`Plan`] follows from a seed and says everything that happens from outside; [`run`] plays it on one thread and one
-//! agenda: nodes are `chronik-broker` with its replicas and logs on [`chronik_log::MemDisk`], clients speak the
-//! protocol, the network, the clocks and the disks' syncs are simulated. What clients saw is judged by
-//! `chronik-history`; an auditor looks inside after every turn. The same plan gives the same trace, bit for bit.
+//! A seed determines a [`Plan`], which describes the cluster, the clients and every fault. [`run`] executes
+//! the plan on a single thread, driven by one event queue; such a run is called a schedule. The nodes are
+//! `chronik-broker` instances with their replicas and logs on [`chronik_log::MemDisk`], and the clients use
+//! the Kafka protocol. The network, the clocks and disk syncs are simulated.
 //!
-//! Must not: read a clock, use a random source of the system, or let a thread take part.
+//! `chronik-history` checks what the clients observed, and an auditor checks internal invariants after every
+//! turn.
+//!
+//! The same plan always produces the same trace, bit for bit. Code that runs inside a schedule must therefore
+//! not read a real clock, use the system's random source, or involve another thread.
 
 mod auditor;
 mod campaign;

@@ -1,11 +1,11 @@
 //! The simulator's command line.
 //!
 //! ```text
-//! chronik-sim run --seeds 2000          schedules on all cores; the first failure is minimised and kept
-//! chronik-sim replay --seed 17          one schedule, told as a story
-//! chronik-sim replay --plan FILE        a kept schedule
-//! chronik-sim meta --seeds 100          the same seed twice gives the same trace
-//! chronik-sim mutants                   planted bugs are found (feature `mutants`)
+//! chronik-sim run --seeds 2000      run schedules on all cores; minimise and save the first failures
+//! chronik-sim replay --seed 17      run one schedule and print its events
+//! chronik-sim replay --plan FILE    do the same for a saved plan
+//! chronik-sim meta --seeds 100      check that the same seed produces the same trace
+//! chronik-sim mutants               check that injected bugs are detected (feature `mutants`)
 //! ```
 
 mod command;
@@ -22,13 +22,13 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run many schedules, sum up, and minimise the first failures.
+    /// Run many schedules, print a summary, and minimise the first failures.
     Run(command::Run),
-    /// Run one schedule and tell what happens.
+    /// Run one schedule and print its events.
     Replay(command::Replay),
     /// Run schedules twice each and compare their traces.
     Meta(command::Meta),
-    /// Plant every bug of the list and see each found; then see the broker itself not accused.
+    /// Check that schedules detect each mutant (injected bug), and that the unmodified broker passes.
     #[cfg(feature = "mutants")]
     Mutants(command::Mutants),
 }

@@ -1,13 +1,14 @@
-//! From a failing schedule to the shortest one that fails by the same rule: leaves out faults, then clients, then time.
+//! Shrinks a failing plan while it still violates the same rule. The minimiser shortens the fault phase,
+//! removes faults, removes clients, and then removes faults again.
 
 use std::time::{Duration, Instant};
 
 use crate::plan::{Fault, Plan};
 use crate::schedule::{Outcome, OutputMode, run};
 
-/// Schedules tried at most.
+/// Maximum number of candidate plans to run.
 const TRIES_MAX: usize = 150;
-/// Time for it, whatever the number of tries.
+/// Real time after which no further candidate is tried.
 const TIME_MAX: Duration = Duration::from_secs(90);
 
 struct Minimiser {
@@ -17,7 +18,8 @@ struct Minimiser {
     started: Instant,
 }
 
-/// A shorter plan that breaks the same rule as `outcome`, if there is one; else its own.
+/// Returns a smaller plan that violates the same rule as the first finding of `outcome`, or the original plan
+/// if none is found.
 pub fn minimise(outcome: &Outcome) -> Plan {
     let Some(finding) = outcome.findings.first() else { return outcome.plan.clone() };
     let mut minimiser = Minimiser {
@@ -34,7 +36,7 @@ pub fn minimise(outcome: &Outcome) -> Plan {
 }
 
 impl Minimiser {
-    /// Takes a plan over if it fails by the same rule.
+    /// Runs a candidate, and makes it the best plan if it violates the same rule. Returns whether it did.
     fn try_plan(&mut self, plan: Plan) -> bool {
         if self.tries >= TRIES_MAX || self.started.elapsed() >= TIME_MAX || plan == self.best {
             return false;
@@ -58,7 +60,7 @@ impl Minimiser {
         }
     }
 
-    /// Leaves out halves, then quarters, down to single faults.
+    /// Tries to remove all faults, then each half, then each quarter, down to single faults.
     fn drop_faults(&mut self) {
         let mut size = self.best.faults.len();
         while size > 0 {

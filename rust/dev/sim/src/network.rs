@@ -1,6 +1,11 @@
-//! Links between nodes: how long a message takes, whether it arrives, and how often.
+//! The model of the links between nodes. It decides whether a message is lost, delayed or duplicated.
 //!
-//! It is asked about a message when that leaves, and again when it should arrive, and holds no message itself.
+//! The model stores no messages. `simulation::links` consults it when a message is sent, and again when the
+//! message is due.
+//!
+//! Faults affect links in three ways. A cut drops messages. A blackhole delivers nothing while it lasts, but
+//! if the connection survives, its messages arrive when the blackhole ends. Noise raises the rates of loss,
+//! duplication and delay. Faults are identified by their index in the plan.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +17,11 @@ use crate::random::Random;
 /// Longest extra delay of a late message, in microseconds.
 pub(crate) const LATE_US_MAX: u64 = 3_000_000;
 
-/// How many of a thousand silent links deliver in the end what was under way.
+/// Probability, in thousandths, that a connection survives a blackhole and then delivers the messages it
+/// held.
 const BLACKHOLE_SURVIVAL_PER_MILLE: u64 = 600;
 
-/// A link, from one node to another.
+/// A directed link: the sender and the receiver.
 pub(crate) type Link = (NodeId, NodeId);
 
 /// The links of a cluster.
@@ -23,16 +29,15 @@ pub(crate) type Link = (NodeId, NodeId);
 pub(crate) struct Network {
     plan: NetworkPlan,
     random: Random,
-    /// Noise that faults add, by fault.
+    /// Additional noise, by fault.
     fault_noise: BTreeMap<usize, Noise>,
-    /// Why a link is cut, by fault, and since when.
+    /// The start time of each cut, by link and fault.
     cuts: BTreeMap<(Link, usize), u64>,
-    /// Links that carry nothing and that nobody closes, by fault: since when, and whether they deliver in the end what
-    /// is under way.
+    /// The start time of each blackhole and whether the connection survives it, by link and fault.
     blackholes: BTreeMap<(Link, usize), (u64, bool)>,
-    /// Arrival of the last message of a link, in microseconds.
+    /// Arrival time of the last message sent on each ordered link, in microseconds.
     last_arrival_us: BTreeMap<Link, u64>,
-    /// Messages lost on the way.
+    /// Number of messages dropped by cuts and noise.
     pub(crate) lost: u64,
 }
 
@@ -49,7 +54,8 @@ impl Network {
         }
     }
 
-    /// A message leaves: when it arrives, in microseconds; twice if it is repeated, never if it is lost.
+    /// Returns the arrival times of a message sent at `now_us`: none if it is lost, and two if it is
+    /// duplicated.
     pub(crate) fn send(&mut self, link: Link, now_us: u64) -> Vec<u64> {
         let noise = self.effective_noise();
         if self.is_cut(link) || self.random.chance(noise.loss_per_mille) {
@@ -58,7 +64,7 @@ impl Network {
         }
         let mut arrivals = vec![self.arrival_us(link, now_us, noise)];
         if self.random.chance(noise.repeat_per_mille) {
-            // The copy is delayed on its own: it may come much later than the first.
+            // The duplicate has its own delay, and may arrive much later than the original.
             let copy_us = now_us + self.latency_us() + self.random.below(LATE_US_MAX / 10);
             arrivals.push(copy_us);
         }
@@ -67,7 +73,7 @@ impl Network {
 
     fn arrival_us(&mut self, link: Link, now_us: u64, noise: Noise) -> u64 {
         let mut at_us = now_us + self.latency_us();
-        // On an ordered link one late message holds up all that follow: there it must be rare.
+        // On an ordered link, a late message delays all later ones, so it must be rarer there.
         let late_per_million = noise.late_per_mille * if self.plan.ordered { 20 } else { 1_000 };
         if self.random.below(1_000_000) < late_per_million {
             at_us += self.random.below(LATE_US_MAX);
@@ -85,7 +91,8 @@ impl Network {
         mean_us / 2 + self.random.exponential(mean_us / 2)
     }
 
-    /// A message that left at `sent_us` should arrive now. A cut since then lets only some through.
+    /// Decides whether a message that was sent at `sent_us` and is due now arrives. If the link was cut in
+    /// the meantime, only some messages do.
     pub(crate) fn is_delivered(&mut self, link: Link, sent_us: u64) -> bool {
         let cut_since = self.cuts.range((link, 0)..=(link, usize::MAX)).any(|(_, since)| *since >= sent_us);
         let is_delivered = !cut_since || self.random.chance(self.plan.survive_per_mille);
@@ -93,19 +100,20 @@ impl Network {
         is_delivered
     }
 
-    /// The fault that keeps a link silent, if one does, and whether a message that should arrive now comes when it
-    /// ends.
+    /// Returns the fault that blackholes a link, if any, and whether messages that are due now are delivered
+    /// when it ends.
     pub(crate) fn blackhole_of(&self, link: Link) -> Option<(usize, bool)> {
         let mut blackholes = self.blackholes.range((link, 0)..=(link, usize::MAX));
         blackholes.next().map(|((_, fault), (_, survives))| (*fault, *survives))
     }
 
-    /// Since when fault number `fault` keeps a link silent, if it does.
+    /// Returns the time at which `fault` started to blackhole a link, if it does.
     pub(crate) fn blackholed_since_us(&self, link: Link, fault: usize) -> Option<u64> {
         self.blackholes.get(&(link, fault)).map(|(since_us, _)| *since_us)
     }
 
-    /// When a message arrives that was held back until now, in microseconds: on an ordered link before any other.
+    /// Returns the arrival time of a message that a blackhole releases now. On an ordered link, it precedes
+    /// all new messages.
     pub(crate) fn release_time_us(&mut self, now_us: u64) -> u64 {
         if self.plan.ordered { now_us } else { now_us + self.latency_us() }
     }
@@ -121,36 +129,36 @@ impl Network {
         }
     }
 
-    /// Whether a link carries nothing now.
+    /// Whether a link is currently cut.
     pub(crate) fn is_cut(&self, link: Link) -> bool {
         self.cuts.range((link, 0)..=(link, usize::MAX)).next().is_some()
     }
 
-    /// Fault number `fault` takes links away.
+    /// Cuts links until `fault` is healed.
     pub(crate) fn cut(&mut self, fault: usize, links: impl IntoIterator<Item = Link>, now_us: u64) {
         self.cuts.extend(links.into_iter().map(|link| ((link, fault), now_us)));
     }
 
-    /// Fault number `fault` keeps links silent. Some connections last until it ends.
+    /// Blackholes links until `fault` is healed, and decides for each link whether its connection survives.
     pub(crate) fn blackhole(&mut self, fault: usize, links: impl IntoIterator<Item = Link>, now_us: u64) {
         for link in links {
             self.blackholes.insert((link, fault), (now_us, self.random.chance(BLACKHOLE_SURVIVAL_PER_MILLE)));
         }
     }
 
-    /// Fault number `fault` makes links worse.
+    /// Adds noise to all links until `fault` is healed.
     pub(crate) fn add_noise(&mut self, fault: usize, noise: Noise) {
         self.fault_noise.insert(fault, noise);
     }
 
-    /// Fault number `fault` has ended.
+    /// Removes the cuts, blackholes and noise of one fault.
     pub(crate) fn heal(&mut self, fault: usize) {
         self.cuts.retain(|(_, cause), _| *cause != fault);
         self.blackholes.retain(|(_, cause), _| *cause != fault);
         self.fault_noise.remove(&fault);
     }
 
-    /// Everything works from now on.
+    /// Removes all faults, and the plan's background noise too.
     pub(crate) fn heal_all(&mut self) {
         self.cuts.clear();
         self.blackholes.clear();

@@ -1,4 +1,5 @@
-//! One start of one node: the production broker and its replicas on a simulated disk, with a clock of its own.
+//! One incarnation of a node: the production broker and its replicas, running on a simulated disk, clock and
+//! runtime. The state that outlives an incarnation is in `simulation::server`.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -30,25 +31,27 @@ use crate::random::{Random, SharedRandom};
 /// Wall-clock time at the start of a simulation, in milliseconds since the epoch.
 const WALL_START_MS: i64 = 1_700_000_000_000;
 
-/// What a task on a log reads and writes in one step.
+/// Number of bytes that a background log task processes in one step.
 const LOG_TASK_STEP_BYTES: u64 = 2_000;
-/// Room that Raft keeps for itself on a full disk, in bytes: small, as simulated logs are.
+/// Disk space reserved for Raft's own writes, in bytes. It is small because simulated logs are small.
 pub(crate) const DISK_RESERVE_BYTES: u64 = 64 << 10;
-/// Recent entries in memory: so few that logs are read from the disk too.
+/// Default memory budget for recent log entries, in bytes. It is small, so that logs are also read from disk.
 const TAIL_BYTES_MAX: usize = 16 << 10;
-/// Partitions of each topic that coordinators keep their records in.
+/// Number of partitions of the offsets topic and of the transaction state topic.
 const COORDINATOR_PARTITIONS: u64 = 2;
-/// Smallest segment of these topics, in bytes: one record of a group fits.
+/// Minimum segment size of the coordinator topics, in bytes. It is large enough for one group record.
 const COORDINATOR_SEGMENT_BYTES_MIN: u64 = 2_000;
-/// Kafka port of node 0; nobody listens there, clients have the switchboard.
+/// Base of the advertised Kafka ports. No socket is opened; clients connect through the simulated
+/// environment.
 const FIRST_PORT: u16 = 9_092;
 
-/// How a node's clocks run against the time of the simulation.
+/// A node's monotonic and wall clocks, derived from simulated time. The monotonic clock can drift, and the
+/// wall clock can jump.
 #[derive(Debug)]
 pub(crate) struct NodeClock {
-    /// 1,000 is right, 500 half as fast.
+    /// The rate of the monotonic clock: 1,000 matches simulated time, and 500 is half as fast.
     rate_per_mille: u64,
-    /// What the clock shows at time 0.
+    /// The value of the monotonic clock at simulated time 0.
     start_ms: u64,
     wall_offset_ms: Cell<i64>,
 }
@@ -59,17 +62,17 @@ impl NodeClock {
         NodeClock { rate_per_mille: rate_per_mille.max(1), start_ms, wall_offset_ms: Cell::new(0) }
     }
 
-    /// Monotonic milliseconds on this node.
+    /// Returns the node's monotonic time, in milliseconds.
     pub(crate) fn now_ms(&self, now_us: u64) -> u64 {
         self.start_ms + now_us * self.rate_per_mille / 1_000_000
     }
 
-    /// The instant at which the clock shows `at_ms`.
+    /// Returns the simulated time at which the monotonic clock reaches `at_ms`.
     fn to_simulated_us(&self, at_ms: u64) -> u64 {
         (at_ms.saturating_sub(self.start_ms) * 1_000_000).div_ceil(self.rate_per_mille)
     }
 
-    /// How long a span of this clock is in simulated time.
+    /// Converts a duration on this clock to simulated microseconds.
     pub(crate) fn span_us(&self, ms: u64) -> u64 {
         ms * 1_000_000 / self.rate_per_mille
     }
@@ -79,7 +82,7 @@ impl NodeClock {
     }
 }
 
-/// Longest time that work away from the shard takes.
+/// Maximum duration of blocking work that runs outside the shard, in milliseconds.
 const BLOCKING_MS_MAX: u64 = 40;
 
 struct SimRuntime {
@@ -122,7 +125,7 @@ impl Runtime for SimRuntime {
         self.env.tasks.borrow().spawn(TaskOwner::Node(self.node), future);
     }
 
-    /// The shard goes on while the disk takes its time.
+    /// Runs `work` after a random delay, during which the shard continues.
     fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> LocalFuture<()> {
         let delay = self.sleep_until(self.now_ms() + self.random.borrow_mut().below(BLOCKING_MS_MAX));
         Box::pin(async move {
@@ -132,7 +135,7 @@ impl Runtime for SimRuntime {
     }
 }
 
-/// Ready when the node's clock has come so far.
+/// A future that completes when the node's monotonic clock reaches `at_ms`.
 struct NodeSleep {
     env: Rc<Environment>,
     clock: Rc<NodeClock>,
@@ -157,7 +160,7 @@ impl Future for NodeSleep {
     }
 }
 
-/// Timers of a node, in milliseconds of its own clock.
+/// The timer intervals of a node, in milliseconds on its own clock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timers {
     pub(crate) tick_ms: u64,
@@ -167,7 +170,8 @@ pub(crate) struct Timers {
 }
 
 impl Timers {
-    /// Those that go with a tick, in the proportions of the profiles that are shipped.
+    /// Derives the intervals from the plan's Raft tick, in the same proportions as the shipped timing
+    /// profiles.
     pub(crate) fn from_plan(plan: &ClusterPlan) -> Timers {
         let tick_ms = plan.tick_ms;
         Timers { tick_ms, peer_heartbeat_ms: 4 * tick_ms, peer_timeout_ms: 16 * tick_ms, retention_ms: 5_000 }
@@ -180,27 +184,28 @@ pub(crate) struct Node {
     pub(crate) broker: Rc<Broker>,
     pub(crate) host: Rc<RefCell<Host>>,
     pub(crate) clock: Rc<NodeClock>,
-    /// Longest time until a turn, in microseconds.
+    /// Maximum delay between an input and the turn that handles it, in microseconds.
     pub(crate) turn_us: Cell<u64>,
     pub(crate) turn_scheduled: Cell<bool>,
-    /// When its last heartbeat was, on its own clock.
+    /// Time of the last heartbeat, on the node's own clock.
     last_heartbeat_ms: Cell<u64>,
-    /// Since when it may give up peers for their silence, on its own clock.
+    /// Time at which the peers' last-contact times were last reset, on the node's own clock. Peer timeouts
+    /// count from this time at the earliest.
     contact_reset_ms: Cell<u64>,
     timers: Timers,
-    /// The work on a log under way.
+    /// The background log tasks in progress, at most one per kind.
     log_tasks: RefCell<BTreeMap<LogTaskKind, LogTask>>,
-    /// Connections of clients, by number and whether they came to the pinned address.
+    /// Client connections, by connection ID and whether they use the pinned address.
     connections: RefCell<BTreeMap<(u64, bool), Connection>>,
 }
 
-/// What a node is started from.
+/// The inputs of [`Node::start`].
 pub(crate) struct StartParams<'a> {
     pub(crate) id: NodeId,
-    /// Nodes that it has heard of.
+    /// The peers that the node knows at startup.
     pub(crate) contacts: Vec<NodeId>,
     pub(crate) incarnation: Incarnation,
-    /// The highest level that its release supports.
+    /// The highest level that the node's release supports.
     pub(crate) max_level: Level,
     pub(crate) plan: &'a ClusterPlan,
     pub(crate) env: &'a Rc<Environment>,
@@ -215,7 +220,7 @@ impl Node {
     /// Starts a node on its disk.
     ///
     /// # Errors
-    /// Its metadata replica cannot be opened.
+    /// Fails if the metadata replica cannot be opened.
     pub(crate) fn start(params: StartParams<'_>) -> Result<Node, ReplicaError> {
         let StartParams { id, incarnation, plan, env, disk, clock, mut random, .. } = params;
         let timers = Timers::from_plan(plan);
@@ -245,7 +250,7 @@ impl Node {
             host,
             Arc::new(disk.clone()),
             Arc::clone(params.replica_counters),
-            // The simulation looks at every node after every event, so nobody has to wake it.
+            // The simulation polls every node after every event, so no wake-up is needed.
             Arc::clone(&no_wake),
         );
         let host = Rc::new(RefCell::new(host));
@@ -305,7 +310,7 @@ impl Node {
         })
     }
 
-    /// A client's connection, the same for all its requests.
+    /// Returns the broker's state for a client connection, and creates it on first use.
     pub(crate) fn connection(&self, id: u64, pinned: bool, requires_sasl: bool) -> Connection {
         let accept = || {
             let connection = Connection::new(id, SocketAddr::from(([127, 0, 0, 1], 1)), pinned);
@@ -314,7 +319,7 @@ impl Node {
         self.connections.borrow_mut().entry((id, pinned)).or_insert_with(accept).clone()
     }
 
-    /// Takes a message from another node.
+    /// Passes a message from another node to the replica host or the broker.
     pub(crate) fn receive(&self, from: NodeId, message: PeerMessage) {
         match message {
             PeerMessage::Replica(key, message) => self.host.borrow_mut().on_message(from, key, message),
@@ -322,12 +327,13 @@ impl Node {
         }
     }
 
-    /// A tick of the replicas.
+    /// Advances the Raft timers of all replicas by one tick.
     pub(crate) fn tick(&self, now_us: u64) {
         self.host.borrow_mut().on_tick(self.clock.now_ms(now_us));
     }
 
-    /// A heartbeat. After a pause of its own the node gives no peer up for having been silent meanwhile.
+    /// Runs the periodic peer heartbeat and disk space check. If the node itself was paused, it first resets
+    /// the contact times, so that it does not consider its peers dead.
     pub(crate) fn heartbeat(&self, now_us: u64) {
         let now_ms = self.clock.now_ms(now_us);
         if now_ms - self.last_heartbeat_ms.get() > 2 * self.timers.peer_heartbeat_ms {
@@ -338,7 +344,7 @@ impl Node {
         self.broker.on_heartbeat(now_ms);
     }
 
-    /// The node was frozen and goes on.
+    /// Resumes a frozen node. The time for which it was frozen does not count toward peer timeouts.
     pub(crate) fn thaw(&self, now_us: u64) {
         let now_ms = self.clock.now_ms(now_us);
         self.reset_contact_times(now_ms);
@@ -350,24 +356,26 @@ impl Node {
         self.contact_reset_ms.set(now_ms);
     }
 
-    /// Whether it still takes a peer for alive that has been silent since `since_us`, though its time-out is long over.
+    /// Whether the node still considers `peer` alive after more than twice the peer timeout without contact.
+    /// The peer has been unreachable since `since_us`.
     pub(crate) fn has_missed_peer_timeout(&self, peer: NodeId, since_us: u64, now_us: u64) -> bool {
         let since_ms = self.clock.now_ms(since_us).max(self.contact_reset_ms.get());
         let no_contact_ms = self.clock.now_ms(now_us).saturating_sub(since_ms);
         no_contact_ms > 2 * self.timers.peer_timeout_ms && self.broker.node().view(|view| view.is_alive(peer))
     }
 
-    /// A look at retention.
+    /// Applies the retention limits to all logs.
     pub(crate) fn run_retention(&self, wall_ms: i64) {
         self.host.borrow_mut().run_retention(wall_ms);
     }
 
-    /// The wall clock as this node sees it, in milliseconds since the epoch.
+    /// Returns the node's wall-clock time, in milliseconds since the epoch.
     pub(crate) fn wall_ms(&self, now_us: u64) -> i64 {
         WALL_START_MS + (now_us / 1_000) as i64 + self.clock.wall_offset_ms.get()
     }
 
-    /// Takes the next work on a log up, if there is any and none of its kind is under way.
+    /// Starts the next background log task of `kind`, unless one is in progress. Returns whether a task was
+    /// started.
     pub(crate) fn begin_log_task(&self, kind: LogTaskKind) -> bool {
         let mut log_tasks = self.log_tasks.borrow_mut();
         if log_tasks.contains_key(&kind) || !self.host.borrow().has_pending_log_task(kind) {
@@ -377,7 +385,7 @@ impl Node {
         log_tasks.contains_key(&kind)
     }
 
-    /// A step of the work under way; false if that was the last.
+    /// Runs one step of the log task of `kind`. Returns whether more steps remain.
     pub(crate) fn step_log_task(&self, kind: LogTaskKind) -> bool {
         let mut log_tasks = self.log_tasks.borrow_mut();
         let Some(task) = log_tasks.get_mut(&kind) else { return false };
@@ -387,7 +395,7 @@ impl Node {
         false
     }
 
-    /// One turn.
+    /// Runs one turn of the replica host, and announces any leader changes.
     pub(crate) fn turn(&self, now_us: u64) -> TurnOutput {
         let output = self.host.borrow_mut().turn(self.clock.now_ms(now_us));
         self.broker.announce_leader_changes();
@@ -395,11 +403,11 @@ impl Node {
     }
 }
 
-/// Few partitions for coordinators, so that groups and transactions share them, and sessions that end within a
-/// schedule.
+/// Returns the broker configuration. The coordinator topics have few partitions, so that groups and
+/// transactions share them, and session timeouts are short enough to expire within a schedule.
 fn broker_config(plan: &ClusterPlan) -> BTreeMap<String, String> {
     let segment_bytes = plan.segment_bytes.max(COORDINATOR_SEGMENT_BYTES_MIN);
-    // As many as every other topic has: of five nodes two may lose their disks.
+    // Replicate to every node, like all other topics, because two of five nodes may lose their disks.
     let replicas = plan.nodes as u64;
     let settings = [
         ("offsets.topic.num.partitions", COORDINATOR_PARTITIONS),
@@ -415,12 +423,13 @@ fn broker_config(plan: &ClusterPlan) -> BTreeMap<String, String> {
         ("group.consumer.heartbeat.interval.ms", 300),
         ("group.consumer.min.heartbeat.interval.ms", 100),
     ];
-    // It restricts only clients that log in.
+    // Anonymous clients are super users, so the authorizer restricts only authenticated clients.
     let authorizer = ("authorizer.class.name".to_owned(), "StandardAuthorizer".to_owned());
     settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_string())).chain([authorizer]).collect()
 }
 
-/// Users log in by the credentials in the metadata.
+/// Returns SASL/PLAIN settings without static users, so passwords are verified against the SCRAM credentials
+/// in the metadata.
 fn sasl_settings() -> Arc<SaslSettings> {
     Arc::new(SaslSettings {
         mechanisms: vec![Mechanism::Plain],

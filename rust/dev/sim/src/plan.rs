@@ -1,8 +1,8 @@
-//! What a schedule does: the cluster, the network, the clients and every fault with its time. A plan follows from a
-//! seed, can be shortened by leaving faults out, and is kept as a file.
+//! The plan of a schedule: the cluster, the network, the clients, and every fault with its time. A plan is
+//! generated from a seed, can be minimised by removing faults, and can be saved as a TOML file.
 //!
-//! What is random during the run (latencies, which bytes survive a crash, what clients write) comes from the plan's
-//! seed alone, so a plan decides everything.
+//! All randomness during the run (latencies, which bytes survive a crash, what clients write) derives from
+//! the plan's seed, so the plan fully determines the run.
 
 mod conditions;
 mod draw;
@@ -10,164 +10,166 @@ mod operators;
 
 use serde::{Deserialize, Serialize};
 
-/// A whole schedule.
+/// The complete description of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Seed of everything random during the run.
+    /// The seed of all randomness during the run.
     pub seed: u64,
-    /// Simulated length of the phase with faults, in milliseconds.
+    /// Duration of the fault phase, in simulated milliseconds.
     pub duration_ms: u64,
-    /// The cluster.
+    /// The nodes, disks and topics.
     pub cluster: ClusterPlan,
-    /// Links between nodes, and between clients and nodes.
+    /// The behaviour of the links between nodes.
     pub network: NetworkPlan,
-    /// What clients do.
+    /// The clients.
     pub workload: WorkloadPlan,
-    /// The faults, by time.
+    /// The faults, ordered by start time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<Fault>,
 }
 
-/// Nodes, disks, timers and topics.
+/// The configuration of the nodes, disks, timers and topics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterPlan {
-    /// How many nodes; ids from 1.
+    /// Number of initial nodes. Their IDs start at 1.
     pub nodes: i32,
-    /// Partitions of each topic; every partition has a replica on each node.
+    /// The partition count of each topic. Every partition has a replica on each initial node.
     pub topics: Vec<i32>,
-    /// When bytes count as persisted.
+    /// How logs are synced.
     pub durability: SyncPlan,
-    /// Length of a Raft tick in milliseconds; election and heartbeat follow from it.
+    /// Length of a Raft tick, in milliseconds. The election and heartbeat timeouts derive from it.
     pub tick_ms: u64,
-    /// Mean time a sync takes, in microseconds.
+    /// Mean duration of a sync, in microseconds.
     pub sync_us: u64,
-    /// Longest time between an input and the turn that handles it, in microseconds.
+    /// Maximum delay between an input and the turn that handles it, in microseconds.
     pub turn_us: u64,
-    /// How fast each node's clock runs: 1,000 is right, 500 half as fast.
+    /// The rate of each node's clock: 1,000 matches simulated time, and 500 is half as fast.
     pub clock_per_mille: Vec<u64>,
     /// Segment size of the topics, in bytes.
     pub segment_bytes: u64,
-    /// Members that must have persisted a batch before it is acknowledged.
+    /// The topics' `min.insync.replicas`.
     pub min_insync: i32,
-    /// Size above which old records of the topics may be dropped, in bytes; 0 keeps them.
+    /// The topics' `retention.bytes`; 0 leaves it unset.
     pub retention_bytes: u64,
-    /// Age above which records of the topics may be dropped, in milliseconds; 0 keeps them.
+    /// The topics' `retention.ms`; 0 leaves it unset.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub retention_ms: u64,
-    /// The topics are compacted. Every record has a key of its own, so that none is ever superseded.
+    /// Whether the topics are compacted. Every record has a unique key, so none is ever superseded.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compacted: bool,
-    /// Budget of each node for the recent entries of its logs, in bytes, where it is less than usual.
+    /// Overrides each node's memory budget for recent log entries, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tail_bytes: Option<u64>,
-    /// Size of the chunks in which snapshots are sent, in bytes, where it is less than usual.
+    /// Overrides the size of the chunks in which snapshots are sent, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_chunk_bytes: Option<u64>,
-    /// The nodes start on a release that supports only level 1.
+    /// Whether the nodes start on a release that supports only level 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub previous_release: bool,
-    /// The read gate is switched off: the checker must find stale reads in such a cluster.
+    /// Whether the read gate is disabled. This is a negative control: the checker must then find stale reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gate_off: bool,
 }
 
 impl ClusterPlan {
-    /// Whether a write needs more members than the commit of its entry.
+    /// Whether `min.insync.replicas` exceeds a majority, so that a write needs more replicas than a Raft
+    /// commit.
     pub(crate) fn is_min_insync_above_majority(&self) -> bool {
         self.min_insync > self.nodes / 2 + 1
     }
 }
 
-/// When bytes count as persisted.
+/// How logs are synced, which determines when a write counts as persisted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum SyncPlan {
-    /// Synced by a disk thread, while turns go on.
+    /// A disk thread syncs while turns continue.
     Fsync,
-    /// Synced inside the turn.
+    /// Each turn syncs before it ends.
     FsyncInline,
-    /// Never synced: machines do not lose power in such a plan, only processes die.
+    /// Appends are never synced. Such a plan has process crashes, but no loss of the page cache.
     Os,
 }
 
-/// How links behave when nothing is cut.
+/// The behaviour of links in the absence of faults.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkPlan {
-    /// Mean time from one node to another, in microseconds.
+    /// Mean one-way latency between nodes, in microseconds.
     pub latency_us: u64,
-    /// Whether messages of one link arrive in order, as on a stream.
+    /// Whether the messages of a link arrive in order, as over TCP.
     pub ordered: bool,
-    /// What happens to messages all the time.
+    /// The background noise during the whole fault phase.
     #[serde(flatten)]
     pub noise: Noise,
-    /// How many of a thousand messages under way survive a cut.
+    /// Probability, in thousandths, that a message in flight survives a cut.
     pub survive_per_mille: u64,
 }
 
-/// What happens to messages by chance.
+/// The rates at which messages are randomly lost, duplicated and delayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Noise {
-    /// How many of a thousand messages are lost.
+    /// Probability, in thousandths, that a message is lost.
     pub loss_per_mille: u64,
-    /// How many of a thousand messages arrive twice.
+    /// Probability, in thousandths, that a message is duplicated.
     pub repeat_per_mille: u64,
-    /// How many of a thousand messages are late by up to three seconds.
+    /// Probability, in thousandths, that a message is delayed by up to three seconds. On ordered links it is
+    /// 50 times lower.
     pub late_per_mille: u64,
 }
 
-/// What clients do, and how much of it.
+/// The kinds and numbers of clients.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkloadPlan {
-    /// Producers that give up a batch that was not acknowledged.
+    /// Number of producers that never retry a batch.
     pub writers: usize,
-    /// Idempotent producers that repeat a batch until it is acknowledged.
+    /// Number of idempotent producers, which retry each batch until it is acknowledged.
     pub idempotent_writers: usize,
-    /// Batches an idempotent producer has under way.
+    /// Number of batches that an idempotent producer has in flight.
     pub pipeline: usize,
-    /// Records per batch, at most.
+    /// Maximum number of records per batch.
     pub batch_records: u64,
-    /// Clients per node that ask that node about the end of the log, again and again.
+    /// Number of clients per node that repeatedly query the end of a log at that node.
     pub end_readers: usize,
-    /// Clients per node that ask that node about all partitions at once, in a fetch session.
+    /// Number of clients per node that fetch all partitions from that node in one fetch session.
     pub session_readers: usize,
-    /// Clients per node that read that node from the start to the end.
+    /// Number of clients per node that repeatedly read a partition to its end at that node.
     pub scanners: usize,
-    /// Clients that follow the log wherever metadata and hints send them.
+    /// Number of consumers that follow preferred read replicas.
     pub consumers: usize,
-    /// Whether producers also write to pinned addresses, which forward.
+    /// Whether producers also write to pinned addresses, which forward to the leader.
     pub pinned_writes: bool,
-    /// Whether somebody deletes and recreates a topic of its own.
+    /// Whether an admin client repeatedly deletes and recreates an additional topic.
     pub topic_churn: bool,
     /// Mean pause of a client between requests, in milliseconds.
     pub pause_ms: u64,
-    /// How long all clients rest together now and then, so that groups fall asleep, in milliseconds; 0 if never.
+    /// Duration of the periodic idle phase that lets Raft groups hibernate, in milliseconds; 0 disables it.
     #[serde(default)]
     pub rest_ms: u64,
-    /// Transactional ids; each has a producer that works in transactions.
+    /// Number of transactional IDs, each with its own producer.
     #[serde(default)]
     pub transactional_writers: usize,
-    /// Whether each of them has a second producer, so that the two replace each other.
+    /// Whether each transactional ID has a second producer, so that the two fence each other.
     #[serde(default)]
     pub rivals: bool,
-    /// Whether somebody deletes records from the start of logs.
+    /// Whether an admin client sends DeleteRecords requests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletes_records: bool,
-    /// Members of a group that speaks the classic protocol.
+    /// Number of members in the group that uses the classic protocol.
     #[serde(default, skip_serializing_if = "is_none")]
     pub members: usize,
-    /// Members of a group that speaks the newer protocol (KIP-848).
+    /// Number of members in the group that uses the consumer protocol (KIP-848).
     #[serde(default, skip_serializing_if = "is_none")]
     pub newer_members: usize,
-    /// Members of a group whose members copy every record, each in a transaction with the group's position.
+    /// Number of copiers: group members that copy each record in the same transaction as their offset commit.
     #[serde(default, skip_serializing_if = "is_none")]
     pub copiers: usize,
-    /// Whether these speak the newer protocol.
+    /// Whether the copiers use the consumer protocol (KIP-848).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub newer_copiers: bool,
-    /// Records have keys, as compacted topics demand: each its own.
+    /// Whether each record has a unique key, which compacted topics require.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keyed: bool,
-    /// Whether there are users that log in, and whose passwords and rights change.
+    /// Whether there are authenticated users whose passwords and ACLs change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub users: bool,
 }
@@ -180,258 +182,263 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// One fault.
+/// A fault, with its start time and duration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// When it begins, in milliseconds since the topics are there.
+    /// Start time, in milliseconds since the start of the fault phase.
     pub at_ms: u64,
-    /// How long it lasts, in milliseconds; a crash's is the time until the restart.
+    /// Duration, in milliseconds. For a crash, it is the time until the restart.
     #[serde(default)]
     pub for_ms: u64,
-    /// What it is.
+    /// The kind of fault and its parameters.
     #[serde(flatten)]
     pub kind: FaultKind,
 }
 
-/// Which node a fault hits.
+/// Selects the node that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Target {
-    /// The node of that id.
+    /// The node with this ID.
     Node(i32),
-    /// Whoever leads the partition of that number when the fault begins, over all topics.
+    /// The leader, at the start of the fault, of the partition with this index among the partitions of all
+    /// topics.
     LeaderOf(usize),
 }
 
-/// What becomes of unsynced bytes.
+/// What happens to unsynced writes in a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Unsynced {
-    /// Lost.
+    /// All unsynced writes are lost.
     Drop,
-    /// Some survive, by sectors.
+    /// A random subset of the unsynced sectors survives.
     Torn,
-    /// All survive: the process died, the machine did not.
+    /// All unsynced writes survive, because only the process crashed.
     Keep,
 }
 
-/// Kinds of faults.
+/// The kinds of faults and operator actions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "what")]
 pub enum FaultKind {
-    /// A node goes down and comes back.
+    /// A node crashes, and restarts when the fault ends.
     Crash {
-        /// Which.
+        /// The affected node.
         target: Target,
-        /// What it loses.
+        /// What happens to its unsynced writes.
         unsynced: Unsynced,
-        /// Whether the others are told at once, as by a closed connection on the same machine.
+        /// Whether the other nodes are notified immediately, as when its connections close.
         told: bool,
-        /// The power goes in the middle of a turn, after that many more changes of the disk.
+        /// If set, the node loses power after this many further disk modifications, possibly in the middle of
+        /// a turn.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         after_changes: Option<u64>,
     },
-    /// All nodes lose power at once and come back one after the other.
+    /// All nodes lose power at the same time, and restart one after another.
     PowerCut {
-        /// What they lose.
+        /// What happens to their unsynced writes.
         unsynced: Unsynced,
     },
-    /// A node stands still; what is sent to it waits and is taken interleaved with new requests.
+    /// A node is frozen. Its input is queued, and is processed afterwards, interleaved with new requests.
     Pause {
-        /// Which.
+        /// The affected node.
         target: Target,
     },
-    /// Links between nodes carry nothing.
+    /// A network partition: some links between nodes drop all messages.
     Cut {
-        /// Which links.
+        /// The links that are cut.
         shape: CutShape,
     },
-    /// A node vanishes without a word: its connections carry nothing and nobody closes them. What is under way comes
-    /// when it is back, where the connection lasts, or never.
+    /// A node is blackholed: its peer connections deliver nothing but are not closed. When the fault ends,
+    /// each connection either delivers the messages that it held or loses them.
     Silence {
-        /// Which.
+        /// The affected node.
         target: Target,
     },
-    /// All links get worse.
+    /// All links lose, duplicate and delay more messages.
     Noise(Noise),
-    /// A node's disk takes longer to sync.
+    /// A node's syncs take longer, and some of its reads miss the page cache.
     SlowDisk {
-        /// Which node.
+        /// The affected node.
         target: Target,
-        /// Mean time of a sync, in microseconds.
+        /// Mean duration of a sync, in microseconds.
         sync_us: u64,
     },
-    /// A node takes longer over each turn.
+    /// A node's turns are delayed.
     SlowNode {
-        /// Which.
+        /// The affected node.
         target: Target,
-        /// Longest time until a turn, in microseconds.
+        /// Maximum delay between an input and the turn that handles it, in microseconds.
         turn_us: u64,
     },
-    /// A node's disk has little room left.
+    /// A node's disk is almost full.
     FullDisk {
-        /// Which node.
+        /// The affected node.
         target: Target,
-        /// Room beyond what Raft keeps for itself, in bytes.
+        /// Free space in addition to the disk reserve, in bytes.
         room_bytes: u64,
     },
-    /// Syncs of a node fail; the node is restarted at the end, since a failed sync is never retried.
+    /// A node's syncs fail. A failed sync is never retried, so the node is restarted when the fault ends if a
+    /// replica has stopped.
     SyncError {
-        /// Which node.
+        /// The affected node.
         target: Target,
-        /// How many syncs fail.
+        /// Number of syncs that fail.
         syncs: u32,
     },
-    /// Operations on a node's files fail; the node is restarted at the end if a replica stopped.
+    /// A node's file operations fail. The node is restarted when the fault ends if a replica has stopped.
     BadDisk {
-        /// Which node.
+        /// The affected node.
         target: Target,
-        /// What fails.
+        /// The kind of operation that fails.
         operation: DiskOperation,
-        /// How many of them fail.
+        /// Number of operations that fail.
         times: u32,
     },
-    /// A node runs out of descriptors: whatever opens a file or a directory fails. Nobody restarts it for that.
+    /// A node runs out of file descriptors, so opening a file or directory fails. It must recover without a
+    /// restart.
     NoDescriptors {
-        /// Which node.
+        /// The affected node.
         target: Target,
-        /// Files that it may have open at a time.
+        /// Maximum number of open files.
         files: u64,
     },
-    /// A node goes down and comes back without index files, or with damaged ones. Nobody needs them: it has lost
-    /// nothing.
+    /// A node restarts with missing or corrupt index files. They can be rebuilt, so no data is lost.
     BadIndexFiles {
-        /// Which node.
+        /// The affected node.
         target: Target,
-        /// They are there, and bits of them have flipped.
+        /// If true, bits in the index files are flipped. If false, the files are deleted.
         flipped: bool,
     },
-    /// A bit of what a node had synced flips while the node is down.
+    /// A node stops, and one bit of its synced data is flipped before it restarts.
     BitFlip {
-        /// Which node.
+        /// The affected node.
         target: Target,
     },
-    /// A node comes back with an empty disk.
+    /// A node restarts with an empty disk.
     Wipe {
-        /// Which.
+        /// The affected node.
         target: Target,
-        /// The new disk is admitted in place of the lost one.
+        /// Whether an operator readmits the node on its new disk.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         readmitted: bool,
     },
     /// A node's wall clock jumps.
     ClockJump {
-        /// Which node.
+        /// The affected node.
         target: Target,
-        /// By how much, in milliseconds.
+        /// The size of the jump, in milliseconds; negative values go backwards.
         by_ms: i64,
     },
-    /// Leadership is handed over.
+    /// The leadership of a partition is transferred.
     Transfer {
-        /// The partition, over all topics.
+        /// The index of the partition among the partitions of all topics.
         partition: usize,
-        /// To whom.
+        /// The ID of the transfer target.
         to: i32,
     },
-    /// The state of the whole cluster is taken, and put back at the end: what happened in between has not happened.
+    /// A snapshot of the whole cluster is taken, and restored when the fault ends. Everything in between is
+    /// undone.
     Rewind,
     /// A new node joins the cluster.
     AddNode,
-    /// A node leaves the cluster for good, if the others can hold what it held.
+    /// A node is removed permanently, if the remaining nodes can take over its replicas.
     RemoveNode {
-        /// Which.
+        /// The ID of the node.
         node: i32,
     },
-    /// A partition moves.
+    /// A partition is reassigned.
     Reassign {
-        /// The partition, over all topics.
+        /// The index of the partition among the partitions of all topics.
         partition: usize,
-        /// The node that it shall not be on, if there are enough others.
+        /// The node to exclude from the new assignment, if there are enough other nodes.
         without: i32,
     },
     /// An operator stops a node and deletes random files or directories. The node must repair itself.
     Delete {
-        /// The node.
+        /// The affected node.
         target: Target,
         /// Whether whole directories are deleted.
         directories: bool,
-        /// How many.
+        /// Number of files or directories to delete.
         count: u64,
     },
     /// A node's disk is copied when the fault begins, and replaced with the copy when it ends.
     RestoreDisk {
-        /// The node.
+        /// The ID of the node.
         node: i32,
         /// Whether the node keeps running while the copy is made.
         running: bool,
-        /// Time until the node starts on the copy, in milliseconds. Zero restores the disk even if the other nodes
-        /// cannot make up for it; the schedule then only checks that no divergence goes unnoticed.
+        /// Time until the node starts on the copy, in milliseconds. Zero restores the disk even if the other
+        /// nodes cannot supply the lost data; the schedule then only checks that no divergence goes
+        /// unnoticed.
         down_ms: u64,
     },
     /// A node is down, and an operator removes a live one by mistake. The removal is cancelled when the fault ends.
     RemoveWrongNode {
         /// The node that is down.
         down: i32,
-        /// The node that the operator names.
+        /// The live node that the operator removes.
         removed: i32,
     },
     /// One disk of a healthy cluster is full. Its node must give up its leaderships.
     FillDisk {
-        /// The node.
+        /// The ID of the node.
         node: i32,
     },
     /// A node restarts on the current release.
     Upgrade {
-        /// The node.
+        /// The ID of the node.
         node: i32,
     },
     /// A node restarts on the previous release, or on the current one if the previous one rejects its disk.
     RollBack {
-        /// The node.
+        /// The ID of the node.
         node: i32,
     },
     /// An operator tries to raise the cluster level until that succeeds.
     RaiseLevel,
 }
 
-/// What fails on a bad disk.
+/// The kind of operation that fails in a [`FaultKind::BadDisk`] fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskOperation {
-    /// Opening or creating a file.
+    /// Opening or creating a file fails.
     Open,
-    /// Reading, with an error.
+    /// A read returns an error.
     Read,
-    /// Reading, with the bytes of another place.
+    /// A read returns the bytes of another location.
     MisdirectedRead,
-    /// Writing.
+    /// A write fails.
     Write,
-    /// Syncing a directory.
+    /// Syncing a directory fails.
     SyncDir,
 }
 
-/// Which links a cut takes away.
+/// The set of links that a network partition cuts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum CutShape {
-    /// One node from all others.
+    /// All links to and from one node.
     Isolate(Target),
-    /// One node hears nobody.
+    /// All links to one node, which can still send.
     Deaf(Target),
-    /// Nobody hears one node.
+    /// All links from one node, which can still receive.
     Mute(Target),
-    /// Two nodes from each other.
+    /// Both directions between two nodes.
     Pair(i32, i32),
-    /// One direction between two nodes.
+    /// The direction from the first node to the second.
     OneWay(i32, i32),
-    /// Every node hears only its predecessor.
+    /// All links except the one from each node to the next, which leaves a one-way ring.
     Ring,
-    /// Two sides that only one node connects.
+    /// All links between two halves of the cluster, except those of the given node.
     Bridge(i32),
 }
 
 impl FaultKind {
-    /// Its name in reports.
+    /// Returns the name of the fault in reports.
     pub fn name(&self) -> &'static str {
         match self {
             FaultKind::Crash { after_changes: Some(_), .. } => "power cut in the middle of a turn",
@@ -487,7 +494,7 @@ impl FaultKind {
 }
 
 impl Plan {
-    /// The plan that a seed stands for, with a fault phase of `duration_ms`.
+    /// Generates the plan of a seed, with a fault phase of `duration_ms`.
     pub fn draw(seed: u64, duration_ms: u64) -> Plan {
         draw::draw_plan(seed, duration_ms)
     }

@@ -1,5 +1,5 @@
-//! The only source of randomness: a seeded generator. A part may fork one of its own, so that what it draws does not
-//! change what others draw.
+//! The simulator's only source of randomness, a seeded generator. A component can fork its own generator, so
+//! that its draws do not affect those of other components.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -11,51 +11,53 @@ use chronik_splitmix::{SplitMix, mix};
 pub struct Random(SplitMix);
 
 impl Random {
-    /// A generator that repeats itself for the same seed.
+    /// Creates a generator whose sequence is determined by `seed`.
     pub fn new(seed: u64) -> Random {
         Random(SplitMix::new(mix(seed ^ 0x6368_726f_6e69_6b21)))
     }
 
-    /// A generator of its own for the part called `label`.
+    /// Derives an independent generator for the component identified by `label`. This consumes one draw.
     pub fn fork(&mut self, label: u64) -> Random {
         Random::new(self.next_u64() ^ mix(label))
     }
 
-    /// 64 random bits.
+    /// Returns 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
         self.0.next_u64()
     }
 
-    /// A number below `bound`; 0 if `bound` is 0.
+    /// Returns a number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         self.0.below(bound)
     }
 
-    /// A number from `low` to `high`, both included.
+    /// Returns a number from `low` to `high`, inclusive.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// True in `per_mille` of a thousand cases.
+    /// Returns true with a probability of `per_mille` in 1,000.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1_000) < per_mille
     }
 
-    /// One of the items; `None` if there is none.
+    /// Returns a random item, or `None` if the slice is empty.
     pub fn pick<'a, T>(&mut self, items: &'a [T]) -> Option<&'a T> {
         items.get(usize::try_from(self.below(items.len() as u64)).unwrap_or(0))
     }
 
-    /// A number with an exponential distribution around `mean`, at most 20 times it.
+    /// Returns an approximately exponentially distributed number with the given mean. The result is at most
+    /// 10.5 times `mean`.
     pub fn exponential(&mut self, mean: u64) -> u64 {
-        // The number of leading zeros has this distribution, in steps; the second draw fills each step.
+        // The number of leading zeros is geometrically distributed. The second draw picks a value within that
+        // step.
         let steps = u64::from(self.next_u64().leading_zeros()).min(14);
         let fraction = self.below(mean.max(1));
         steps * mean * 7 / 10 + fraction * 7 / 10
     }
 }
 
-/// A generator that several owners draw from in turn.
+/// A generator that is shared by all its clones.
 #[derive(Clone, Debug)]
 pub(crate) struct SharedRandom(Rc<RefCell<Random>>);
 

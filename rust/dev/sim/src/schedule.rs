@@ -1,5 +1,12 @@
-//! One schedule from start to verdict: a phase with faults, then a healed cluster in which everything pending ends, all
-//! replicas become equal and every one of them is read to the end.
+//! Runs one schedule and collects its findings. A schedule has five phases:
+//!
+//! 1. Setup: the nodes start, and the topics and users are created.
+//! 2. Fault phase: the clients run while the plan's faults start and end.
+//! 3. Recovery: all faults are healed. Clients must finish, nodes must restart, membership changes and
+//!    background work must complete, and the replicas must become identical.
+//! 4. Final reads: every healthy replica is read to its end.
+//! 5. Checks: the history is validated, and the violations found by the auditor and the clients are
+//!    collected.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,65 +22,67 @@ use crate::plan::Plan;
 use crate::random::Random;
 use crate::simulation::{ClusterSnapshot, RewindStep, Simulation};
 
-/// Simulated time in which the cluster must have its topics, in microseconds.
+/// Simulated time within which setup must complete, in microseconds.
 const SETUP_US: u64 = 60_000_000;
-/// Simulated time in which everything pending must end once all is healed, in microseconds.
+/// Simulated time within which each recovery step must complete, in microseconds.
 const LIVENESS_US: u64 = 30_000_000;
-/// The same for background work, in microseconds. It may first wait 30 s until a dead member leaves the ISR.
+/// Simulated time within which background work must complete, in microseconds. The work may first have to
+/// wait 30 s for a dead replica to leave the ISR.
 const BACKGROUND_US: u64 = 60_000_000;
 /// Simulated time between two checks of a condition that is expensive to evaluate, in microseconds.
 const POLL_US: u64 = 500_000;
-/// Simulated time for the reads of the last phase, in microseconds.
+/// Simulated time within which the final reads must complete, in microseconds.
 const FINAL_READS_US: u64 = 60_000_000;
 
-/// What became of a schedule.
+/// The result of running a schedule.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The schedule.
+    /// The plan that was run.
     pub plan: Plan,
-    /// What was wrong: nothing, if the schedule passed.
+    /// The rule violations; empty if the schedule passed.
     pub findings: Vec<Finding>,
-    /// Fingerprint of everything that happened.
+    /// The hash of all trace events.
     pub trace_hash: u64,
-    /// Events that the fingerprint covers.
+    /// Number of trace events.
     pub trace_events: u64,
     /// Simulated time, in microseconds.
     pub simulated_us: u64,
-    /// Operations that clients began.
+    /// Number of operations in the history.
     pub operations: u64,
-    /// Sends that were acknowledged.
+    /// Number of acknowledged batches.
     pub acknowledged: u64,
-    /// What nodes counted, over all of them.
+    /// The counters of all nodes, summed up, and the coverage counters.
     pub counters: BTreeMap<String, u64>,
     /// How often each kind of fault took effect.
     pub faults: BTreeMap<&'static str, u64>,
-    /// Why replicas stopped.
+    /// Number of stopped replicas, by stop reason.
     pub stops: BTreeMap<String, u64>,
-    /// What clients saw.
+    /// The history of client operations.
     pub history: History,
-    /// The page that [`OutputMode::Timeline`] asks for; none of a run that panics.
+    /// The HTML page for [`OutputMode::Timeline`]; `None` in other modes, or if the run panicked.
     pub timeline: Option<String>,
 }
 
-/// How much of a run is told on standard output while it runs.
+/// Selects what a run prints or records in addition to its findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OutputMode {
-    /// Nothing.
+    /// Prints nothing.
     Quiet,
-    /// Starts, faults, elections, and what was found.
+    /// Prints node starts, faults, elections and findings.
     Events,
-    /// The same and every operation of a client.
+    /// Prints the same events and every client operation.
     EventsAndOperations,
-    /// Nothing; the outcome has the page of a timeline.
+    /// Prints nothing, and stores an HTML timeline in the outcome.
     Timeline,
 }
 
-/// Something that must not be.
+/// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The rule that was broken: one of the checker's, or `invariant`, `liveness`, `divergence`, `panic`.
+    /// The name of the rule: one of the checker's, or `invariant`, `complaint` (detected by a client),
+    /// `liveness`, `divergence` or `panic`.
     pub rule: String,
-    /// What was seen, and what should have been.
+    /// A description of what was observed and what was expected.
     pub text: String,
 }
 
@@ -83,7 +92,7 @@ impl Finding {
     }
 }
 
-/// Runs a plan.
+/// Runs a plan. A panic is caught and reported as a finding.
 pub fn run(plan: &Plan, output_mode: OutputMode) -> Outcome {
     match catch_unwind(AssertUnwindSafe(|| Schedule::new(plan, output_mode).run())) {
         Ok(outcome) => outcome,
@@ -116,7 +125,7 @@ struct Schedule {
     workload: Rc<Workload>,
     random: Random,
     findings: Vec<Finding>,
-    /// The state of the cluster and of its clients that may be put back.
+    /// The cluster snapshot and history checkpoint that a `RewindStep` fault will restore.
     saved_state: Option<(ClusterSnapshot, HistoryCheckpoint)>,
 }
 
@@ -149,7 +158,7 @@ impl Schedule {
         self.into_outcome()
     }
 
-    /// Creates the topics and users of the plan, before any fault.
+    /// Creates the topics and users of the plan, before the first fault. Returns `None` if that times out.
     fn set_up(&mut self) -> Option<Vec<Topic>> {
         let created: Rc<RefCell<Option<Vec<Topic>>>> = Rc::default();
         let (slot, random) = (Rc::clone(&created), self.random.fork(1));
@@ -167,9 +176,11 @@ impl Schedule {
         created.take()
     }
 
-    /// Takes the state of the cluster, or puts it back: then what was seen until now is judged, and what was seen since
-    /// the state was taken has not happened. New clients find what was acknowledged before, and nothing of what came
-    /// after.
+    /// Takes or restores a cluster snapshot, as the `RewindStep` fault requests.
+    ///
+    /// On a restore, the history so far is checked and then truncated to the time of the snapshot. New
+    /// clients must find everything that was acknowledged before the snapshot, and nothing that was written
+    /// after it.
     fn handle_rewind(&mut self, topics: &Rc<[Topic]>) {
         match self.simulation.take_rewind() {
             Some(RewindStep::TakeSnapshot) => {
@@ -219,14 +230,14 @@ impl Schedule {
             self.findings
                 .push(Finding::new("liveness", format!("replicas are not equal after 30 s: {text}")));
         }
-        // Before the last reads, which would wake hibernating groups.
+        // Check this before the final reads, which would wake hibernating groups.
         if let Some(text) = self.wait_until_resolved(Simulation::unfinished_work) {
             self.findings.push(Finding::new("liveness", format!("60 s after the last fault, {text}")));
         }
         self.run_final_reads(topics);
     }
 
-    /// Runs until `problem` reports none. Returns the problem that remains after [`BACKGROUND_US`].
+    /// Runs until `problem` returns `None`. Returns the problem that remains after [`BACKGROUND_US`].
     fn wait_until_resolved(&mut self, problem: fn(&Simulation) -> Option<String>) -> Option<String> {
         let until_us = self.simulation.env.now_us() + BACKGROUND_US;
         while self.simulation.env.now_us() < until_us {
@@ -236,14 +247,15 @@ impl Schedule {
         problem(&self.simulation)
     }
 
-    /// A restored disk may have lost acknowledged records, but replicas that differ must stop serving.
+    /// Checks that diverged replicas stop serving. This is the only guarantee left after a disk restore has
+    /// lost acknowledged records.
     fn check_divergence(&mut self) {
         if let Some(text) = self.wait_until_resolved(Simulation::divergence) {
             self.findings.push(Finding::new("divergence", format!("unnoticed after 60 s: {text}")));
         }
     }
 
-    /// A node that cannot start must have a damaged disk.
+    /// Checks that every node starts again, unless its disk is corrupt or has lost data.
     fn check_nodes_restart(&mut self) {
         let until_us = self.simulation.env.now_us() + LIVENESS_US;
         self.simulation.run_until(until_us, |simulation| {
@@ -257,7 +269,7 @@ impl Schedule {
         }
     }
 
-    /// Every change of members comes about in time, unless a damaged disk prevents it.
+    /// Checks that every membership change completes in time, unless a lost disk may prevent it.
     fn check_membership_changes(&mut self) {
         let until_us = self.simulation.env.now_us() + LIVENESS_US;
         let settled = |simulation: &Simulation| simulation.describe_pending_change().is_none();
@@ -282,7 +294,7 @@ impl Schedule {
             .collect();
         let done: Rc<std::cell::Cell<bool>> = Rc::default();
         let done_flag = Rc::clone(&done);
-        // Copies can only be counted where nothing was deleted.
+        // Copies can be counted only if no records were deleted.
         let Plan { cluster, workload, .. } = &self.simulation.plan;
         let retains_all_records =
             cluster.retention_bytes + cluster.retention_ms == 0 && !workload.deletes_records;

@@ -1,9 +1,14 @@
-//! A cluster under simulation: the loop takes the next event, lets nodes and clients react, and goes on.
+//! The event loop of a simulated cluster. Each iteration takes the earliest event, advances simulated time to
+//! it, handles it, and then polls the tasks of nodes and clients until none is ready.
 //!
-//! [`Simulation`] puts parts together, each of which owns its state: [`servers`] are the nodes with the auditor that
-//! looks inside after every turn, [`links`] carries messages between them, [`faults`] is what the plan does to both,
-//! and [`membership`] asks for changes of members until they have come about. [`placement`], [`equality`],
-//! [`liveness`], [`expectations`] and [`report`] inspect the cluster.
+//! [`Simulation`] combines four parts, each of which owns its state:
+//!
+//! - [`servers`] holds the nodes and the auditor.
+//! - [`links`] carries the messages between nodes.
+//! - [`faults`] applies the plan's faults to both.
+//! - [`membership`] requests membership changes until they complete.
+//!
+//! [`placement`], [`equality`], [`liveness`], [`expectations`] and [`report`] only inspect the cluster.
 
 mod equality;
 mod expectations;
@@ -43,20 +48,21 @@ use servers::Servers;
 
 pub(crate) use snapshots::{ClusterSnapshot, RewindStep};
 
-/// Events of one schedule, at most; a schedule of a minute has a few hundred thousand.
+/// Maximum number of trace events in one schedule. A one-minute schedule normally has a few hundred thousand.
 const EVENTS_MAX: u64 = 10_000_000;
 
-/// Mean time that a step of work on a log takes, in microseconds.
+/// Mean duration of one step of a background log task, in microseconds.
 const LOG_TASK_STEP_US: u64 = 3_000;
-/// Mean time of a read from a slow disk: long enough for elections and truncations to come in between.
+/// Mean duration of a read that misses the page cache, in microseconds. It is long enough for an election or
+/// a truncation to happen in the meantime.
 const COLD_READ_US: u64 = 40_000;
 
-/// A cluster under simulation.
+/// A simulated cluster.
 pub(crate) struct Simulation {
     pub(crate) plan: Plan,
     pub(crate) env: Rc<Environment>,
     random: SharedRandom,
-    /// What came about around the nodes that is rare.
+    /// The rare paths that the simulator itself has observed.
     coverage: CoverageCounters,
     pub(crate) servers: Servers,
     links: Links,
@@ -65,7 +71,7 @@ pub(crate) struct Simulation {
 }
 
 impl Simulation {
-    /// A cluster whose nodes start now.
+    /// Creates the cluster of a plan and starts its nodes.
     pub(crate) fn new(plan: Plan, output_mode: OutputMode) -> Simulation {
         let mut random = Random::new(plan.seed ^ 0x7369_6d75_6c61_7465);
         let env = Environment::new(random.fork(1), output_mode);
@@ -85,35 +91,35 @@ impl Simulation {
         }
     }
 
-    /// The phase with faults begins: their times count from now.
+    /// Starts the fault phase by scheduling every fault of the plan, relative to the current time.
     pub(crate) fn schedule_faults(&self) {
         for (number, fault) in self.plan.faults.iter().enumerate() {
             self.env.schedule_after(fault.at_ms * 1_000, Event::FaultBegins(number));
         }
     }
 
-    /// How often each kind of fault took effect.
+    /// Returns how often each kind of fault took effect.
     pub(crate) fn fault_counts(&self) -> BTreeMap<&'static str, u64> {
         self.faults.counts().clone()
     }
 
-    /// Whether something is to be done with the state of the cluster.
+    /// Whether a fault has requested that a cluster snapshot be taken or restored.
     pub(crate) fn has_pending_rewind(&self) -> bool {
         self.faults.has_pending_rewind()
     }
 
-    /// What is to be done with it now, once.
+    /// Removes and returns the pending snapshot request.
     pub(crate) fn take_rewind(&mut self) -> Option<RewindStep> {
         self.faults.take_rewind()
     }
 
-    /// The state of all nodes as of now.
+    /// Takes a snapshot of all nodes.
     pub(crate) fn take_snapshot(&self) -> ClusterSnapshot {
         self.env.print_event(|| "a cluster snapshot is taken".to_owned());
         ClusterSnapshot::take(&self.servers)
     }
 
-    /// Puts the state of all nodes back. False if nodes have joined or left since.
+    /// Restores all nodes from a snapshot. Returns false and does nothing if nodes have joined or left.
     pub(crate) fn restore_snapshot(&mut self, snapshot: &ClusterSnapshot) -> bool {
         if !snapshot.can_restore(&self.servers) {
             return false;
@@ -125,7 +131,8 @@ impl Simulation {
         true
     }
 
-    /// Everything the nodes have counted, over all incarnations, and what came about around them.
+    /// Returns the counters of all nodes, summed over all incarnations, and the simulator's coverage
+    /// counters.
     pub(crate) fn counters(&self) -> BTreeMap<String, u64> {
         let mut sum: BTreeMap<String, u64> = BTreeMap::new();
         for (name, count) in self.servers.iter().flat_map(|(_, server)| server.counters()) {
@@ -138,45 +145,48 @@ impl Simulation {
         sum
     }
 
-    /// Why the replicas of healthy nodes are not equal yet; `None` when they are, byte for byte.
+    /// Describes a difference between the replicas on healthy nodes. Returns `None` if they are identical,
+    /// byte for byte.
     pub(crate) fn replica_difference(&self) -> Option<String> {
         equality::replica_difference(&self.servers)
     }
 
-    /// Whether an operator has done something that the guarantees exclude.
+    /// Whether an operator has done something after which the guarantees no longer hold.
     pub(crate) fn are_guarantees_void(&self) -> bool {
         self.faults.are_guarantees_void()
     }
 
-    /// Two replicas that serve although they have applied different entries.
+    /// Describes two running replicas that have applied different entries, if there are any.
     pub(crate) fn divergence(&self) -> Option<String> {
         equality::divergence(&self.servers)
     }
 
-    /// Background work that should have finished: an incomplete ISR, a compaction backlog or a move.
+    /// Describes background work that should have finished: an incomplete ISR, a compaction backlog or a
+    /// reassignment.
     pub(crate) fn unfinished_work(&self) -> Option<String> {
         liveness::unfinished_work(&self.servers, self.env.now_us())
     }
 
-    /// The first change of members that is wanted and has not come about, for a report.
+    /// Describes the first membership change that has not completed, if any.
     pub(crate) fn describe_pending_change(&self) -> Option<String> {
         self.changes.describe_pending(&self.servers)
     }
 
-    /// Partitions that nobody leads, nodes that lack metadata and changes of members that have not come about, as a
-    /// part of a sentence.
+    /// Describes leaderless partitions, nodes with stale metadata and an incomplete membership change. Each
+    /// clause starts with a semicolon, so that the text can be appended to a finding.
     pub(crate) fn describe_problems(&self) -> String {
         let mut clauses = report::describe_problems(&self.servers);
         clauses.extend(self.describe_pending_change().map(|change| format!("; not done: {change}")));
         clauses.concat()
     }
 
-    /// Whether so much has happened that nodes or clients must be sending each other messages without end.
+    /// Whether the run has exceeded [`EVENTS_MAX`], which indicates an endless exchange of messages.
     pub(crate) fn has_exceeded_event_limit(&self) -> bool {
         self.env.trace.borrow().event_count() > EVENTS_MAX
     }
 
-    /// Runs until `done`, or until the simulated time `until_us`, or until a storm. Returns whether it is done.
+    /// Runs until `done` returns true, simulated time reaches `until_us`, or the event limit is exceeded.
+    /// Returns true only in the first case.
     pub(crate) fn run_until(&mut self, until_us: u64, done: impl Fn(&Simulation) -> bool) -> bool {
         self.run_ready_work();
         while !done(self) {
@@ -227,7 +237,8 @@ impl Simulation {
         }
     }
 
-    /// Lets tasks run, sends what nodes have to say, and enters the turns that are due.
+    /// Polls the ready tasks, sends the nodes' outgoing messages, and schedules the turns and log tasks that
+    /// are due.
     fn run_ready_work(&mut self) {
         let servers = &self.servers;
         Tasks::run(&self.env.tasks, |id| servers.is_frozen(id));
@@ -256,7 +267,7 @@ impl Simulation {
         }
     }
 
-    /// A step of a node's work on a log, which its shard does not wait for.
+    /// Runs one step of a node's background log task, and schedules the next step.
     fn step_log_task(&mut self, id: NodeId, incarnation: Incarnation, kind: LogTaskKind) {
         if self.servers.should_defer(id, incarnation) {
             self.servers.defer(id, Event::LogTask(id, incarnation, kind));
@@ -323,7 +334,8 @@ impl Simulation {
         }
     }
 
-    /// A sync takes time. Its bytes become durable at some point of it: here at the start or at the end.
+    /// Starts a sync with a random duration. A real sync makes its data durable at some point during the
+    /// call; here that is randomly either the start or the end.
     fn start_sync(&mut self, id: NodeId, incarnation: Incarnation, job: SyncJob) {
         let mean_us = self.servers.get(id).map_or(1, |server| server.disk.sync_us());
         let duration_us = 1 + self.random.exponential(mean_us);
@@ -346,7 +358,8 @@ impl Simulation {
         node.host.borrow_mut().on_synced(report);
         self.env.trace_event(3, id.0 as u64, 0);
         if failed && self.faults.is_healed() {
-            // The disk failed before everything was healed; the replica learns of it only now.
+            // The sync failed before the faults were healed, but the replica stops only now, so it missed the
+            // restart.
             faults::restart_if_stopped(&mut self.servers, &[id]);
         }
     }
@@ -369,8 +382,9 @@ impl Simulation {
             return;
         }
         let Some(node) = self.servers.node(to) else { return };
-        // A connection ends with the process, and what is under way on it is lost. Without connections a message may
-        // reach the next process. Raft must bear that; the other messages between nodes rely on connections.
+        // On an ordered network, messages in flight are lost with the receiver's process, as over TCP. On an
+        // unordered one, a replica message may reach the next incarnation, which Raft must tolerate. Other
+        // peer messages rely on connections, so they never do.
         let survives_restart = !self.plan.network.ordered && matches!(message, PeerMessage::Replica(..));
         if node.incarnation == receiver || survives_restart {
             node.receive(from, message);
@@ -397,7 +411,8 @@ impl Simulation {
             self.env.respond(number, Err(CallError::ConnectionRefused));
             return;
         };
-        // A login ends with the process. Other connections hold nothing, and stand for a new one.
+        // An authenticated connection ends with the process. Other connections have no state, so reusing one
+        // is equivalent to reconnecting.
         let accepted_by = self
             .env
             .sasl_connections
@@ -436,7 +451,8 @@ impl Simulation {
 }
 
 impl Drop for Simulation {
-    /// Futures hold the switchboard that holds them: without this nothing of a run would ever be freed.
+    /// Breaks the reference cycle between the environment and its futures, which would otherwise leak the
+    /// whole run.
     fn drop(&mut self) {
         self.servers.clear();
         let tasks = self.env.tasks.take();

@@ -1,4 +1,4 @@
-//! What a run keeps for the page of its timeline. Keeping it changes nothing of the run.
+//! Records the data for a run's HTML timeline. Recording does not affect the run.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,14 +9,14 @@ use chronik_history::{History, timeline};
 use chronik_wire::types::NodeId;
 use serde_json::{Value, json};
 
-/// The events of one run.
+/// The timeline events of one run.
 #[derive(Default)]
 pub(crate) struct TimelineRecording {
-    /// What the nodes note themselves.
+    /// The events that the nodes record themselves.
     pub(crate) node_events: Arc<Timeline>,
-    /// By their numbers in the plan.
+    /// The faults, by their index in the plan.
     faults: RefCell<BTreeMap<usize, Value>>,
-    /// One for each time that the cluster was put back, and the last.
+    /// One history for each restore of a cluster snapshot, plus the final one.
     histories: RefCell<Vec<History>>,
 }
 
@@ -37,7 +37,7 @@ impl TimelineRecording {
         self.histories.borrow_mut().push(history.clone());
     }
 
-    /// The page. `failure` is the rule and the text of the first finding.
+    /// Renders the HTML page. `failure` is the rule and the text of the first finding.
     pub(crate) fn render_page(&self, seed: u64, end_us: u64, failure: Option<(&str, &str)>) -> String {
         let node_events = self.node_events.to_json_lines(end_us);
         let (header, node_events) = node_events.split_once('\n').unwrap_or_default();

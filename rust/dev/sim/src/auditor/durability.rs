@@ -1,45 +1,47 @@
-//! What nodes promised, over all of their incarnations: a vote is given once per term, and what was acknowledged is
-//! there after a restart. Clients seldom notice a broken promise, because something is lost by it only if
-//! a second fault follows.
+//! Checks, across all incarnations of a node, that a replica votes at most once per term and still has its
+//! acknowledged entries after a restart. Clients rarely notice such a violation, because it loses data only
+//! if a second fault follows.
 //!
-//! Three things may be forgotten: entries that a new leader replaced, topics that were deleted, and
-//! everything on a disk that was wiped or restored.
+//! A node may lose three things: entries that a new leader replaced, deleted topics, and everything on a disk
+//! that was wiped or restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_replica::{DurableResponse, Index, MemberId, Replica, ReplicaMessage, Term};
 use chronik_wire::types::{NodeId, PartitionKey};
 
-/// What one replica must hold when its node starts again.
+/// The state that a replica must still have after its node restarts.
 #[derive(Clone, Debug, Default)]
 struct DurableState {
-    /// The incarnation in which it was last looked at.
+    /// The incarnation of the node in which the replica was last checked.
     incarnation: u64,
-    /// Which member it was then.
+    /// The replica's member ID at the last check.
     member: Option<MemberId>,
-    /// The last entry it acknowledged and was not seen to replace.
+    /// The last entry that the replica acknowledged, unless it has since been replaced.
     acknowledged: Option<(Index, Term)>,
-    /// Its newest vote: the term, and who got it.
+    /// The term and candidate of the replica's latest vote.
     vote: Option<(Term, NodeId)>,
-    /// The last index it applied: what is applied was synced before. The commit index would not do: beside a vote it is
-    /// written down, and synced, while entries below it still wait for their own sync.
+    /// The highest applied index; entries are synced before they are applied. The commit index cannot be used
+    /// instead, because it is synced together with a vote while earlier entries may still be waiting for
+    /// their own sync.
     applied: Index,
 }
 
-/// The promises of all nodes.
+/// Tracks the votes and acknowledgements of all replicas.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DurabilityChecker {
-    /// Per member and term: who got its vote. Not even a wiped disk excuses a second one; a disk that was admitted
-    /// again is another member.
+    /// The candidate that each member voted for in each term. A second vote is a violation even after a disk
+    /// wipe. A readmitted disk is a different member.
     votes: BTreeMap<(PartitionKey, MemberId, Term), NodeId>,
     expected: BTreeMap<(PartitionKey, NodeId), DurableState>,
-    /// Replicas whose disk was wiped: they may not vote any more. In groups that began later their nodes may, since
-    /// they have promised nothing there.
+    /// Members whose disk was wiped, and which must not vote again. Their nodes may still vote in groups
+    /// created later, where they have lost no state.
     wiped: BTreeSet<(PartitionKey, MemberId)>,
 }
 
 impl DurabilityChecker {
-    /// A replica before its next turn. The first one of an incarnation must show what earlier incarnations promised.
+    /// Checks, before a replica's first turn in an incarnation, that it has the durable state of earlier
+    /// incarnations. Returns the violation, if any.
     pub(super) fn before_turn(
         &mut self,
         node: NodeId,
@@ -52,7 +54,7 @@ impl DurabilityChecker {
             return None;
         }
         if expected.member.is_some_and(|before| before != replica.member()) {
-            // Its data was damaged, and the group took another member on the same disk in its place.
+            // The replica was corrupt, and the group replaced it with a new member on the same disk.
             *expected = DurableState { incarnation, ..DurableState::default() };
             return None;
         }
@@ -84,13 +86,14 @@ impl DurabilityChecker {
         ))
     }
 
-    /// A replica after a turn: what a new leader replaced is promised no longer.
+    /// Updates the expected state after a turn, and forgets an acknowledged entry that a new leader has
+    /// replaced.
     pub(super) fn after_turn(&mut self, node: NodeId, replica: &Replica) {
         let log = replica.log();
         let expected = self.expected.entry((replica.key(), node)).or_default();
         let member = replica.member();
         if expected.member.is_some_and(|before| before != member) {
-            // Another member of the group on the same disk: it has made no promise yet.
+            // A new member on the same disk starts without votes or acknowledgements.
             *expected = DurableState { incarnation: expected.incarnation, ..DurableState::default() };
         }
         expected.member = Some(member);
@@ -100,7 +103,8 @@ impl DurabilityChecker {
         });
     }
 
-    /// A replica says something to another node.
+    /// Records the vote or acknowledgement in a message that a replica sends to `to`. Returns the violation,
+    /// if any.
     pub(super) fn on_message_sent(
         &mut self,
         node: NodeId,
@@ -110,7 +114,8 @@ impl DurabilityChecker {
     ) -> Option<String> {
         let key = replica.key();
         match message.as_durable_response()? {
-            // Two nodes that both lost everything may take each other for a cluster that begins; they are a minority.
+            // Two wiped nodes may mistake each other for a new cluster. That is allowed, because they are a
+            // minority.
             DurableResponse::Vote { term }
                 if self.is_wiped(key, replica.member()) && !self.is_wiped_node(key, to) =>
             {
@@ -127,7 +132,7 @@ impl DurabilityChecker {
                 })
             }
             DurableResponse::Acknowledgement { term, index } => {
-                // An answer to a former leader may speak of entries that are replaced by now.
+                // A response to a former leader may refer to entries that have since been replaced.
                 let entry_term = replica.log().term(index).ok().filter(|entry_term| *entry_term <= term)?;
                 let expected = self.expected.entry((key, node)).or_default();
                 let newest = expected.acknowledged.is_none_or(|(known, _)| known < index);
@@ -139,8 +144,8 @@ impl DurabilityChecker {
         }
     }
 
-    /// Forgets the replicas of a node that were there in this incarnation and are no more, and names them: their topics
-    /// are deleted.
+    /// Forgets the replicas that a node hosted earlier in this incarnation and no longer hosts. Returns their
+    /// partitions.
     pub(super) fn forget_removed(
         &mut self,
         node: NodeId,
@@ -156,7 +161,8 @@ impl DurabilityChecker {
         removed
     }
 
-    /// The power of a node went in the middle of a turn, which may have begun to replace entries.
+    /// Forgets a node's acknowledgements after a power cut in the middle of a turn, because that turn may
+    /// have started to replace entries.
     pub(super) fn on_power_cut(&mut self, node: NodeId) {
         self.expected
             .iter_mut()
@@ -164,14 +170,14 @@ impl DurabilityChecker {
             .for_each(|(_, expected)| expected.acknowledged = None);
     }
 
-    /// The disk of a node was wiped.
+    /// Marks all members on a node as wiped, and forgets their expected state.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         let lost = self.expected.iter().filter(|((_, owner), _)| *owner == node);
         self.wiped.extend(lost.filter_map(|((key, _), expected)| Some((*key, expected.member?))));
         self.forget_node(node);
     }
 
-    /// A node is no longer held to its promises.
+    /// Forgets the expected state of all replicas on a node.
     pub(super) fn forget_node(&mut self, node: NodeId) {
         self.expected.retain(|(_, owner), _| *owner != node);
     }
@@ -185,8 +191,8 @@ impl DurabilityChecker {
     }
 }
 
-/// The node of a member as the log's hard state names it: the lower half of the number, counted from 1; above it is the
-/// member's generation.
+/// Returns the node of a Raft ID from the log's hard state. The lower 32 bits are the node ID plus 1, and the
+/// upper 32 bits are the member's generation.
 fn node_of_raft_id(vote: u64) -> NodeId {
     NodeId(i32::try_from(vote & u64::from(u32::MAX)).unwrap_or_default() - 1)
 }

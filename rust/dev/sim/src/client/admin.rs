@@ -1,4 +1,5 @@
-//! Topics: created for the run, and one that is deleted and recreated all the time.
+//! Admin clients. They create the topics of a run, repeatedly delete and recreate one additional topic, and
+//! delete records from the start of logs.
 
 use std::rc::Rc;
 
@@ -29,10 +30,10 @@ const DELETE_VERSION: i16 = 6;
 const DELETE_RECORDS_VERSION: i16 = 2;
 const TIMEOUT_MS: i32 = 5_000;
 
-/// The topic that is recreated.
+/// The topic that is repeatedly deleted and recreated.
 pub(super) const CHURNED_TOPIC: &str = "churned";
 
-/// A topic of the run.
+/// A topic that was created during setup.
 pub(crate) struct Topic {
     name: Rc<str>,
     id: TopicId,
@@ -40,12 +41,12 @@ pub(crate) struct Topic {
 }
 
 impl Topic {
-    /// Whether copiers write to it, and nobody else.
+    /// Whether this is the output topic of the copiers, which no other client writes to.
     pub(crate) fn is_for_copies(&self) -> bool {
         &*self.name == COPIES_TOPIC
     }
 
-    /// Whether users write to it, who keep no history.
+    /// Whether this is the topic of the authenticated users, whose writes are not recorded in the history.
     pub(crate) fn is_for_users(&self) -> bool {
         &*self.name == GUARDED_TOPIC
     }
@@ -55,7 +56,7 @@ impl Topic {
     }
 }
 
-/// Creates the topics of a plan; asks until each is there.
+/// Creates the topics of a plan, retrying until each one exists.
 pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, random: Random) -> Vec<Topic> {
     let admin = Admin { client: Client::new(&workload, "admin", None, random) };
     let mut topics = Vec::new();
@@ -64,7 +65,7 @@ pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, ran
         .map(|(number, partitions)| (Rc::from(format!("topic{number}")), *partitions, topic_configs(&plan)))
         .collect();
     if workload.plan.copiers > 0 {
-        // What was copied must stay, to be counted at the end.
+        // This topic has no size or time limit of its own, because the copies are counted at the end.
         let segments = vec![("internal.segment.bytes", plan.segment_bytes.to_string())];
         requested.push((Rc::from(COPIES_TOPIC), COPIES_PARTITIONS, segments));
     }
@@ -92,7 +93,7 @@ pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, ran
     topics
 }
 
-/// Names and values of what a topic is created with.
+/// The configuration keys and values with which a topic is created.
 type TopicConfigs = Vec<(&'static str, String)>;
 
 fn topic_configs(plan: &ClusterPlan) -> TopicConfigs {
@@ -114,7 +115,8 @@ fn topic_configs(plan: &ClusterPlan) -> TopicConfigs {
     configs
 }
 
-/// Deletes and recreates a topic, writes a little each time, and asks other nodes whether they know it.
+/// Repeatedly creates a topic, writes and reads a few batches, and deletes the topic. After each creation and
+/// deletion it requests the topic's metadata from a random node.
 pub(super) async fn churn_topic(client: Client) {
     let name: Rc<str> = Rc::from(CHURNED_TOPIC);
     let writer = Client::new(&client.workload, "churn-writer", None, client.random.fork(1));
@@ -123,7 +125,7 @@ pub(super) async fn churn_topic(client: Client) {
     let client = &admin.client;
     while !client.is_closing() {
         let Ok(id) = admin.create(client.random_node(), &name, 1, &[]).await else {
-            // It may be there from an attempt whose answer was lost.
+            // The topic may exist from an earlier attempt whose response was lost.
             if let Some(id) = admin.fetch_topic_id(client.random_node(), &name).await {
                 admin.delete(client.random_node(), id).await;
             }
@@ -131,19 +133,20 @@ pub(super) async fn churn_topic(client: Client) {
             continue;
         };
         admin.record_topic_metadata(client.random_node(), &name, id).await;
-        // To create the topic thousands of times would cost time and show nothing that dozens do not.
+        // Limit the rate: thousands of recreations would cost time and find no more bugs than dozens.
         client.long_pause().await;
         let partition = TopicPartition::new(&name, id, 0);
         for _ in 0..client.random.below(8) {
             producer::produce_one_batch(&writer, &partition, &mut values).await;
             let end = client.workload.observations.confirmed_end(&partition);
-            // Whatever the answer is, the checker judges it.
+            // The response is recorded in the history, where the checker validates it.
             let _ = client.fetch(&partition, client.random_node(), (end - 1).max(0), 0, "").await;
         }
         for _ in 0..20 {
             if admin.delete(client.random_node(), id).await {
                 admin.record_topic_metadata(client.random_node(), &name, id).await;
-                // A client that does not know of the deletion reads on, and is told that there is no such topic.
+                // Act as a client that is unaware of the deletion. The fetch must fail with an unknown topic
+                // error.
                 let _ = client.fetch(&partition, client.random_node(), 0, 0, "").await;
                 break;
             }
@@ -152,7 +155,7 @@ pub(super) async fn churn_topic(client: Client) {
     }
 }
 
-/// Whether an event concerns the topic that is recreated.
+/// Whether an event concerns the topic that is repeatedly recreated.
 pub(super) fn is_about_churned_topic(event: &Event) -> bool {
     let is_churned = |topic: &Text| topic.starts_with(CHURNED_TOPIC);
     match &event.operation {
@@ -163,10 +166,10 @@ pub(super) fn is_about_churned_topic(event: &Event) -> bool {
     }
 }
 
-/// Longest time from one deletion of records to the next, in microseconds.
+/// Maximum time between two DeleteRecords requests, in microseconds.
 const DELETE_INTERVAL_US_MAX: u64 = 4_000_000;
 
-/// Now and then deletes records, so that a log begins at a later offset.
+/// Periodically advances the log start offset of a random partition with DeleteRecords.
 pub(super) async fn delete_records(client: Client, partitions: Rc<[TopicPartition]>) {
     let mut leader = LeaderCache::default();
     let admin = Admin { client };
@@ -188,7 +191,7 @@ fn history_topic_id(name: &str, id: TopicId) -> Text {
     Text::from(format!("{name}-{:x}", id.0 >> 96))
 }
 
-/// Somebody who creates and deletes topics, and asks about them.
+/// A client that creates, deletes and describes topics, and deletes records.
 struct Admin {
     client: Client,
 }
@@ -241,7 +244,7 @@ impl Admin {
         if error.is_none() { Ok(topic.topic_id) } else { Err(error) }
     }
 
-    /// Deletes a topic. True if it is known to be gone.
+    /// Deletes a topic. Returns true if the topic is known not to exist any more.
     async fn delete(&self, node: NodeId, id: TopicId) -> bool {
         let args = DeleteArgs { topic_id: history_topic_id(CHURNED_TOPIC, id), ..DeleteArgs::default() };
         let pending =
@@ -270,7 +273,8 @@ impl Admin {
         error.is_none() || gone
     }
 
-    /// Deletes the records below an offset. The answer says where the log begins, and is written down as such.
+    /// Deletes the records below `offset` and returns the new log start offset. The history records the
+    /// request as a ListOffsets request for the earliest offset.
     async fn delete_records_before(
         &self,
         topic_partition: &TopicPartition,
@@ -289,7 +293,7 @@ impl Admin {
         let result =
             response.and_then(|response| response.topics.into_iter().next()?.partitions.into_iter().next());
         let start = result.filter(|result| result.error_code.is_none()).map(|result| result.low_watermark);
-        // Without an answer, or with a refusal, nobody knows where the log begins.
+        // Without a successful response, the log start offset is unknown.
         let status = if start.is_some() { Status::Ok } else { Status::Info };
         self.client.record_completion(&pending, 0, status, |operation| {
             if let Operation::List(call) = operation {
@@ -302,7 +306,7 @@ impl Admin {
         start
     }
 
-    /// The id of a topic, as one node knows it.
+    /// Returns the ID of a topic according to `node`.
     async fn fetch_topic_id(&self, node: NodeId, name: &str) -> Option<TopicId> {
         let topic = MetadataRequestTopic { topic_id: TopicId::ZERO, name: Some(name.to_owned()) };
         let request = MetadataRequest {
@@ -316,7 +320,8 @@ impl Admin {
         (topic.topic_id != TopicId::ZERO).then_some(topic.topic_id)
     }
 
-    /// Asks one node about a topic by name and writes down whether it knows it.
+    /// Requests a topic's metadata from `node`, randomly by name or by ID, and records whether the node knows
+    /// the topic.
     async fn record_topic_metadata(&self, node: NodeId, name: &str, id: TopicId) {
         let args = MetaArgs { topics: Some(vec![history_topic_id(name, id)]), ..MetaArgs::default() };
         let pending = self.client.record_invocation(node, &Text::default(), Operation::Meta(Call::new(args)));

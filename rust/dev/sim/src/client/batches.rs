@@ -1,4 +1,4 @@
-//! Batches: what producers write, each value once, and what becomes of a batch that is sent.
+//! Builds record batches with unique values, sends them, and records each attempt in the history.
 
 use std::rc::Rc;
 
@@ -12,16 +12,16 @@ use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_TRANSACTION_V1, produce_r
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
 use crate::environment::CallError;
 
-/// Longest time the broker has for a batch, in milliseconds.
+/// The usual `timeout_ms` of a Produce request. One request in five has a shorter one.
 const PRODUCE_TIMEOUT_MS: u64 = 2_000;
 const TIMESTAMP_MS: i64 = 1_700_000_000_000;
 
-/// A batch of records that is to be sent.
+/// A batch of records to produce.
 pub(super) struct Batch {
     pub(super) values: Vec<Text>,
     pub(super) producer: Option<Producer>,
     pub(super) transaction: Option<BatchTransaction>,
-    /// Each record is its own key.
+    /// Whether each record has a key, which equals its value.
     pub(super) keyed: bool,
 }
 
@@ -30,7 +30,8 @@ pub(super) struct BatchTransaction {
     /// The transaction's name in the history.
     pub(super) name: Text,
     pub(super) transactional_id: Rc<str>,
-    /// The producer is of the kind that leaves it to the broker to add partitions (KIP-890).
+    /// Whether the producer uses transaction protocol version 2, in which the broker adds partitions to the
+    /// transaction (KIP-890).
     pub(super) uses_transaction_v2: bool,
 }
 
@@ -48,7 +49,7 @@ impl Batch {
         })
     }
 
-    /// Sends one batch once and writes down what became of it.
+    /// Sends the batch once, without retries, and records the result in the history.
     pub(super) async fn send(
         &self,
         client: &Client,
@@ -70,7 +71,8 @@ impl Batch {
         request.transactional_id = transaction.map(|transaction| transaction.transactional_id.to_string());
         let keeps_epoch = transaction.is_some_and(|transaction| !transaction.uses_transaction_v2);
         let version = if keeps_epoch { PRODUCE_VERSION_TRANSACTION_V1 } else { PRODUCE_VERSION };
-        // Some give up before the broker does, and send the batch again while the first attempt is still under way.
+        // Sometimes time out before the broker does, so that a retry arrives while the first attempt is still
+        // in flight.
         let client_timeout_us =
             if client.random.chance(200) { 1_000 + client.random.below(200_000) } else { REQUEST_TIMEOUT_US };
         let response =
@@ -105,12 +107,12 @@ impl Batch {
     }
 }
 
-/// The values that one producer has written: how many.
+/// Generates the unique record values of one producer by numbering them.
 #[derive(Default)]
 pub(super) struct ValueGenerator(u64);
 
 impl ValueGenerator {
-    /// The next ones of a client, for one batch.
+    /// Returns a random number of new values for one batch, each of the form `client:number`.
     pub(super) fn next_batch(&mut self, client: &Client) -> Vec<Text> {
         let count = 1 + client.random.below(client.workload.plan.batch_records);
         (0..count)
@@ -122,9 +124,11 @@ impl ValueGenerator {
     }
 }
 
-/// What an error code says about a batch. After REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS_AFTER_APPEND or
-/// UNKNOWN_SERVER_ERROR it may be in the log, after DUPLICATE_SEQUENCE_NUMBER an earlier attempt may be, and after the
-/// others it is not.
+/// Returns the history status of a Produce request that ended with `code`.
+///
+/// After REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS_AFTER_APPEND or UNKNOWN_SERVER_ERROR, the batch may be in the
+/// log. After DUPLICATE_SEQUENCE_NUMBER, an earlier attempt may be. After any other error, the batch was not
+/// appended.
 fn produce_status(code: ErrorCode) -> Status {
     match code {
         ErrorCode::NONE => Status::Ok,

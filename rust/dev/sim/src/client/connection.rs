@@ -1,4 +1,4 @@
-//! The connection of one client: one request at a time becomes a frame, and its answer a response.
+//! A client's simulated connection, which encodes requests and decodes responses.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 
 use crate::environment::{CallError, Environment};
 
-/// A connection that is replaced when it fails.
+/// A connection that reconnects after every failure.
 pub(super) struct Connection {
     env: Rc<Environment>,
     client_id: Text,
@@ -24,15 +24,16 @@ impl Connection {
         Connection { env: Rc::clone(env), client_id: client_id.clone(), id }
     }
 
-    /// A connection to a listener that asks for a login. It is of no use after a failure.
+    /// Opens a connection to a listener that requires SASL authentication. The caller must discard it after a
+    /// failure, because it reconnects without SASL.
     pub(super) fn with_sasl(env: &Rc<Environment>, client_id: &Text) -> Connection {
         let connection = Connection::new(env, client_id);
         env.sasl_connections.borrow_mut().insert(connection.id.get(), None);
         connection
     }
 
-    /// Sends a request and waits for its answer, for `timeout_us` at most. `pinned` says that it goes to the node's
-    /// pinned address.
+    /// Sends a request and waits up to `timeout_us` for the response. If `pinned` is true, the request goes
+    /// to the node's pinned address.
     pub(super) async fn send_request<R: Request>(
         &self,
         timeout_us: u64,

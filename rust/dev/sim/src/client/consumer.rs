@@ -1,5 +1,5 @@
-//! A consumer that behaves as those of client libraries do: it has a rack, follows hints and metadata, backs off, and
-//! resets its position when it is told that the position is out of range.
+//! A consumer that behaves like those of the client libraries. It has a rack, follows preferred read replicas
+//! (KIP-392), backs off after errors, and resets its position after OFFSET_OUT_OF_RANGE.
 
 use std::rc::Rc;
 
@@ -9,7 +9,7 @@ use chronik_wire::types::NodeId;
 
 use super::{Client, TopicPartition};
 
-/// Reads one partition from its start until the run closes.
+/// Reads one random partition from its log start offset until the workload closes.
 pub(super) async fn consume(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(partition) = client.random.pick(&partitions).cloned() else { return };
     let rack = format!("rack-{}", client.random_node().0);

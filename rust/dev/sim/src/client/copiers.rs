@@ -1,5 +1,6 @@
-//! Copiers: members of a group that read records and write a copy of each in one transaction with their position.
-//! Whatever happens to them and to their coordinators, every record is copied once.
+//! Copiers run an exactly-once consume-transform-produce loop. Each is a group member that reads records, and
+//! writes a copy of each record in the same transaction as its offset commit. Every record must be copied
+//! exactly once, whatever happens to the copiers and their coordinators.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -19,26 +20,29 @@ use super::transactions::{
 use super::{Client, TopicPartition, Workload};
 use crate::random::Random;
 
-/// The topic that copies go to.
+/// The output topic of the copiers.
 pub(super) const COPIES_TOPIC: &str = "copies";
-/// Its partitions.
+/// Number of partitions of the output topic.
 pub(super) const COPIES_PARTITIONS: i32 = 2;
-/// The group of the copiers.
+/// The consumer group of the copiers.
 pub(crate) const COPIERS_GROUP: &str = "copiers";
 
 const ADD_OFFSETS_VERSION: i16 = 3;
-/// TxnOffsetCommit of a producer that has added the group to its transaction, and of one that leaves it to the broker.
+/// The TxnOffsetCommit versions for a producer that sends AddOffsetsToTxn first, and for one that leaves that
+/// to the broker (KIP-890).
 const COMMIT_VERSIONS: (i16, i16) = (3, 5);
-/// Longest sleep of a copier within a transaction, in microseconds: it may outlast the group's session.
+/// Maximum time for which a copier stalls inside a transaction, in microseconds. It exceeds the session
+/// timeout.
 const STALL_US_MAX: u64 = 3_000_000;
-/// Records copied in one transaction at most.
+/// Maximum number of records copied in one transaction.
 const RECORDS_MAX: usize = 8;
 
 fn copy_value(partition: &TopicPartition, offset: i64) -> Text {
     Text::from(format!("copy:{}:{offset}", partition.key))
 }
 
-/// Copies what its group gives it, under a transactional id of its own.
+/// Copies the records of the partitions assigned to `member` until the workload closes. Each copier has its
+/// own transactional ID.
 pub(super) async fn run_copier(
     mut member: GroupMember,
     mut producer: TransactionalProducer,
@@ -81,7 +85,8 @@ pub(super) async fn run_copier(
     member.leave().await;
 }
 
-/// One transaction. False if the producer must begin anew: then nobody knows how far the group has come.
+/// Copies the next records of a partition in one transaction. Returns false if the producer must be
+/// initialized again, in which case the cached positions are no longer valid.
 async fn copy_batch(
     member: &mut GroupMember,
     producer: &mut TransactionalProducer,
@@ -145,7 +150,7 @@ async fn copy_batch(
     true
 }
 
-/// Puts the group's position into the transaction.
+/// Commits the group's offset as part of the transaction, with TxnOffsetCommit.
 async fn commit_position(
     member: &mut GroupMember,
     producer: &mut TransactionalProducer,
@@ -197,7 +202,7 @@ async fn commit_position(
     StepOutcome::Failed
 }
 
-/// Tells the transaction's coordinator which group's position will be committed.
+/// Adds the group to the transaction with AddOffsetsToTxn.
 async fn add_offsets_to_transaction(
     member: &GroupMember,
     producer: &mut TransactionalProducer,
@@ -226,8 +231,8 @@ async fn add_offsets_to_transaction(
     StepOutcome::Failed
 }
 
-/// Complains of records below the group's position that were not copied, and of copies that are there twice. The logs
-/// must hold everything that was ever read.
+/// Reports every duplicate copy, and every record below the group's committed offset that has no copy. The
+/// logs must not have lost records to retention or DeleteRecords.
 pub(crate) async fn check_copies(
     workload: Rc<Workload>,
     replicas: Vec<(TopicPartition, Vec<NodeId>)>,
@@ -266,7 +271,8 @@ pub(crate) async fn check_copies(
     }
 }
 
-/// Offsets and values of all committed records of a partition at a node. Waits until no transaction is open there.
+/// Returns the offsets and values of all committed records of a partition at `node`. Waits for open
+/// transactions to end.
 async fn read_all(client: &Client, partition: &TopicPartition, node: NodeId) -> Vec<(i64, Text)> {
     let mut records = Vec::new();
     let mut position = loop {
@@ -285,7 +291,7 @@ async fn read_all(client: &Client, partition: &TopicPartition, node: NodeId) -> 
                     return records;
                 }
                 if is_blocked {
-                    // A transaction that its producer left open is aborted soon.
+                    // An abandoned transaction holds back the last stable offset until it times out.
                     client.back_off().await;
                 }
             }

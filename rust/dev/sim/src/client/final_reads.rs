@@ -1,4 +1,5 @@
-//! The last phase: every replica of every partition is read from its start to the largest offset anybody knows.
+//! The final phase of a schedule, in which every healthy replica is read from its log start offset to its
+//! high watermark. The checker uses these reads to detect lost records.
 
 use std::rc::Rc;
 
@@ -9,7 +10,7 @@ use chronik_wire::types::NodeId;
 use super::{Client, TopicPartition, Workload};
 use crate::random::Random;
 
-/// Reads these replicas. Ends when each was read to the end.
+/// Reads each partition at each of its listed nodes, and returns when all have been read to the end.
 pub(crate) async fn read_all_replicas(
     workload: Rc<Workload>,
     replicas: Vec<(TopicPartition, Vec<NodeId>)>,

@@ -1,5 +1,5 @@
-//! Consumers that share partitions in a group. Some sleep for longer than their session and then commit as if nothing
-//! had happened, some vanish without leaving the group, and some leave it.
+//! Consumers that share partitions in a group. Some stall for longer than their session timeout and then try
+//! to commit, some disappear without leaving the group, and some leave it cleanly.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,14 +11,15 @@ use super::copiers::COPIERS_GROUP;
 use super::members::{AssignmentStatus, GroupMember, fetch_committed_offset};
 use super::{Client, TopicPartition};
 
-/// The groups, by the protocol that their members speak.
+/// The IDs of the two groups: one uses the classic protocol, the other the consumer protocol (KIP-848).
 pub(super) const CLASSIC_GROUP: &str = "classic";
 pub(super) const CONSUMER_PROTOCOL_GROUP: &str = "newer";
 
-/// Longest sleep of a member that sends no heartbeats meanwhile, in microseconds: about two sessions.
+/// Maximum time for which a member stalls without heartbeats, in microseconds. It is twice the session
+/// timeout.
 const STALL_US_MAX: u64 = 3_000_000;
 
-/// Reads what its group gives it, and commits how far it has come.
+/// Reads the partitions assigned to `member` and commits its positions until the workload closes.
 pub(super) async fn consume(mut member: GroupMember) {
     let mut positions: BTreeMap<Text, i64> = BTreeMap::new();
     while !member.client.is_closing() {
@@ -68,16 +69,16 @@ async fn fetch_and_commit(
         Ok(fetched) => {
             positions.insert(partition.key.clone(), fetched.next);
             if member.client.random.chance(40) {
-                // Processing takes long: the group may have given the partition to somebody else meanwhile.
+                // Simulate slow processing, during which the group may reassign the partition.
                 let for_us = member.client.random.below(STALL_US_MAX);
                 member.client.sleep(for_us).await;
             }
-            // What became of it is written down.
+            // The result is recorded in the history.
             let _ = member.commit(partition, fetched.next).await;
         }
         Err(ErrorCode::OFFSET_OUT_OF_RANGE) => {
             positions.remove(&partition.key);
-            // Retention has deleted what the group was to read next.
+            // The records at the group's position have been deleted.
             if let Some(start) = member.client.list_offset(partition, node, EARLIEST).await {
                 member.client.record_position(partition, start);
                 positions.insert(partition.key.clone(), start);
@@ -87,7 +88,8 @@ async fn fetch_and_commit(
     }
 }
 
-/// Where the group's reading of a place goes on; `None` if nobody could say.
+/// Returns the group's committed offset for a partition, or the log start offset if nothing is committed.
+/// Returns `None` if a request fails.
 async fn start_offset(member: &mut GroupMember, partition: &TopicPartition) -> Option<i64> {
     let require_stable = member.client.random.chance(500);
     match member.committed_offset(partition, require_stable).await? {
@@ -99,8 +101,8 @@ async fn start_offset(member: &mut GroupMember, partition: &TopicPartition) -> O
     }
 }
 
-/// Asks one node for the groups' offsets, whether it coordinates them or not. It may have been deposed and not know it:
-/// then it must not answer from what it remembers.
+/// Repeatedly sends OffsetFetch to the client's home node, whether or not that node is the coordinator. A
+/// deposed coordinator that is unaware of its replacement must not respond with stale offsets.
 pub(super) async fn poll_committed_offsets(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
@@ -110,7 +112,7 @@ pub(super) async fn poll_committed_offsets(client: Client, partitions: Rc<[Topic
             .pick(&[CLASSIC_GROUP, CONSUMER_PROTOCOL_GROUP, COPIERS_GROUP])
             .unwrap_or(&CLASSIC_GROUP);
         let (pinned, require_stable) = (client.random.chance(300), client.random.chance(300));
-        // What is answered is written down.
+        // The response is recorded in the history.
         let _ = fetch_committed_offset(&client, group, partition, (home, pinned), require_stable).await;
         client.pause().await;
     }

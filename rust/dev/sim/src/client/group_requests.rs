@@ -1,4 +1,5 @@
-//! Requests of members of groups. Each has its topics by name and by id, and the version decides which of them is sent.
+//! Builds the requests of consumer group members. Where a request can identify a topic by name or by ID, both
+//! are set, and the request version determines which is encoded.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, TopicPartitions};
@@ -18,15 +19,15 @@ use chronik_wire::messages::txn_offset_commit::{
 
 use super::TopicPartition;
 
-/// Time after which a silent member of the classic protocol is gone, in milliseconds.
+/// Session timeout of the classic protocol, in milliseconds.
 const SESSION_TIMEOUT_MS: i32 = 1_500;
-/// Time that members have to join the next generation, in milliseconds.
+/// Time that members have to rejoin during a rebalance, in milliseconds.
 const REBALANCE_TIMEOUT_MS: i32 = 2_000;
 const PROTOCOL_TYPE: &str = "consumer";
-/// The assignor: the leader deals the partitions out in turn.
+/// The name of the assignor. The group leader assigns partitions round-robin.
 const PROTOCOL: &str = "in-turn";
 
-/// Who asks: a group, a member of it, and the generation or epoch it knows.
+/// A member's group ID, member ID and last known generation (the member epoch under KIP-848).
 #[derive(Clone, Debug)]
 pub(super) struct GroupIdentity {
     pub(super) group: String,
@@ -52,7 +53,7 @@ pub(super) fn join_group_request(
     }
 }
 
-/// A subscription as consumers write it: version 0, topics, no data of the user's own.
+/// Encodes a version 0 `ConsumerProtocolSubscription` with the topics and no user data.
 fn encode_subscription(partitions: &[TopicPartition]) -> Bytes {
     let topics = topic_names(partitions);
     let mut bytes = BytesMut::new();
@@ -74,8 +75,8 @@ fn topic_names(partitions: &[TopicPartition]) -> Vec<String> {
     topics
 }
 
-/// The leader's assignment: every partition to one of the members, in turn. Only members read it, so it is a list of
-/// numbers of partitions.
+/// Builds a SyncGroup request that assigns the partitions round-robin to `members`, which is empty except at
+/// the group leader. Only simulated members read an assignment, so it is simply one byte per partition index.
 pub(super) fn sync_group_request(
     identity: &GroupIdentity,
     members: &[JoinGroupResponseMember],
@@ -97,12 +98,13 @@ pub(super) fn sync_group_request(
     }
 }
 
-/// The places of an assignment that [`sync_group_request`] wrote.
+/// Returns the partitions of an assignment that [`sync_group_request`] encoded.
 pub(super) fn decode_assignment(assignment: &Bytes, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
     assignment.iter().filter_map(|number| partitions.get(usize::from(*number)).cloned()).collect()
 }
 
-/// A heartbeat of the newer protocol. Who joins says all it wants, who stays what it has.
+/// Builds a ConsumerGroupHeartbeat request (KIP-848) with the owned partitions. A joining member also sends
+/// its subscription and rebalance timeout.
 pub(super) fn consumer_heartbeat_request(
     identity: &GroupIdentity,
     partitions: &[TopicPartition],
@@ -179,7 +181,7 @@ pub(super) fn txn_offset_commit_request(
     }
 }
 
-/// Asks for one offset, without being a member.
+/// Builds an OffsetFetch request for one partition, without a member ID.
 pub(super) fn offset_fetch_request(
     group: &str,
     topic_partition: &TopicPartition,

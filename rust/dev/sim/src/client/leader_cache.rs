@@ -1,16 +1,17 @@
-//! Whom a client takes for the leader of a partition.
+//! A client's cache of a partition's leader.
 
 use chronik_wire::types::NodeId;
 
 use super::requests::{METADATA_VERSION, metadata_request};
 use super::{Client, TopicPartition};
 
-/// The leader of the partition that was last written to.
+/// The leader of the partition that was looked up last.
 #[derive(Default)]
 pub(super) struct LeaderCache(Option<(TopicPartition, NodeId)>);
 
 impl LeaderCache {
-    /// The leader. A node is asked unless it is known.
+    /// Returns the cached leader, or else sends a Metadata request to a random node. Falls back to that node
+    /// if the request yields no leader.
     pub(super) async fn get(&mut self, client: &Client, topic_partition: &TopicPartition) -> NodeId {
         if let Some((cached, leader)) = &self.0
             && cached == topic_partition
@@ -34,7 +35,7 @@ impl LeaderCache {
         }
     }
 
-    /// The node did not answer as a leader does, so that the next time one is asked again.
+    /// Clears the cache after a failed request, so that the next lookup refreshes the metadata.
     pub(super) fn invalidate(&mut self) {
         self.0 = None;
     }

@@ -1,6 +1,8 @@
-//! Members of groups, by the classic protocol and by the newer one (KIP-848): how they join, stay and leave, and how
-//! they commit and read offsets. What a member is told about its partitions is written down: from then on nobody may
-//! commit in an older generation.
+//! The client side of group membership, in the classic protocol and the consumer protocol (KIP-848): joining,
+//! heartbeats, leaving, and committing and fetching offsets.
+//!
+//! Every assignment is recorded in the history. The checker verifies that no commit of an older generation
+//! succeeds afterwards.
 
 use std::rc::Rc;
 
@@ -25,29 +27,30 @@ const SYNC_VERSION: i16 = 5;
 const HEARTBEAT_VERSION: i16 = 4;
 const LEAVE_VERSION: i16 = 5;
 const CONSUMER_HEARTBEAT_VERSION: i16 = 1;
-/// With names and with ids; the newer protocol needs the first of them at least.
+/// OffsetCommit versions with topic names (9) and with topic IDs (10). The consumer protocol requires at
+/// least version 9.
 const COMMIT_VERSIONS: &[i16] = &[9, 10];
 const OFFSET_FETCH_VERSIONS: &[i16] = &[8, 9, 10];
-/// What a member of the newer protocol says when it leaves.
+/// The member epoch with which a member of the consumer protocol leaves its group.
 const LEAVE_GROUP_EPOCH: i32 = -1;
 
-/// What a member has heard from its group.
+/// The state of a member's assignment after a heartbeat or a join attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AssignmentStatus {
-    /// It reads the partitions that it read before.
+    /// The member keeps its partitions.
     Unchanged,
-    /// It reads others.
+    /// The member has received a new assignment.
     Changed,
-    /// It reads nothing for now.
+    /// The member is not in the group and must not read any partition.
     Lost,
 }
 
-/// A member, or a client that tries to become one.
+/// A client that is a member of a consumer group or is trying to join one.
 pub(super) struct GroupMember {
     pub(super) client: Client,
     identity: GroupIdentity,
     uses_consumer_protocol: bool,
-    /// All that the group reads.
+    /// All partitions that the group subscribes to.
     partitions: Rc<[TopicPartition]>,
     coordinator: Option<NodeId>,
     is_joined: bool,
@@ -77,17 +80,16 @@ impl GroupMember {
         member
     }
 
-    /// What it reads.
+    /// Returns the partitions assigned to this member.
     pub(super) fn owned(&self) -> &[TopicPartition] {
         &self.owned
     }
 
-    /// Who it is in its group.
     pub(super) fn identity(&self) -> &GroupIdentity {
         &self.identity
     }
 
-    /// It vanishes without leaving the group, and begins again as a new member.
+    /// Discards the membership without notifying the coordinator. The client then joins as a new member.
     pub(super) fn reset(&mut self) {
         self.incarnations += 1;
         self.is_joined = false;
@@ -104,7 +106,7 @@ impl GroupMember {
         };
     }
 
-    /// Joins, or shows that it lives and hears whether anything has changed.
+    /// Joins the group or sends a heartbeat, and reports whether the assignment has changed.
     pub(super) async fn join_or_heartbeat(&mut self) -> AssignmentStatus {
         if self.uses_consumer_protocol {
             return self.consumer_heartbeat().await;
@@ -118,7 +120,8 @@ impl GroupMember {
         }
     }
 
-    /// The coordinator. A node is asked unless it is known.
+    /// Returns the cached coordinator, or else sends FindCoordinator to a random node. Falls back to that
+    /// node if the request fails.
     pub(super) async fn coordinator(&mut self) -> NodeId {
         if let Some(node) = self.coordinator {
             return node;
@@ -137,7 +140,8 @@ impl GroupMember {
         self.coordinator.unwrap_or(queried)
     }
 
-    /// Does what an error code asks for: looks for the coordinator again, joins again, or begins as a new member.
+    /// Reacts to an error code by looking up the coordinator again, rejoining, or starting over as a new
+    /// member.
     pub(super) fn handle_error(&mut self, code: ErrorCode) {
         match code {
             ErrorCode::NETWORK_EXCEPTION
@@ -174,11 +178,12 @@ impl GroupMember {
             self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.handle_error(code);
-        // A member that has no answer reads on until its session is over.
+        // A member that gets no response keeps reading until the coordinator rejects it.
         self.is_joined && code != ErrorCode::REBALANCE_IN_PROGRESS
     }
 
-    /// One attempt to join the next generation.
+    /// Makes one attempt to join the next generation, with JoinGroup and SyncGroup. Returns whether it
+    /// succeeded.
     async fn join(&mut self) -> bool {
         let node = self.coordinator().await;
         let request = join_group_request(&self.identity, &self.partitions);
@@ -208,7 +213,8 @@ impl GroupMember {
         true
     }
 
-    /// A heartbeat of the newer protocol, by which a member joins, stays and hears what to read.
+    /// Sends a ConsumerGroupHeartbeat request, which joins the group, keeps the session alive and receives
+    /// assignments.
     async fn consumer_heartbeat(&mut self) -> AssignmentStatus {
         let node = self.coordinator().await;
         let request = consumer_heartbeat_request(&self.identity, &self.partitions, &self.owned);
@@ -239,7 +245,7 @@ impl GroupMember {
         AssignmentStatus::Changed
     }
 
-    /// Writes down what the member was told.
+    /// Records the member's generation in the history, once for each assigned partition.
     fn record_assignment(&self, node: NodeId) {
         for partition in &self.owned {
             let args = JoinArgs { group: Text::from(&*self.identity.group), bound_ms: None };
@@ -253,10 +259,10 @@ impl GroupMember {
         }
     }
 
-    /// Leaves the group and says so.
+    /// Notifies the coordinator that this member leaves the group.
     pub(super) async fn leave(&mut self) {
         let node = self.coordinator().await;
-        // If the request is lost, the membership ends with the session.
+        // If the request is lost, the membership ends when the session times out.
         if self.uses_consumer_protocol {
             let identity = GroupIdentity { generation: LEAVE_GROUP_EPOCH, ..self.identity.clone() };
             let request = consumer_heartbeat_request(&identity, &self.partitions, &[]);
@@ -273,7 +279,7 @@ impl GroupMember {
         self.reset();
     }
 
-    /// Commits a position once and writes down what became of it.
+    /// Commits an offset once, without retries, and records the result in the history.
     pub(super) async fn commit(
         &mut self,
         topic_partition: &TopicPartition,
@@ -302,8 +308,8 @@ impl GroupMember {
         if code.is_none() { Ok(()) } else { Err(code) }
     }
 
-    /// The group's offset, from its coordinator or from a node that forwards the request there.
-    /// `None` if there is no answer; -1 if nobody has committed one.
+    /// Fetches the group's committed offset from the coordinator, or through a pinned address that forwards
+    /// the request. Returns `None` if the request fails, and -1 if no offset is committed.
     pub(super) async fn committed_offset(
         &mut self,
         partition: &TopicPartition,
@@ -332,7 +338,8 @@ impl GroupMember {
     }
 }
 
-/// Asks a node once for a group's position, at its pinned address or not, and writes down what it says.
+/// Sends one OffsetFetch request to `node`, optionally at its pinned address, and records the result in the
+/// history.
 pub(super) async fn fetch_committed_offset(
     client: &Client,
     group: &str,
@@ -369,7 +376,7 @@ pub(super) async fn fetch_committed_offset(
     if code.is_none() { Ok(offset) } else { Err(code) }
 }
 
-/// Whether a commit was refused because its generation, or its member, is no longer current.
+/// Whether a commit was rejected because its generation or member ID is no longer current.
 pub(super) fn is_fenced(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -377,13 +384,14 @@ pub(super) fn is_fenced(code: ErrorCode) -> bool {
     )
 }
 
-/// The code of an answer as a history has it: none if there was no answer.
+/// Returns the error code to record in the history, which is 0 if there was no response.
 pub(super) fn history_error_code(code: ErrorCode) -> i16 {
     if code == ErrorCode::NETWORK_EXCEPTION { 0 } else { code.0 }
 }
 
-/// What an error code says about a commit. A coordinator that is replaced while the commit is under way says so, and
-/// its successor may have it.
+/// Returns the history status of a commit that ended with `code`. Coordinator errors leave the outcome
+/// unknown: a coordinator that is replaced during a commit returns an error, but its successor may have the
+/// commit.
 pub(super) fn commit_status(code: ErrorCode) -> Status {
     match code {
         ErrorCode::NONE => Status::Ok,

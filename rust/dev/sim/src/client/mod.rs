@@ -1,7 +1,8 @@
-//! Clients: they speak the protocol to nodes over the switchboard and write down what they saw.
+//! Simulated clients, which send Kafka requests to the nodes and record the results in a history.
 //!
-//! A client knows what a Kafka client can know, apart from the ids of the topics. It does not judge what it sees: that
-//! is for a checker that knows no broker.
+//! A client knows only what a real Kafka client can know, except that it is given the topic IDs. Clients
+//! check very little themselves: `chronik-history` validates the history afterwards, without any knowledge of
+//! the broker.
 
 mod admin;
 mod batches;
@@ -41,28 +42,30 @@ pub(crate) use observations::HistoryCheckpoint;
 pub(crate) use users::create_users;
 pub(crate) use workload::Workload;
 
-/// Time after which a client stops waiting for an answer, in microseconds: more than any answer may take.
+/// Time after which a client stops waiting for a response, in microseconds. It is longer than any broker-side
+/// timeout.
 const REQUEST_TIMEOUT_US: u64 = 15_000_000;
-/// Time from one rest to the next, in microseconds. All clients rest together, so that raft groups hibernate.
+/// Time from the start of one idle period to the start of the next, in microseconds. All clients are idle at
+/// the same time, so that Raft groups hibernate.
 const IDLE_INTERVAL_US: u64 = 6_000_000;
-/// Pause after a failure, in microseconds.
+/// Mean backoff after a failure, in microseconds.
 const BACKOFF_US: u64 = 100_000;
 
-/// Longest pause after a topic was created anew, in microseconds.
+/// Maximum duration of [`Client::long_pause`], in microseconds.
 const LONG_PAUSE_US_MAX: u64 = 1_000_000;
 
-/// One partition that clients use.
+/// A partition that clients read or write.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TopicPartition {
     pub(crate) topic: Rc<str>,
     pub(crate) topic_id: TopicId,
     pub(crate) index: i32,
-    /// `topic id/partition`, as histories name it.
+    /// The partition's key in the history: `topic-id/index`, with the upper 32 bits of the topic ID.
     pub(crate) key: Text,
 }
 
 impl TopicPartition {
-    /// The partition as brokers name it.
+    /// Returns the key by which brokers identify the partition.
     pub(crate) fn partition_key(&self) -> PartitionKey {
         PartitionKey::new(self.topic_id, PartitionIndex(self.index))
     }
@@ -77,11 +80,11 @@ impl TopicPartition {
     }
 }
 
-/// One client: a name, a connection and a random generator of its own.
+/// A simulated client, with its own name, connection and random generator.
 pub(crate) struct Client {
     workload: Rc<Workload>,
     name: Text,
-    /// The node it always asks, if there is one.
+    /// The node to which the client sends all its requests, if it is bound to one.
     home: Option<NodeId>,
     random: SharedRandom,
     connection: Connection,
@@ -110,6 +113,7 @@ impl Client {
         self.workload.env.sleep(for_us).await;
     }
 
+    /// Sleeps between two requests. During an idle period, it sleeps at least until the period ends.
     async fn pause(&self) {
         let mean_us = self.workload.plan.pause_ms * 1_000;
         let for_us = 1 + self.random.exponential(mean_us);
@@ -126,7 +130,7 @@ impl Client {
         self.sleep(BACKOFF_US / 2 + self.random.below(BACKOFF_US)).await;
     }
 
-    /// Sends a request and waits for its answer. A connection that failed is replaced.
+    /// Sends a request and waits for the response. The client reconnects after a failure.
     async fn send_request<R: Request>(
         &self,
         node: NodeId,
@@ -137,12 +141,12 @@ impl Client {
         self.connection.send_request(REQUEST_TIMEOUT_US, node, pinned, version, request).await
     }
 
-    /// Writes down that an operation begins. Complete it with [`Client::record_completion`].
+    /// Records the start of an operation. Complete it with [`Client::record_completion`].
     fn record_invocation(&self, node: NodeId, key: &Text, operation: Operation) -> PendingOperation {
         self.workload.observations.record_invocation(&self.name, node, key, operation)
     }
 
-    /// Writes down how an operation ended.
+    /// Records the result of an operation.
     fn record_completion(
         &self,
         pending: &PendingOperation,

@@ -1,5 +1,5 @@
-//! What all clients of a run saw together: the history that the checker judges, how far they have proved the logs to
-//! reach, what no well-behaved client may be told, and what they met that is rare.
+//! The combined observations of all clients of a run: the history for the checker, the highest confirmed end
+//! offset of each partition, the violations that clients detect themselves, and coverage counters.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -12,28 +12,29 @@ use super::{TopicPartition, admin};
 use crate::coverage::CoverageCounters;
 use crate::environment::Environment;
 
-/// What clients saw until now.
+/// Everything that the clients have observed so far.
 pub(crate) struct Observations {
     env: Rc<Environment>,
-    /// How fast the slowest clock of a node runs, in per mille: waits that it measures take longer by as much.
+    /// The rate of the slowest node clock, where 1,000 is simulated time. Timeouts on that node take
+    /// correspondingly longer.
     slowest_clock_per_mille: u64,
     history: RefCell<History>,
-    /// The largest end that anybody has proved, by key.
+    /// The highest end offset that any response has confirmed, by partition key.
     confirmed_ends: RefCell<BTreeMap<Text, i64>>,
     acknowledged: Cell<u64>,
     violations: RefCell<Vec<String>>,
-    /// What clients met that is rare.
+    /// The rare paths that clients have encountered.
     coverage: CoverageCounters,
 }
 
-/// An operation under way.
+/// An operation in flight.
 pub(super) struct PendingOperation {
     event_index: usize,
     node: NodeId,
     invoked_us: u64,
 }
 
-/// What had happened to clients when the state of the cluster was taken.
+/// The state of the observations at the time of a cluster snapshot.
 pub(crate) struct HistoryCheckpoint {
     event_count: usize,
     at_ns: u64,
@@ -53,7 +54,8 @@ impl Observations {
         }
     }
 
-    /// Writes down that an operation of a client begins. Complete it with [`record_completion`](Observations::record_completion).
+    /// Records the start of a client's operation. Complete it with
+    /// [`record_completion`](Observations::record_completion).
     pub(super) fn record_invocation(
         &self,
         client: &Text,
@@ -67,7 +69,7 @@ impl Observations {
         PendingOperation { event_index: self.history.borrow_mut().push(event), node, invoked_us }
     }
 
-    /// Writes down how an operation ended.
+    /// Records the result of an operation.
     pub(super) fn record_completion(
         &self,
         pending: &PendingOperation,
@@ -84,7 +86,7 @@ impl Observations {
         self.env.print_operation(|| chronik_history::describe(event));
     }
 
-    /// Writes down that something not of a client begins: a phase.
+    /// Records an event that belongs to no client, such as the start of a phase.
     pub(crate) fn record_marker(&self, operation: Operation) {
         let mut event = Event::invoked(self.env.stamp_ns(), "sim", "", operation);
         event.returned_ns = Some(self.env.stamp_ns());
@@ -92,61 +94,62 @@ impl Observations {
         self.history.borrow_mut().push(event);
     }
 
-    /// How late an answer may be: what the node was asked to wait at most, on a clock that may run slow. `None`
-    /// if the node stood still meanwhile.
+    /// Returns the time within which the response must arrive, in simulated milliseconds. `wait_ms` is the
+    /// longest that the node may wait, and is scaled for the slowest clock. Returns `None` if the node was
+    /// frozen, slowed or down during the operation.
     pub(super) fn latency_bound_ms(&self, pending: &PendingOperation, wait_ms: u64) -> Option<u64> {
         let disturbed = self.env.was_impaired_since(pending.node, pending.invoked_us);
         (!disturbed).then(|| wait_ms * 1_000 / self.slowest_clock_per_mille.max(1))
     }
 
-    /// The largest end that anybody has proved.
+    /// Returns the highest end offset of a partition that any response has confirmed.
     pub(super) fn confirmed_end(&self, partition: &TopicPartition) -> i64 {
         self.confirmed_ends.borrow().get(&partition.key).copied().unwrap_or(0)
     }
 
-    /// An answer has shown that a log reaches so far.
+    /// Records that a response has shown the partition's end offset to be at least `end`.
     pub(super) fn confirm_end(&self, partition: &TopicPartition, end: i64) {
         let mut confirmed_ends = self.confirmed_ends.borrow_mut();
         let known = confirmed_ends.entry(partition.key.clone()).or_default();
         *known = (*known).max(end);
     }
 
-    /// A send was acknowledged.
+    /// Counts an acknowledged batch.
     pub(super) fn count_acknowledged(&self) {
         self.acknowledged.set(self.acknowledged.get() + 1);
     }
 
-    /// How many sends were acknowledged.
+    /// Returns the number of acknowledged batches.
     pub(crate) fn acknowledged(&self) -> u64 {
         self.acknowledged.get()
     }
 
-    /// A client was told what no well-behaved client may be told.
+    /// Records that a client observed something that a correct broker never does.
     pub(super) fn report_violation(&self, client: &Text, text: &str) {
         self.violations.borrow_mut().push(format!("{client}: {text}"));
     }
 
-    /// All complaints, once.
+    /// Removes and returns the violations that clients have reported.
     pub(crate) fn take_violations(&self) -> Vec<String> {
         self.violations.take()
     }
 
-    /// A client met something rare.
+    /// Counts one occurrence of a rare path.
     pub(super) fn record_path(&self, path: &'static str) {
         self.coverage.record_path(path);
     }
 
-    /// What clients met that is rare.
+    /// Returns how often clients encountered each rare path.
     pub(crate) fn coverage_counts(&self) -> BTreeMap<String, u64> {
         self.coverage.counts()
     }
 
-    /// The whole history, once.
+    /// Removes and returns the history.
     pub(crate) fn take_history(&self) -> History {
         self.history.take()
     }
 
-    /// What has happened so far.
+    /// Returns a checkpoint to which the observations can be rewound.
     pub(crate) fn checkpoint(&self) -> HistoryCheckpoint {
         let event_count = self.history.borrow().events.len();
         HistoryCheckpoint {
@@ -156,16 +159,19 @@ impl Observations {
         }
     }
 
-    /// What came later has not happened. Returns the history up to now, which is complete.
+    /// Discards everything observed after a checkpoint. Returns the full history from before the rewind, so
+    /// that it can be checked.
     pub(super) fn rewind_to(&self, checkpoint: &HistoryCheckpoint) -> History {
         self.confirmed_ends.replace(checkpoint.confirmed_ends.clone());
         let full_history = self.history.take();
         let mut kept = full_history.events.get(..checkpoint.event_count).unwrap_or_default().to_vec();
-        // An answer that came later has not been given: how these operations end is open.
+        // Responses that arrived after the checkpoint are discarded, so the outcome of these operations is
+        // unknown.
         let is_open =
             |event: &&mut Event| event.returned_ns.is_none_or(|returned_ns| returned_ns > checkpoint.at_ns);
         kept.iter_mut().filter(is_open).for_each(Event::discard_response);
-        // Nobody promises to read what comes back of a topic that is recreated all the time.
+        // The new clients do not read the restored records of the churned topic, so the checker could not
+        // validate its events.
         kept.retain(|event| !admin::is_about_churned_topic(event));
         self.history.replace(History { events: kept });
         full_history

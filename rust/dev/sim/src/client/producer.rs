@@ -1,4 +1,5 @@
-//! Producers: one that sends each batch once, and an idempotent one that repeats it until it is acknowledged.
+//! Non-transactional producers: one sends each batch only once, and an idempotent one retries each batch
+//! until it is acknowledged.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -13,7 +14,7 @@ use super::{Client, TopicPartition};
 
 const INIT_VERSION: i16 = 4;
 
-/// Writes to all places, a batch at a time, each batch once.
+/// Produces to random partitions, one batch at a time, and never retries a batch.
 pub(super) async fn produce_without_retries(client: Client, partitions: Rc<[TopicPartition]>) {
     let mut values = ValueGenerator::default();
     let mut leader = LeaderCache::default();
@@ -31,7 +32,7 @@ pub(super) async fn produce_without_retries(client: Client, partitions: Rc<[Topi
     }
 }
 
-/// Writes one batch to the leader of a partition.
+/// Produces one batch to the leader of a partition.
 pub(super) async fn produce_one_batch(
     client: &Client,
     partition: &TopicPartition,
@@ -40,11 +41,11 @@ pub(super) async fn produce_one_batch(
     let node = LeaderCache::default().get(client, partition).await;
     let keyed = client.workload.plan.keyed;
     let batch = Batch { values: values.next_batch(client), producer: None, transaction: None, keyed };
-    // What became of it is written down.
+    // The result is recorded in the history.
     let _ = batch.send(client, partition, node, false).await;
 }
 
-/// Writes to one place with several batches under way, each repeated until it is acknowledged.
+/// Produces to one partition with several batches in flight, and retries each batch until it is acknowledged.
 pub(super) async fn produce_idempotently(client: Client, partition: TopicPartition) {
     let mut values = ValueGenerator::default();
     let mut leader = LeaderCache::default();
@@ -88,8 +89,8 @@ async fn init_producer(client: &Client) -> Option<(i64, i16)> {
     }
 }
 
-/// Sends batches of one producer id, several under way, until each is acknowledged. False if the producer needs a
-/// new id: then what became of some batches stays open.
+/// Sends pipelined batches of one producer ID until all are acknowledged. Returns false if the producer needs
+/// a new ID, in which case the outcome of some batches remains unknown.
 async fn send_until_acknowledged(
     client: &Client,
     partition: &TopicPartition,
@@ -98,7 +99,7 @@ async fn send_until_acknowledged(
 ) -> bool {
     while !batches.is_empty() {
         let node = leader.get(client, partition).await;
-        // All leave before the first answer is waited for.
+        // Send all batches before waiting for the first response.
         let mut in_flight: Vec<_> =
             batches.iter().map(|batch| Box::pin(batch.send(client, partition, node, false))).collect();
         let results = join_all(&mut in_flight).await;
@@ -107,7 +108,7 @@ async fn send_until_acknowledged(
         for (batch, result) in batches.into_iter().zip(results) {
             match result {
                 Ok(()) => {}
-                // A batch behind one that failed is out of order. It is in order once both are sent again.
+                // A batch that follows a failed one is out of order. Retrying both restores the order.
                 Err(code) if code == ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER && !to_retry.is_empty() => {
                     to_retry.push_back(batch);
                 }
@@ -122,14 +123,14 @@ async fn send_until_acknowledged(
                     ));
                     return false;
                 }
-                // The broker's wall clock is an hour wrong: it would refuse the batch again.
+                // The broker's wall clock is off by an hour or more, so it would reject a retry too.
                 Err(ErrorCode::INVALID_TIMESTAMP) => return false,
                 Err(_) => to_retry.push_back(batch),
             }
         }
         batches = to_retry;
         if !batches.is_empty() && client.random.chance(500) {
-            // Again at once, and to the same node: the first attempt may still be under way there.
+            // Retry quickly at the same node, where the first attempt may still be in flight.
             client.sleep(1 + client.random.below(20_000)).await;
         } else if !batches.is_empty() {
             leader.invalidate();
@@ -139,7 +140,7 @@ async fn send_until_acknowledged(
     true
 }
 
-/// Waits for all futures; they are polled in order, so what they send leaves in order.
+/// Waits for all futures. They are polled in order, so their requests are sent in order.
 async fn join_all<T>(futures: &mut [std::pin::Pin<Box<impl Future<Output = T>>>]) -> Vec<T> {
     let mut results: Vec<Option<T>> = futures.iter().map(|_| None).collect();
     std::future::poll_fn(|context| {

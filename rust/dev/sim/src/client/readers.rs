@@ -1,4 +1,5 @@
-//! Readers that ask one node only, whatever happens to it: it may be a deposed leader that does not know it yet.
+//! Readers that are bound to one node regardless of its state. They expose stale reads, for example from a
+//! deposed leader that is unaware of its replacement.
 
 use std::rc::Rc;
 
@@ -7,7 +8,8 @@ use chronik_wire::error_code::ErrorCode;
 
 use super::{Client, TopicPartition};
 
-/// Asks one node about the end of the log, in every way there is, starting from the largest end that is proved.
+/// Repeatedly queries the end of a log at the client's home node, with Fetch, ListOffsets and
+/// OffsetForLeaderEpoch. Fetches start at or just before the highest confirmed end offset.
 pub(super) async fn poll_log_end(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
@@ -39,10 +41,11 @@ pub(super) async fn poll_log_end(client: Client, partitions: Rc<[TopicPartition]
     }
 }
 
-/// Records that a scan from somewhere in the middle has before it.
+/// How many records before the confirmed end offset a partial scan starts.
 const TAIL_SCAN_RECORDS: i64 = 100;
 
-/// Reads one node from the start, or from somewhere in the middle, to the end, again and again.
+/// Repeatedly reads a partition to its end at the client's home node. Most scans start near the end, and the
+/// others at the log start offset.
 pub(super) async fn scan(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
@@ -60,7 +63,7 @@ pub(super) async fn scan(client: Client, partitions: Rc<[TopicPartition]>) {
             match client.fetch(partition, home, position, 0, "").await {
                 Ok(fetched) if fetched.records.is_empty() => break,
                 Ok(fetched) => position = fetched.next,
-                // Retention has deleted what was to be read next: the scan begins again.
+                // The records at this position have been deleted, so start a new scan.
                 Err(ErrorCode::OFFSET_OUT_OF_RANGE) => break,
                 Err(_) => client.back_off().await,
             }

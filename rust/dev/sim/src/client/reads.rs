@@ -1,4 +1,5 @@
-//! What a client asks of a log at one node: records, offsets, the ends of epochs. Each answer is written down.
+//! A client's read requests to one node: Fetch, ListOffsets and OffsetForLeaderEpoch. The responses are
+//! recorded in the history.
 
 use chronik_history::{
     AssignArgs, Call, EpochEndArgs, EpochEndResult, FetchArgs, FetchResult, Isolation, LATEST, ListArgs,
@@ -16,22 +17,22 @@ use super::requests::{
 };
 use super::{Client, TopicPartition};
 
-/// The longest a node may wait in the read gate, in milliseconds.
+/// Maximum time for which a request waits at the read gate, in milliseconds.
 const GATE_CAP_MS: u64 = 5_000;
-/// Bound of a request that only waits in the read gate.
+/// Latency bound of a request that waits only at the read gate, in milliseconds.
 const GATED_BOUND_MS: u64 = GATE_CAP_MS + 500;
 
-/// What a successful fetch brought.
+/// The result of a successful fetch.
 pub(super) struct FetchOutcome {
     pub(super) records: Vec<Record>,
     pub(super) next: i64,
     pub(super) high_watermark: i64,
-    /// The replica that the broker prefers for this reader (KIP-392).
+    /// The preferred read replica that the broker returned (KIP-392).
     pub(super) preferred: Option<NodeId>,
 }
 
 impl Client {
-    /// Fetches once, now and then committed records alone, and writes down what came.
+    /// Fetches once with a random isolation level, and records the result.
     pub(super) async fn fetch(
         &self,
         partition: &TopicPartition,
@@ -45,7 +46,7 @@ impl Client {
         self.fetch_with_isolation(partition, node, offset, wait_ms, rack, isolation).await
     }
 
-    /// The same with an isolation of the caller's choice.
+    /// Fetches once with the given isolation level, and records the result.
     pub(super) async fn fetch_with_isolation(
         &self,
         partition: &TopicPartition,
@@ -60,7 +61,7 @@ impl Client {
         let mut request = fetch_request(partition, offset, wait_ms as i32, rack);
         request.isolation_level = i8::from(isolation == Isolation::ReadCommitted);
         let version = *self.random.pick(FETCH_VERSIONS).unwrap_or(&16);
-        // This topic is recreated under its name, and only versions with ids say which of them is meant.
+        // This topic is recreated under the same name, so only its topic ID identifies it.
         let version = if &*partition.topic == CHURNED_TOPIC { 16 } else { version };
         let response = self.send_request(node, false, version, &request).await;
         let bound_ms =
@@ -96,7 +97,7 @@ impl Client {
         })
     }
 
-    /// Asks for an offset by time and writes down what came.
+    /// Sends a ListOffsets request and records the result. Returns `None` if the request fails.
     pub(super) async fn list_offset(
         &self,
         topic_partition: &TopicPartition,
@@ -129,7 +130,7 @@ impl Client {
         Some(result.offset)
     }
 
-    /// Asks where a leader epoch ends and writes down what came. False if there was no answer, or an error.
+    /// Sends an OffsetForLeaderEpoch request and records the result. Returns whether the request succeeded.
     pub(super) async fn query_epoch_end(
         &self,
         topic_partition: &TopicPartition,
@@ -163,7 +164,8 @@ impl Client {
         result.is_some()
     }
 
-    /// Writes down how a request ended that only waits in the read gate. Returns the result, if it succeeded.
+    /// Records the outcome of a request that waits only at the read gate. Returns the result if the request
+    /// succeeded.
     fn record_gated_result<T: Clone>(
         &self,
         pending: &PendingOperation,
@@ -183,8 +185,8 @@ impl Client {
         result
     }
 
-    /// Fetches with a leader epoch that may be older or newer than the broker's. The answer is not judged: nobody reads
-    /// on from it.
+    /// Fetches with random leader epochs, which may be older or newer than the broker's, to exercise epoch
+    /// validation. The response is not recorded, because no client continues from it.
     pub(super) async fn fetch_with_random_epochs(
         &self,
         topic_partition: &TopicPartition,
@@ -196,11 +198,11 @@ impl Client {
             partition.current_leader_epoch = self.random.below(12) as i32;
             partition.last_fetched_epoch = self.random.below(12) as i32;
         }
-        // The broker's counters show that it was refused.
+        // Rejections show up in the broker's counters.
         let _ = self.send_request(node, false, 12, &request).await;
     }
 
-    /// Writes down that this client reads a place on from here.
+    /// Records that this client continues to read a partition from `position`.
     pub(super) fn record_position(&self, partition: &TopicPartition, position: i64) {
         let args = AssignArgs { position: Some(position) };
         let node = self.home.unwrap_or(NodeId(0));

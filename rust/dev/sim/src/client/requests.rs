@@ -1,4 +1,5 @@
-//! Requests for one partition at a time. Each has its topic by name and by id, and the version decides which is sent.
+//! Builds requests for a single partition, and decodes fetched records. Where a request can identify a topic
+//! by name or by ID, both are set, and the request version determines which is encoded.
 
 use std::collections::BTreeSet;
 
@@ -14,18 +15,19 @@ use chronik_wire::messages::produce::{PartitionProduceData, ProduceRequest, Topi
 
 use super::TopicPartition;
 
-/// A version with topic ids.
+/// A Produce version that uses topic IDs.
 pub(super) const PRODUCE_VERSION: i16 = 13;
-/// With names; the last whose producers add partitions to their transactions themselves.
+/// The last Produce version in which a transactional producer sends AddPartitionsToTxn itself. It uses topic
+/// names.
 pub(super) const PRODUCE_VERSION_TRANSACTION_V1: i16 = 11;
-/// Versions with topic names only, with fetch sessions (KIP-227), with preferred replicas (KIP-392), and with topic
-/// ids.
+/// Fetch versions: one without sessions (6), and one each with fetch sessions (10, KIP-227), preferred read
+/// replicas (12, KIP-392) and topic IDs (16).
 pub(super) const FETCH_VERSIONS: &[i16] = &[6, 10, 12, 16];
 pub(super) const LIST_OFFSETS_VERSION: i16 = 7;
 pub(super) const OFFSET_FOR_LEADER_EPOCH_VERSION: i16 = 4;
 pub(super) const METADATA_VERSION: i16 = 12;
 
-/// Bytes a fetch asks for.
+/// The size limit of a fetch and of each of its partitions, in bytes.
 const FETCH_BYTES: i32 = 64 << 10;
 
 pub(super) fn produce_request(
@@ -62,7 +64,7 @@ pub(super) fn fetch_request(
     }
 }
 
-/// One partition of a fetch.
+/// Builds the entry of a Fetch request for one partition.
 pub(super) fn fetch_topic(topic_partition: &TopicPartition, offset: i64) -> FetchTopic {
     let partition = FetchPartition {
         partition: topic_partition.index,
@@ -110,8 +112,8 @@ pub(super) fn metadata_request(topic_partition: &TopicPartition) -> MetadataRequ
     }
 }
 
-/// The records of an answer that an application is shown, from `offset` on, and where the next fetch goes on. Markers
-/// are hidden, and so is what the answer says was aborted.
+/// Returns the records at or after `offset` that an application would see, and the next offset to fetch.
+/// Control batches and the aborted transactions listed in the response are skipped.
 pub(super) fn visible_records(data: &PartitionData, offset: i64) -> (Vec<Record>, Option<i64>) {
     let mut records = Vec::new();
     let mut next = None;
@@ -138,9 +140,9 @@ pub(super) fn visible_records(data: &PartitionData, offset: i64) -> (Vec<Record>
     (records, next)
 }
 
-/// Which producers' transactions were aborted, at the present place of an answer.
+/// Tracks which producers have an aborted transaction at the current position in a Fetch response.
 struct AbortedFilter {
-    /// First offset and producer id, the earliest last.
+    /// The first offset and producer ID of the aborted transactions not yet reached, in descending order.
     upcoming: Vec<(i64, i64)>,
     producers: BTreeSet<i64>,
 }
@@ -153,7 +155,7 @@ impl AbortedFilter {
         AbortedFilter { upcoming, producers: BTreeSet::new() }
     }
 
-    /// Whether an application does not see the batch that comes next.
+    /// Whether a batch is hidden from the application. It must be called for every batch, in offset order.
     fn should_skip(&mut self, batch: &BatchView) -> bool {
         let header = batch.header();
         while let Some((first_offset, producer)) = self.upcoming.last().copied() {

@@ -1,5 +1,6 @@
-//! A reader with a fetch session (KIP-227) over all partitions. A partition that an answer leaves out is claimed to be
-//! unchanged, and that claim is written down as an answer.
+//! A reader that uses one fetch session (KIP-227) for all partitions. By omitting a partition from a
+//! response, the broker claims that the partition is unchanged. The reader records that claim as a response
+//! with the previous watermarks.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,16 +12,18 @@ use super::observations::PendingOperation;
 use super::requests::{fetch_topic, visible_records};
 use super::{Client, TopicPartition};
 
-/// A version with topic ids.
+/// A Fetch version that uses topic IDs.
 const FETCH_VERSION: i16 = 16;
 const FETCH_BYTES: i32 = 256 << 10;
 
-/// What the session last said about a partition.
+/// The client's state for one partition of the session.
 struct SessionPartition {
     partition: TopicPartition,
     position: i64,
-    /// As sent to the broker last; `None` if it does not know the partition.
+    /// The fetch offset last sent to the broker; `None` if the partition is not in the session yet.
     sent_position: Option<i64>,
+    /// The high watermark, last stable offset and log start offset of the last response, if it was
+    /// successful.
     watermarks: Option<(i64, i64, i64)>,
 }
 
@@ -57,7 +60,7 @@ impl SessionPartition {
 
     fn record_unchanged(&self, client: &Client, pending: &PendingOperation) {
         let Some((hw, lso, log_start)) = self.watermarks else {
-            // After an error the session has no watermarks that could be unchanged.
+            // After an error there are no previous watermarks to repeat.
             return client.record_completion(pending, 0, Status::Info, |_| ());
         };
         let result = FetchResult {
@@ -74,14 +77,14 @@ impl SessionPartition {
     }
 }
 
-/// Watches the ends of all partitions at one node in one session.
+/// Repeatedly fetches all partitions from the client's home node in one session.
 pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     let (mut session, mut epoch) = (0, 0);
     let mut states = initial_states(&partitions);
     while !client.is_closing() {
         for state in &mut states {
-            // The session moves on as a consumer does, and jumps to the proved end now and then.
+            // The position advances like a consumer's, and sometimes jumps to the confirmed end offset.
             if client.random.chance(500) {
                 state.position = client.workload.observations.confirmed_end(&state.partition);
             }

@@ -1,5 +1,6 @@
-//! Transactional producers. The epoch of some rises with every transaction (KIP-890), others keep theirs. Some share
-//! their transactional id with a second producer, and some leave a transaction open, as if they had crashed.
+//! Transactional producers. Some use transaction protocol version 2, which bumps the epoch with every
+//! transaction (KIP-890), and the others keep their epoch. Some share their transactional ID with a second
+//! producer, and some abandon an open transaction as if they had crashed.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -19,35 +20,35 @@ use super::{Client, TopicPartition};
 const FIND_VERSION: i16 = 4;
 const INIT_VERSION: i16 = 4;
 const ADD_VERSION: i16 = 3;
-/// The last version of EndTxn that keeps the epoch, and the first that raises it.
+/// An EndTxn version that keeps the producer epoch, and the first version that bumps it.
 const END_VERSIONS: (i16, i16) = (3, 5);
-/// Time after which the coordinator aborts, in milliseconds: short, so that transactions left open end within a
+/// The transaction timeout, in milliseconds. It is short, so that abandoned transactions are aborted within a
 /// schedule.
 const TRANSACTION_TIMEOUT_MS: i32 = 4_000;
-/// Attempts of one request before a producer gives its transaction up.
+/// Number of attempts at one request before a producer gives up its transaction.
 pub(super) const ATTEMPTS_MAX: u64 = 8;
-/// Longest pause of a producer that was fenced before it begins again, in microseconds.
+/// Maximum pause before a fenced or failed producer initializes again, in microseconds.
 const FENCED_PAUSE_US: u64 = 4_000_000;
 
-/// A producer id, its epoch, and the sequences of its next batches.
+/// A producer ID, its epoch, and the next sequence number for each partition.
 pub(super) struct ProducerIdentity {
     pub(super) id: i64,
     pub(super) epoch: i16,
     sequences: BTreeMap<Text, i32>,
 }
 
-/// How a step of a transaction came out.
+/// The outcome of one step of a transaction.
 pub(super) enum StepOutcome {
     Done,
-    /// The transaction cannot go on.
+    /// The transaction cannot continue.
     Failed,
 }
 
-/// A producer that works in transactions until the run closes.
+/// A producer that runs transactions until the workload closes.
 pub(super) struct TransactionalProducer {
     pub(super) client: Client,
     pub(super) transactional_id: Rc<str>,
-    /// Its ends raise its epoch, and the broker adds what it writes to its transactions (KIP-890).
+    /// Whether EndTxn bumps the epoch and the broker adds partitions to the transaction implicitly (KIP-890).
     pub(super) uses_transaction_v2: bool,
     partitions: Rc<[TopicPartition]>,
     coordinator: Option<NodeId>,
@@ -55,7 +56,7 @@ pub(super) struct TransactionalProducer {
     values: ValueGenerator,
 }
 
-/// Works in transactions under one transactional id.
+/// Runs transactions with one transactional ID until the workload closes.
 pub(super) async fn run_transactions(
     client: Client,
     transactional_id: Rc<str>,
@@ -95,7 +96,8 @@ impl TransactionalProducer {
         }
     }
 
-    /// The coordinator. A node is asked unless it is known.
+    /// Returns the cached coordinator, or else sends FindCoordinator to a random node. Falls back to that
+    /// node if the request fails.
     pub(super) async fn coordinator(&mut self) -> NodeId {
         if let Some(node) = self.coordinator {
             return node;
@@ -114,7 +116,7 @@ impl TransactionalProducer {
         self.coordinator.unwrap_or(queried)
     }
 
-    /// Forgets the coordinator if an error code says that it is another node, or that none can be reached.
+    /// Clears the cached coordinator if `code` shows that it has moved or is unavailable.
     pub(super) fn handle_error(&mut self, code: ErrorCode) {
         if matches!(
             code,
@@ -127,7 +129,7 @@ impl TransactionalProducer {
         }
     }
 
-    /// Begins as a new producer; one attempt.
+    /// Sends one InitProducerId request. Returns `None` if it fails.
     pub(super) async fn init(&mut self) -> Option<ProducerIdentity> {
         let node = self.coordinator().await;
         let request = InitProducerIdRequest {
@@ -156,7 +158,7 @@ impl TransactionalProducer {
         error_code.is_none().then_some(identity)
     }
 
-    /// A transaction begins, under a name for the history.
+    /// Records the start of a transaction, and returns its name in the history.
     pub(super) fn begin(&mut self) -> Text {
         self.transactions += 1;
         let name = Text::from(format!("{}/{}", self.client.name, self.transactions));
@@ -168,7 +170,8 @@ impl TransactionalProducer {
         name
     }
 
-    /// One transaction from its beginning to its end. False if the producer must begin anew.
+    /// Runs one transaction, which is randomly committed, aborted or abandoned. Returns false if the producer
+    /// must be initialized again.
     async fn run_transaction(&mut self, identity: &mut ProducerIdentity) -> bool {
         let name = self.begin();
         let mut all_written = true;
@@ -281,8 +284,8 @@ impl TransactionalProducer {
         StepOutcome::Failed
     }
 
-    /// Ends a transaction, and repeats that until there is an answer that says how it came out. False if there is none
-    /// that lets the producer go on.
+    /// Commits or aborts a transaction, with up to [`ATTEMPTS_MAX`] attempts. Returns false if none succeeds,
+    /// in which case the producer must be initialized again.
     pub(super) async fn end(&mut self, identity: &mut ProducerIdentity, name: &Text, commit: bool) -> bool {
         let request = EndTxnRequest {
             transactional_id: self.transactional_id.to_string(),
@@ -315,7 +318,8 @@ impl TransactionalProducer {
                 return true;
             }
             if is_non_retriable(error_code) {
-                // Another producer came, or the coordinator aborted what took too long.
+                // Another producer has fenced this one, or the coordinator aborted the transaction after its
+                // timeout.
                 self.client.workload.observations.record_path("ends_fenced");
                 return false;
             }
@@ -326,8 +330,9 @@ impl TransactionalProducer {
     }
 }
 
-/// What an error code says about the end of a transaction. A coordinator that is replaced while the markers are under
-/// way answers with an error, and its successor writes them.
+/// Returns the history status of an EndTxn request that ended with `code`. Retriable errors leave the outcome
+/// unknown: a coordinator that is replaced while it writes the markers returns an error, and its successor
+/// completes the transaction.
 fn end_txn_status(code: ErrorCode) -> Status {
     match code {
         ErrorCode::NONE => Status::Ok,
@@ -336,7 +341,7 @@ fn end_txn_status(code: ErrorCode) -> Status {
     }
 }
 
-/// Whether asking again cannot help.
+/// Whether a retry cannot succeed after this error.
 pub(super) fn is_non_retriable(code: ErrorCode) -> bool {
     matches!(
         code,

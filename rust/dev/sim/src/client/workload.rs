@@ -1,4 +1,5 @@
-//! All clients of a run: who they are follows from the plan, and nobody begins anything new once it closes.
+//! The set of all clients of a run. The plan determines which clients exist. Once the workload closes,
+//! clients finish their current operation and start no new one.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::future::Future;
@@ -18,25 +19,26 @@ use crate::environment::Environment;
 use crate::plan::WorkloadPlan;
 use crate::random::Random;
 
-/// What all clients of a run share.
+/// The state that all clients of a run share.
 pub(crate) struct Workload {
     pub(super) env: Rc<Environment>,
     pub(super) plan: WorkloadPlan,
-    /// What they saw.
     pub(crate) observations: Observations,
-    /// The nodes that clients begin with.
+    /// The nodes that clients know at the start.
     bootstrap_nodes: Vec<NodeId>,
-    /// These, and whom they have heard of since.
+    /// The bootstrap nodes, plus the nodes learned from Metadata responses.
     known_nodes: RefCell<Vec<NodeId>>,
     closing: Cell<bool>,
-    /// Clients that have not ended.
+    /// Number of clients that are still running.
     active_clients: Cell<usize>,
-    /// How often the state of the cluster was put back: clients of each time have names of their own.
+    /// Number of times that the cluster was restored from a snapshot. It is part of client names, which keeps
+    /// them unique.
     restore_count: Cell<u64>,
 }
 
 impl Workload {
-    /// Nobody yet. `slowest_clock_per_mille` is how fast the slowest clock of a node runs.
+    /// Creates a workload without clients. `slowest_clock_per_mille` is the rate of the slowest node clock,
+    /// where 1,000 is simulated time.
     pub(crate) fn new(
         env: &Rc<Environment>,
         bootstrap_nodes: Vec<NodeId>,
@@ -176,7 +178,7 @@ impl Workload {
         }));
     }
 
-    /// No client begins anything new from now on.
+    /// Signals all clients to finish their current operation and stop.
     pub(crate) fn close(&self) {
         self.closing.set(true);
     }
@@ -185,22 +187,20 @@ impl Workload {
         self.closing.get()
     }
 
-    /// Clients that have not ended.
+    /// Returns the number of clients that are still running.
     pub(crate) fn active_clients(&self) -> usize {
         self.active_clients.get()
     }
 
-    /// How many nodes clients begin with.
     pub(super) fn bootstrap_node_count(&self) -> usize {
         self.bootstrap_nodes.len()
     }
 
-    /// The nodes that clients know.
     pub(super) fn known_nodes(&self) -> Ref<'_, Vec<NodeId>> {
         self.known_nodes.borrow()
     }
 
-    /// Nodes that a metadata answer names are among those asked from now on.
+    /// Adds the brokers of a Metadata response to the nodes that clients send requests to.
     pub(super) fn add_known_nodes(&self, nodes: impl Iterator<Item = NodeId>) {
         let mut known = self.known_nodes.borrow_mut();
         for node in nodes {
@@ -210,7 +210,8 @@ impl Workload {
         }
     }
 
-    /// What came later has not happened, and all clients are gone. Returns the history up to now, which is complete.
+    /// Stops all clients and rewinds their observations to a checkpoint. Returns the full history from before
+    /// the rewind.
     pub(crate) fn rewind_to(&self, checkpoint: &HistoryCheckpoint) -> History {
         self.env.stop_clients();
         self.active_clients.set(0);

@@ -1,4 +1,5 @@
-//! `meta`: one seed decides everything.
+//! The `meta` command, which checks that the simulation is deterministic: the same seed must produce the same
+//! trace.
 
 use chronik_sim::{OutputMode, Plan, run};
 
@@ -7,13 +8,13 @@ use super::silence_panics;
 /// Run schedules twice each and compare their traces.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Meta {
-    /// How many seeds.
+    /// Number of seeds.
     #[arg(long, default_value_t = 100)]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Length of the phase with faults, in simulated seconds.
+    /// Duration of the fault phase, in simulated seconds.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
 }

@@ -1,4 +1,4 @@
-//! The commands, and how they print.
+//! The subcommands of the simulator and their output.
 #![allow(clippy::print_stdout, reason = "printing is what commands are for")]
 
 mod meta;
@@ -14,12 +14,13 @@ pub(crate) use mutants::Mutants;
 pub(crate) use replay::Replay;
 pub(crate) use run::Run;
 
-/// Schedules at a time, if nobody says: one per core.
+/// Returns the number of CPU cores, which is the default number of parallel schedules.
 fn available_cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-/// A panic is reported as a finding; what the hook prints would come in between.
+/// Disables the panic hook. A panic is reported as a finding, and the hook's output would interleave with the
+/// report.
 fn silence_panics() {
     std::panic::set_hook(Box::new(|_| ()));
 }

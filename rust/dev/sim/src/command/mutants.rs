@@ -1,4 +1,5 @@
-//! `mutants`: every planted bug is found, and the broker without one is not accused.
+//! The `mutants` command. It checks that schedules detect every mutant (injected bug), and that they report
+//! nothing for the unmodified broker.
 
 use std::time::Instant;
 
@@ -8,27 +9,27 @@ use chronik_sim::Campaign;
 use super::report::{print_findings, print_totals};
 use super::{available_cores, silence_panics};
 
-/// Plant every bug of the list.
+/// Check that schedules detect each mutant (injected bug).
 #[derive(Debug, clap::Args)]
 pub(crate) struct Mutants {
-    /// Schedules per bug at most.
+    /// Maximum number of schedules per mutant.
     #[arg(long, default_value_t = 200)]
     seeds: u64,
-    /// Schedules without a bug.
+    /// Number of schedules to run without a mutant.
     #[arg(long, default_value_t = 500)]
     clean: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Length of the phase with faults, in simulated seconds.
+    /// Duration of the fault phase, in simulated seconds.
     #[arg(long, default_value_t = 20)]
     seconds: u64,
-    /// Only the bugs whose name contains this.
+    /// Run only the mutants whose name contains this text.
     #[arg(long)]
     only: Option<String>,
 }
 
-/// The bug of that name.
+/// Returns the mutant with the given name, or an error that lists the valid names.
 pub(super) fn parse_mutant(name: Option<&str>) -> Result<Option<Mutant>, String> {
     name.map(|name| {
         Mutant::by_name(name).ok_or_else(|| {

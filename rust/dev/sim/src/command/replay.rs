@@ -1,4 +1,4 @@
-//! `replay`: the story of one schedule.
+//! The `replay` command, which runs one schedule and prints its events.
 
 use std::path::PathBuf;
 
@@ -6,31 +6,31 @@ use chronik_sim::{OutputMode, Plan, run};
 
 use super::report::{read_plan, save_history, save_timeline};
 
-/// Run one schedule and tell what happens.
+/// Run one schedule and print its events.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Replay {
-    /// The seed.
+    /// The seed of the schedule.
     #[arg(long, required_unless_present = "plan")]
     seed: Option<u64>,
-    /// A kept schedule instead of a seed.
+    /// Run a saved plan file instead of a seed.
     #[arg(long, conflicts_with = "seed")]
     plan: Option<PathBuf>,
-    /// Length of the phase with faults, in simulated seconds.
+    /// Duration of the fault phase, in simulated seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Tell every operation of every client.
+    /// Also print every client operation.
     #[arg(long)]
     operations: bool,
-    /// Print the plan itself first.
+    /// Print the plan before running it.
     #[arg(long)]
     show_plan: bool,
-    /// Write what clients saw to this file, as JSON lines.
+    /// Write the client history to this file, as JSON lines.
     #[arg(long)]
     history: Option<PathBuf>,
-    /// Write what happened to this file, as a page of HTML.
+    /// Write the timeline to this file, as an HTML page.
     #[arg(long)]
     timeline: Option<PathBuf>,
-    /// Plant this bug.
+    /// Enable this mutant (injected bug).
     #[cfg(feature = "mutants")]
     #[arg(long)]
     mutant: Option<String>,

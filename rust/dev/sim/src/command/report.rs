@@ -1,11 +1,11 @@
-//! What commands print about outcomes and totals, and the files a failure leaves behind.
+//! Prints outcomes and totals, and writes the plan, history and timeline files of a failed schedule.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use chronik_sim::{Outcome, OutputMode, Plan, Totals, run};
 
-/// Findings shown of one schedule.
+/// Maximum number of findings printed per schedule.
 const FINDINGS_SHOWN: usize = 3;
 
 /// Prints the first findings of a schedule.
@@ -18,7 +18,7 @@ pub(super) fn print_findings(outcome: &Outcome) {
     }
 }
 
-/// Prints what a campaign did.
+/// Prints a one-line summary of a campaign.
 pub(super) fn print_totals(totals: &Totals) {
     let seconds = totals.elapsed.as_secs_f64();
     let simulated = totals.simulated_us as f64 / 1e6;
@@ -42,7 +42,8 @@ pub(super) fn print_faults(totals: &Totals) {
     }
 }
 
-/// Prints how often each rare path was taken. Returns whether each was, `min_count` times.
+/// Prints how often each rare path was taken. Returns whether every path was taken at least `min_count`
+/// times.
 pub(super) fn print_coverage(totals: &Totals, min_count: u64) -> bool {
     println!("rare paths:");
     for path in chronik_sim::RARE_PATHS.iter().chain(chronik_sim::OBSERVED_RARE_PATHS) {
@@ -56,7 +57,7 @@ pub(super) fn print_coverage(totals: &Totals, min_count: u64) -> bool {
     missing.is_empty()
 }
 
-/// Keeps a plan as a file that `replay --plan` reads.
+/// Saves a plan as a TOML file for `replay --plan`, and returns its path.
 pub(super) fn save_plan(plan: &Plan, folder: &Path, rule: &str) -> Result<PathBuf, String> {
     let path = folder.join(format!("{rule}-{}.toml", plan.seed));
     let text = toml::to_string(plan)
@@ -67,7 +68,7 @@ pub(super) fn save_plan(plan: &Plan, folder: &Path, rule: &str) -> Result<PathBu
     Ok(path)
 }
 
-/// Keeps a history as JSON lines.
+/// Saves a history as JSON lines.
 pub(super) fn save_history(outcome: &Outcome, path: &Path) -> Result<(), String> {
     let write = || -> std::io::Result<()> {
         let mut file = std::io::BufWriter::new(fs::File::create(path)?);
@@ -77,7 +78,7 @@ pub(super) fn save_history(outcome: &Outcome, path: &Path) -> Result<(), String>
     write().map_err(|error| format!("cannot save the history as {}: {error}", path.display()))
 }
 
-/// Runs a plan once more, and keeps the page of its timeline.
+/// Runs a plan again with timeline recording, and saves the HTML page.
 pub(super) fn save_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
     let Some(page) = run(plan, OutputMode::Timeline).timeline else {
         println!("seed {}: no timeline, because the run panicked", plan.seed);
@@ -89,7 +90,7 @@ pub(super) fn save_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Reads a plan that was kept.
+/// Reads a saved plan.
 pub(super) fn read_plan(path: &Path) -> Result<Plan, String> {
     let text =
         fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;

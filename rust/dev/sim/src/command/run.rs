@@ -1,4 +1,4 @@
-//! `run`: many schedules, all of which must pass.
+//! The `run` command, which runs many schedules and fails if any of them has a finding.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,42 +12,42 @@ use super::report::{
 };
 use super::{available_cores, silence_panics};
 
-/// Schedules between two lines about progress.
+/// Number of schedules between two progress lines.
 const PROGRESS_EVERY: u64 = 100;
-/// Failures minimised at most.
+/// Maximum number of failed schedules that are minimised and saved.
 const MINIMISED_MAX: usize = 3;
 
 /// Run many schedules.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Run {
-    /// How many seeds.
+    /// Number of seeds.
     #[arg(long, default_value_t = 100)]
     seeds: u64,
     /// The first seed.
     #[arg(long, default_value_t = 1)]
     from: u64,
-    /// Begin no schedule after so many minutes.
+    /// Start no further schedule after this many minutes.
     #[arg(long)]
     minutes: Option<f64>,
-    /// Length of the phase with faults, in simulated seconds.
+    /// Duration of the fault phase, in simulated seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
-    /// Schedules at a time; one per core unless given.
+    /// Number of schedules to run in parallel; by default one per core.
     #[arg(long)]
     threads: Option<usize>,
-    /// Fail unless every rare path was taken so often.
+    /// Fail unless every rare path was taken at least this many times.
     #[arg(long)]
     coverage: Option<u64>,
-    /// Folder of kept schedules, which run first.
+    /// Directory of saved plans to run first.
     #[arg(long)]
     regressions: Option<PathBuf>,
-    /// Folder for the schedules that fail, minimised, and their histories.
+    /// Directory for the minimised plans, histories and timelines of failed schedules.
     #[arg(long, default_value = "target/sim")]
     keep: PathBuf,
-    /// Stop after so many failures.
+    /// Stop after this many failed schedules.
     #[arg(long, default_value_t = 5)]
     failures: usize,
-    /// Plant this bug.
+    /// Enable this mutant (injected bug).
     #[cfg(feature = "mutants")]
     #[arg(long)]
     mutant: Option<String>,
@@ -110,7 +110,7 @@ impl Run {
         Ok(())
     }
 
-    /// Schedules that failed once must not fail again.
+    /// Runs the saved plans of schedules that failed in the past. Returns whether all of them pass.
     fn run_regressions(&self) -> Result<bool, String> {
         let Some(folder) = &self.regressions else { return Ok(true) };
         let entries = std::fs::read_dir(folder)

@@ -1,9 +1,10 @@
-//! What will happen when. Events of one instant happen in the order in which they were entered.
+//! The event queue of the discrete-event simulation. Events with the same time are returned in the order in
+//! which they were scheduled, which keeps runs deterministic.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// Future events by simulated time, in microseconds.
+/// Future events, ordered by simulated time in microseconds.
 pub(crate) struct EventQueue<E> {
     entries: BinaryHeap<Entry<E>>,
     last_sequence: u64,
@@ -16,7 +17,7 @@ struct Entry<E> {
 }
 
 impl<E> Ord for Entry<E> {
-    /// The heap gives the greatest first, so the earliest is the greatest.
+    /// Reverses the order, because `BinaryHeap` is a max-heap and the earliest entry must come first.
     fn cmp(&self, other: &Self) -> Ordering {
         (other.at_us, other.sequence).cmp(&(self.at_us, self.sequence))
     }
@@ -43,13 +44,13 @@ impl<E> Default for EventQueue<E> {
 }
 
 impl<E> EventQueue<E> {
-    /// Enters an event.
+    /// Schedules an event for the simulated time `at_us`.
     pub(crate) fn schedule(&mut self, at_us: u64, event: E) {
         self.last_sequence += 1;
         self.entries.push(Entry { at_us, sequence: self.last_sequence, event });
     }
 
-    /// The next event and its time, if it happens no later than `until_us`.
+    /// Removes and returns the earliest event with its time, unless it is later than `until_us`.
     pub(crate) fn pop_due(&mut self, until_us: u64) -> Option<(u64, E)> {
         if self.entries.peek()?.at_us > until_us {
             return None;

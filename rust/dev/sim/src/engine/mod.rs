@@ -1,4 +1,5 @@
-//! What runs a simulation and knows nothing of brokers: time, the agenda of what happens when, tasks, the trace.
+//! The parts of the simulator that do not depend on the broker: the event queue, the task executor and the
+//! trace.
 
 mod event_queue;
 mod tasks;

@@ -1,6 +1,7 @@
-//! Futures of nodes and clients, polled one after the other, of those that are ready the oldest first.
+//! A deterministic single-threaded executor for the futures of nodes and clients.
 //!
-//! Not in the order in which they were woken: channels wake those who wait in an order that is partly random.
+//! Ready tasks are polled in the order in which they were spawned. The order in which they were woken cannot
+//! be used, because channels wake their waiters in a partly random order.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -12,12 +13,10 @@ use std::task::{Context, Poll, Wake, Waker};
 use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 
-/// Whose future it is: a node's futures stop with the node.
+/// The owner of a task. A node's tasks are frozen and dropped together with the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TaskOwner {
-    /// A node.
     Node(NodeId),
-    /// A client.
     Client,
 }
 
@@ -53,28 +52,28 @@ struct Task {
     waker: Waker,
 }
 
-/// All futures of a simulation. A slot is never used twice, so that a late waker finds nobody.
+/// All tasks of a simulation. Slots are never reused, so a stale waker cannot wake another task.
 #[derive(Default)]
 pub(crate) struct Tasks {
     slots: Vec<Option<Task>>,
     ready: Arc<ReadyTasks>,
-    /// Woken while their node was frozen.
+    /// Tasks that were woken while their node was frozen.
     deferred: Vec<(NodeId, usize)>,
     spawned: RefCell<Vec<(TaskOwner, TaskFuture)>>,
 }
 
 impl Tasks {
-    /// Takes a future over. It is polled for the first time in the order of spawning.
+    /// Adds a task. New tasks are first polled in the order in which they were spawned.
     pub(crate) fn spawn(&self, owner: TaskOwner, future: TaskFuture) {
         self.spawned.borrow_mut().push((owner, future));
     }
 
-    /// Polls whoever is ready until nobody is. `is_frozen` says which nodes stand still.
+    /// Polls ready tasks until none is left. Tasks of nodes for which `is_frozen` returns true are deferred.
     pub(crate) fn run(this: &RefCell<Tasks>, is_frozen: impl Fn(NodeId) -> bool) {
         loop {
             this.borrow_mut().register_spawned();
             let Some((id, mut task)) = this.borrow_mut().take_ready(&is_frozen) else { return };
-            // The table is free while the future runs, so that it may spawn.
+            // `this` is not borrowed during the poll, so that the future can spawn tasks.
             let poll = task.future.as_mut().poll(&mut Context::from_waker(&task.waker));
             if poll == Poll::Pending
                 && let Some(slot) = this.borrow_mut().slots.get_mut(id)
@@ -107,7 +106,7 @@ impl Tasks {
         None
     }
 
-    /// The node goes on: what was woken meanwhile is ready now.
+    /// Makes the tasks ready that were woken while `node` was frozen.
     pub(crate) fn thaw(&mut self, node: NodeId) {
         let (resumed, still_deferred) =
             std::mem::take(&mut self.deferred).into_iter().partition(|(owner, _)| *owner == node);
@@ -116,13 +115,13 @@ impl Tasks {
         resumed.into_iter().for_each(|(_, id)| self.ready.push(id));
     }
 
-    /// Takes a node's futures out. The caller drops them, which may wake others.
+    /// Removes and returns a node's futures. The caller must drop them, which may wake other tasks.
     pub(crate) fn remove_node_tasks(&mut self, node: NodeId) -> Vec<Box<dyn std::any::Any>> {
         self.deferred.retain(|(owner, _)| *owner != node);
         self.remove_all(TaskOwner::Node(node))
     }
 
-    /// Takes the futures of an owner out. The caller drops them, which may wake others.
+    /// Removes and returns the futures of `owner`. The caller must drop them, which may wake other tasks.
     pub(crate) fn remove_all(&mut self, owner: TaskOwner) -> Vec<Box<dyn std::any::Any>> {
         self.register_spawned();
         let mut removed: Vec<Box<dyn std::any::Any>> = Vec::new();

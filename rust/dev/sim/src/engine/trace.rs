@@ -1,10 +1,11 @@
-//! A fingerprint of everything that happened, and, on demand, the story of it for a person.
+//! The trace of a run: a running hash of all events, which is used to check determinism, and optional
+//! human-readable output.
 
 use chronik_splitmix::mix;
 
 use crate::schedule::OutputMode;
 
-/// Folds every event into one number: two runs that did the same have the same one.
+/// Folds every event into one hash. Two identical runs have the same hash.
 #[derive(Debug)]
 pub(crate) struct Trace {
     hash: u64,
@@ -13,18 +14,18 @@ pub(crate) struct Trace {
 }
 
 impl Trace {
-    /// An empty trace; the story goes to standard output.
+    /// Creates an empty trace. `output_mode` selects what is printed to standard output.
     pub(crate) fn new(output_mode: OutputMode) -> Trace {
         Trace { hash: 0, event_count: 0, output_mode }
     }
 
-    /// Something happened: when, and what it was.
+    /// Adds an event to the hash. `words` identify its kind and content.
     pub(crate) fn record(&mut self, now_us: u64, words: &[u64]) {
         self.event_count += 1;
         self.hash = words.iter().fold(mix(self.hash ^ now_us), |hash, word| mix(hash.rotate_left(5) ^ word));
     }
 
-    /// Bytes as one word of [`record`](Trace::record).
+    /// Hashes bytes into one word for [`record`](Trace::record).
     pub(crate) fn digest(bytes: &[u8]) -> u64 {
         let mut chunks = bytes.chunks_exact(8);
         let mut hash = bytes.len() as u64;
@@ -37,7 +38,7 @@ impl Trace {
         })
     }
 
-    /// A line of the story.
+    /// Prints a line with the simulated time, if the output mode includes events.
     #[allow(clippy::print_stdout, reason = "these lines are the output of `replay`")]
     pub(crate) fn print_event(&self, now_us: u64, line: impl FnOnce() -> String) {
         if matches!(self.output_mode, OutputMode::Events | OutputMode::EventsAndOperations) {
@@ -45,19 +46,18 @@ impl Trace {
         }
     }
 
-    /// A line about an operation of a client.
+    /// Prints a line about a client operation, if the output mode includes operations.
     pub(crate) fn print_operation(&self, now_us: u64, line: impl FnOnce() -> String) {
         if self.output_mode == OutputMode::EventsAndOperations {
             self.print_event(now_us, line);
         }
     }
 
-    /// The fingerprint.
     pub(crate) fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// How many events it covers.
+    /// Returns the number of events in the hash.
     pub(crate) fn event_count(&self) -> u64 {
         self.event_count
     }

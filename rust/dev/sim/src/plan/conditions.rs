@@ -1,15 +1,16 @@
-//! Conditions that last a while and that nodes must get over by themselves: descriptors run out, a node falls silent,
-//! logs have many closed segments, memory is short.
+//! Generates adverse conditions that nodes must handle without an operator: a shortage of file descriptors, a
+//! blackholed node, bad index files, logs with many closed segments, and little memory.
 //!
-//! Each has a generator of its own, so that schedules of known seeds keep their other faults.
+//! Each condition has its own random generator, so that changing one does not change the other faults of a
+//! known seed.
 
 use super::{ClusterPlan, Fault, FaultKind, Target, Unsynced, WorkloadPlan};
 use crate::random::Random;
 
-/// Time before the first of them, in milliseconds.
+/// Minimum time before the first occurrence of a condition and between two occurrences, in milliseconds.
 const MIN_GAP_MS: u64 = 500;
 
-/// In some schedules logs have hundreds of closed segments, of which nothing is dropped.
+/// In some plans, uses tiny segments and disables deletion, so that logs have hundreds of closed segments.
 pub(super) fn maybe_use_tiny_segments(
     cluster: &mut ClusterPlan,
     workload: &mut WorkloadPlan,
@@ -25,7 +26,7 @@ pub(super) fn maybe_use_tiny_segments(
     workload.batch_records = random.between(1, 12);
 }
 
-/// In some schedules memory holds a few recent entries, or none. In some, a snapshot takes many chunks.
+/// In some plans, keeps few or no recent entries in memory. In some, sends snapshots in many small chunks.
 pub(super) fn maybe_limit_memory(cluster: &mut ClusterPlan, random: &mut Random) {
     cluster.tail_bytes = random.chance(200).then(|| random.below(2_000));
     cluster.snapshot_chunk_bytes = random.chance(500).then(|| random.between(64, 512));
@@ -46,7 +47,8 @@ pub(super) fn with_conditions(
     faults
 }
 
-/// Times at which a condition begins, if the schedule has it at all.
+/// Draws the start times of a condition, about `mean_ms` apart. A plan has the condition with probability
+/// `per_mille`; otherwise the list is empty.
 pub(super) fn draw_start_times(
     random: &mut Random,
     per_mille: u64,
@@ -68,7 +70,8 @@ pub(super) fn draw_node_target(random: &mut Random, cluster: &ClusterPlan) -> Ta
     Target::Node(random.between(1, cluster.nodes as u64) as i32)
 }
 
-/// In some of them the process is killed meanwhile, and has to open its logs with what descriptors there are.
+/// Draws shortages of file descriptors. During some, the process is restarted and must open its logs under
+/// the limit.
 fn draw_descriptor_shortages(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
     for at_ms in draw_start_times(random, 200, 8_000, duration_ms) {
@@ -83,7 +86,8 @@ fn draw_descriptor_shortages(random: &mut Random, cluster: &ClusterPlan, duratio
     faults
 }
 
-/// In some of them the node comes back as another process, and hears what was meant for the one before.
+/// Draws blackholes. During some, the node is restarted, so the new process may receive messages sent to the
+/// old one.
 fn draw_blackholes(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
     for at_ms in draw_start_times(random, 200, 8_000, duration_ms) {

@@ -1,5 +1,5 @@
-//! From a seed to a plan. Every schedule has a few kinds of faults, not all: a cluster that suffers everything at once
-//! seldom gets far enough to be wrong.
+//! Generates a plan from a seed. Each plan uses only a random subset of the fault kinds, because a cluster
+//! that suffers all of them at once rarely makes enough progress to expose a bug.
 
 use super::{
     ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan, SyncPlan, Target,
@@ -7,7 +7,7 @@ use super::{
 };
 use crate::random::Random;
 
-/// Time before the first fault, in milliseconds: clients have begun.
+/// Time before the first fault, in milliseconds. It lets the clients get started.
 const WARM_UP_MS: u64 = 200;
 
 pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
@@ -55,7 +55,8 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         segment_bytes,
         min_insync: draw_min_insync(random, nodes),
         retention_bytes: if small_segments && random.chance(500) { random.between(2_000, 40_000) } else { 0 },
-        // Drawn later, in `maybe_enable_record_deletion`: one draw more here would change the schedule of every seed.
+        // Drawn later, in `maybe_enable_record_deletion`: an additional draw here would change the plan of
+        // every seed.
         retention_ms: 0,
         tail_bytes: None,
         snapshot_chunk_bytes: None,
@@ -116,11 +117,11 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
         newer_copiers: false,
         users: false,
     };
-    // What an aborted transaction wrote goes from a compacted log, which the checker would call lost.
+    // Compaction removes the records of aborted transactions, which the checker would report as lost.
     if cluster.compacted { WorkloadPlan { transactional_writers: 0, ..plan } } else { plan }
 }
 
-/// In some schedules records are deleted because they are old, or on request.
+/// In some plans, enables time-based retention. In some, enables DeleteRecords requests.
 fn maybe_enable_record_deletion(cluster: &mut ClusterPlan, workload: &mut WorkloadPlan, random: &mut Random) {
     if random.chance(80) && !cluster.compacted {
         cluster.retention_ms = random.between(2_000, 40_000);
@@ -135,7 +136,7 @@ fn with_groups(plan: WorkloadPlan, random: &mut Random, cluster: &ClusterPlan) -
     WorkloadPlan {
         members: draw_count(random, 400),
         newer_members: draw_count(random, 400),
-        // What an aborted transaction wrote goes from a compacted log, which the checker would call lost.
+        // Compaction removes the records of aborted transactions, which the checker would report as lost.
         copiers: if cluster.compacted { 0 } else { draw_count(random, 300) },
         newer_copiers: random.chance(500),
         ..plan
@@ -144,7 +145,7 @@ fn with_groups(plan: WorkloadPlan, random: &mut Random, cluster: &ClusterPlan) -
 
 type DrawFault = fn(&mut Random, &ClusterPlan) -> Option<FaultKind>;
 
-/// The kinds a schedule may have, each with its mean distance in milliseconds.
+/// The fault kinds that a plan may use, each with the mean interval between its occurrences, in milliseconds.
 const KINDS: &[(DrawFault, u64)] = &[
     (draw_crash, 6_000),
     (draw_power_cut, 18_000),
@@ -170,7 +171,7 @@ fn draw_faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> 
         if !random.chance(400) {
             continue;
         }
-        // In some schedules a fault comes again before the last one has ended.
+        // Scale the interval, so that in some plans a fault starts before the previous one has ended.
         let mean_ms = mean_ms * random.between(25, 150) / 100;
         let mut at_ms = WARM_UP_MS + random.below(mean_ms);
         while at_ms < duration_ms {
@@ -186,7 +187,8 @@ fn draw_faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> 
     faults
 }
 
-/// Nodes come and go, and partitions move to and fro between them.
+/// Adds node additions, node removals and reassignments to some plans, and a cluster snapshot and restore to
+/// some others. Also decides which wiped disks are readmitted.
 fn with_membership_changes(
     mut faults: Vec<Fault>,
     random: &mut Random,
@@ -212,7 +214,7 @@ fn with_membership_changes(
             };
         }
     }
-    // Only the nodes that were there when it was taken can have their state back.
+    // A cluster snapshot can be restored only if the set of nodes is unchanged.
     let has_fixed_nodes = !faults.iter().any(|fault| fault.kind == FaultKind::AddNode);
     if has_fixed_nodes && random.chance(150) {
         let at_ms = WARM_UP_MS + random.below(duration_ms / 2);
@@ -223,7 +225,8 @@ fn with_membership_changes(
     faults
 }
 
-/// In some schedules nodes go down again as soon as they are up: this shows promises that were not synced.
+/// In some plans, adds frequent crashes with quick restarts. They expose votes and acknowledgements that were
+/// sent before they were synced.
 fn draw_crash_loop(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
     if random.chance(150) {
@@ -262,7 +265,7 @@ fn draw_mostly_short_ms(random: &mut Random, min_ms: u64, short_ms: u64, long_ms
     random.between(min_ms, max_ms)
 }
 
-/// Most faults hit a leader, where they do most harm.
+/// Draws the target of a fault. Most faults target a leader, where they do the most harm.
 fn draw_target(random: &mut Random, cluster: &ClusterPlan) -> Target {
     if random.chance(600) {
         Target::LeaderOf(random.below(4) as usize)
@@ -285,7 +288,7 @@ fn draw_unsynced(random: &mut Random, cluster: &ClusterPlan) -> Unsynced {
 fn draw_crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let notify_peers = random.chance(400);
     let unsynced = draw_unsynced(random, cluster);
-    // A process that dies loses nothing; only the power can go in the middle of a write.
+    // A process crash loses no writes. Only a power failure can interrupt a write.
     let after_changes = (unsynced != Unsynced::Keep && random.chance(400)).then(|| random.below(25));
     Some(FaultKind::Crash {
         target: draw_target(random, cluster),

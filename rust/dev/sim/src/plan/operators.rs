@@ -1,14 +1,16 @@
-//! What operators do to a cluster: they delete files, restore disks, remove the wrong node, fill a disk and upgrade.
+//! Generates operator actions: deleting files, restoring a disk, removing the wrong node, filling a disk and
+//! upgrading.
 //!
-//! Each action has a generator of its own, so that the schedules of known seeds keep their other faults.
+//! Each action has its own random generator, so that changing one does not change the other faults of a known
+//! seed.
 
 use super::conditions::{draw_node_target, draw_start_times};
 use super::{ClusterPlan, CutShape, Fault, FaultKind, Target, Unsynced};
 use crate::random::Random;
 
-/// Time without other faults before an action whose outcome is checked, in milliseconds.
+/// Time without other faults before and after an action whose outcome is checked, in milliseconds.
 const RECOVERY_MS: u64 = 3_000;
-/// Length of such an action, in milliseconds. It covers several elections at the slowest tick and clock.
+/// Duration of a checked action, in milliseconds. It covers several elections at the slowest tick and clock.
 const CHECKED_ACTION_MS: u64 = 8_000;
 /// Time for which a node is down before it starts on a restored disk, in milliseconds.
 const RESTORE_MS: u64 = 4_000;
@@ -28,8 +30,8 @@ pub(super) fn with_operator_actions(
     faults
 }
 
-/// The cluster starts on the previous release. Its nodes are upgraded and some are rolled back, while an operator
-/// tries to raise the level.
+/// In some plans, starts the cluster on the previous release. Its nodes are then upgraded, and some are
+/// rolled back and upgraded again, while an operator tries to raise the level.
 fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     cluster.previous_release = random.chance(200);
     if !cluster.previous_release {
@@ -83,7 +85,7 @@ fn add_checked_action(faults: &mut Vec<Fault>, random: &mut Random, cluster: &Cl
                 FaultKind::RestoreDisk { node: first, running: random.chance(400), down_ms: RESTORE_MS };
             vec![Fault { at_ms, for_ms: random.between(100, for_ms - RESTORE_MS), kind }]
         }
-        // It ends the schedule, because the guarantees do not hold afterwards.
+        // This action comes at the end of the fault phase, because the guarantees do not hold afterwards.
         _ if cluster.nodes == 3 => {
             return replace_overlapping_faults(
                 faults,

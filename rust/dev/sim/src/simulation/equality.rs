@@ -1,4 +1,4 @@
-//! Whether the replicas of healthy nodes are equal, as they must be in the end.
+//! Compares the replicas of each partition. After recovery, the replicas on healthy nodes must be identical.
 
 use chronik_log::Index;
 use chronik_replica::Replica;
@@ -7,14 +7,15 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use super::report::{describe_node_metadata, describe_replicas};
 use super::servers::Servers;
 
-/// Bytes of entries compared at a time.
+/// Number of bytes of entries that are read and compared at a time.
 const COMPARE_BYTES: u64 = 1 << 20;
 
-/// Why the replicas of healthy nodes are not equal yet; `None` when they are, byte for byte.
+/// Describes a difference between the replicas on healthy nodes. Returns `None` if they are identical, byte
+/// for byte.
 pub(super) fn replica_difference(servers: &Servers) -> Option<String> {
     let mut keys = servers.partitions();
     keys.push(PartitionKey::META);
-    // Asked after every event: long logs are compared only when all of them end alike.
+    // This runs after every event, so compare the entries only once all log positions match.
     let ends = keys.iter().find_map(|key| log_position_difference(servers, *key));
     ends.or_else(|| {
         keys.iter().find_map(|key| {
@@ -27,7 +28,8 @@ pub(super) fn replica_difference(servers: &Servers) -> Option<String> {
     })
 }
 
-/// Two running replicas that have applied different entries at one index, whatever has happened to their disks.
+/// Describes two running replicas that have applied different entries at the same index, if there are any.
+/// Replicas on corrupt or restored disks are included.
 pub(super) fn divergence(servers: &Servers) -> Option<String> {
     servers.partitions().into_iter().chain([PartitionKey::META]).find_map(|key| {
         let serving: Vec<NodeId> =
@@ -57,6 +59,7 @@ fn log_position_difference(servers: &Servers, key: PartitionKey) -> Option<Strin
     ))
 }
 
+/// Returns a replica's applied index, last index and log start offset, or the reason why it is not running.
 fn log_position(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Index, Index, i64), String> {
     let node = servers.node(id);
     let host = node.map(|node| node.host.borrow());
@@ -68,7 +71,8 @@ fn log_position(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Ind
     Ok((replica.applied(), replica.log().last_index(), replica.log().log_start().0))
 }
 
-/// Compares the entries that two replicas have in common, each up to its `last` one.
+/// Compares the entries that two replicas both have, up to the index that `last` returns for each. Describes
+/// the first difference.
 fn compare_entries(
     servers: &Servers,
     key: PartitionKey,

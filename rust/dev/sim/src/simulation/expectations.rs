@@ -1,4 +1,4 @@
-//! What must hold while an operator's action is the only fault in the cluster.
+//! Conditions that must hold while an operator's action is the only fault in the cluster.
 
 use std::collections::BTreeSet;
 
@@ -9,12 +9,12 @@ use super::servers::Servers;
 /// Time between two checks of an expectation, in microseconds.
 pub(super) const CHECK_INTERVAL_US: u64 = 50_000;
 
-/// Fewest voters of a group that can continue without one of them.
+/// Minimum number of voters with which a group tolerates the loss of one.
 const VOTERS_MIN: usize = 3;
 
 /// An expectation that is checked repeatedly until its fault ends.
 pub(super) enum Expectation {
-    /// A node with a full disk gives up the partitions that it led.
+    /// A node with a full disk transfers the leadership of the partitions that it led.
     TransfersLeadership { full: NodeId, still_led: BTreeSet<PartitionKey> },
     /// No group is left without a live majority while this node is down.
     KeepsMajority { down: NodeId },
@@ -32,13 +32,14 @@ impl Expectation {
         Expectation::TransfersLeadership { full, still_led: led.filter(is_user_topic).collect() }
     }
 
-    /// Whether the cluster is healthy enough for an expectation: all nodes run, and every group can lose a voter.
+    /// Whether the cluster is healthy enough to check an expectation: all nodes run on intact disks, and
+    /// every group can lose a voter.
     pub(super) fn is_cluster_healthy(servers: &Servers) -> bool {
         let is_redundant = voters_by_group(servers).all(|(_, voters)| voters.len() >= VOTERS_MIN);
         servers.down_nodes().is_empty() && !servers.is_any_disk_corrupt() && is_redundant
     }
 
-    /// Returns a violation that is evident now.
+    /// Performs the periodic check, and returns the violation, if any.
     pub(super) fn check(&mut self, servers: &Servers) -> Option<String> {
         match self {
             Expectation::TransfersLeadership { full, still_led } => {
@@ -55,14 +56,14 @@ impl Expectation {
         }
     }
 
-    /// Returns a violation that is evident when the fault ends.
+    /// Performs the final check when the fault ends, and returns the violation, if any.
     pub(super) fn check_at_end(&self) -> Option<String> {
         let Expectation::TransfersLeadership { full, still_led } = self else { return None };
         still_led.first().map(|key| format!("{key:?}: node {full} kept its leadership with a full disk"))
     }
 }
 
-/// The voters of every group, according to its leader.
+/// Returns the voters of every group that has a leader, according to that leader.
 fn voters_by_group(servers: &Servers) -> impl Iterator<Item = (PartitionKey, Vec<NodeId>)> {
     servers.partitions().into_iter().chain([PartitionKey::META]).filter_map(|key| {
         let host = servers.node(servers.leader(key)?)?.host.borrow();

@@ -1,4 +1,5 @@
-//! The faults of the plan: what each does when it begins and when it ends.
+//! Applies the faults of the plan when they begin, and reverts them when they end. A fault is identified by
+//! its index in the plan.
 
 mod blackholes;
 mod crashes;
@@ -22,54 +23,55 @@ use crate::plan::{CutShape, Fault, FaultKind};
 pub(super) use disks::restart_if_stopped;
 pub(super) use releases::are_connected;
 
-/// The faults under way.
+/// The state of the active faults.
 #[derive(Default)]
 pub(super) struct FaultState {
-    /// The nodes that each of them has hit.
+    /// The nodes that each active fault affects.
     victims: BTreeMap<usize, Vec<NodeId>>,
     /// How often each kind took effect.
     counts: BTreeMap<&'static str, u64>,
-    /// What is to be done with the state of the cluster.
+    /// The snapshot step that a `Rewind` fault has requested.
     pending_rewind: Option<RewindStep>,
     /// The copies of disks that faults will restore when they end.
     disk_copies: BTreeMap<usize, DiskImage>,
-    /// What must hold during the only active fault. Another fault ends it.
+    /// The expectation of the only active fault. It is dropped when another fault begins.
     expectation: Option<(usize, Expectation)>,
-    /// A disk was restored while other nodes could not make up for it, so acknowledged records may be lost.
+    /// Whether a disk was restored while the other nodes could not supply its lost data, so that acknowledged
+    /// records may be lost.
     guarantees_void: bool,
-    /// No fault begins any more.
+    /// Whether the fault phase is over.
     is_healed: bool,
 }
 
 impl FaultState {
-    /// Whether no fault begins any more.
+    /// Whether the fault phase is over, so that no further fault begins.
     pub(super) fn is_healed(&self) -> bool {
         self.is_healed
     }
 
-    /// Whether an operator has done something that the guarantees exclude.
+    /// Whether an operator has done something after which the guarantees no longer hold.
     pub(super) fn are_guarantees_void(&self) -> bool {
         self.guarantees_void
     }
 
-    /// How often each kind took effect.
+    /// Returns how often each kind of fault took effect.
     pub(super) fn counts(&self) -> &BTreeMap<&'static str, u64> {
         &self.counts
     }
 
-    /// Whether something is to be done with the state of the cluster.
+    /// Whether a fault has requested that a cluster snapshot be taken or restored.
     pub(super) fn has_pending_rewind(&self) -> bool {
         self.pending_rewind.is_some()
     }
 
-    /// What is to be done with it now, once.
+    /// Removes and returns the pending snapshot request.
     pub(super) fn take_rewind(&mut self) -> Option<RewindStep> {
         self.pending_rewind.take()
     }
 }
 
 impl Simulation {
-    /// A fault begins, unless there is nobody whom it could hit.
+    /// Begins a fault and schedules its end. A fault that cannot take effect is skipped.
     pub(super) fn begin_fault(&mut self, number: usize) {
         let Some(fault) = self.plan.faults.get(number).cloned() else { return };
         if self.faults.is_healed {
@@ -96,7 +98,7 @@ impl Simulation {
         self.faults.victims.insert(number, victims);
     }
 
-    /// False if the fault does nothing.
+    /// Applies a fault to its victims. Returns false if it has no effect.
     fn apply_fault(&mut self, number: usize, fault: &Fault, victims: &[NodeId]) -> bool {
         let Simulation { servers, links, changes, faults, env, random, coverage, .. } = self;
         let is_healthy = |servers: &_| {
@@ -208,7 +210,7 @@ impl Simulation {
         }
     }
 
-    /// A fault ends, if it took effect.
+    /// Ends a fault, unless it was skipped or has already ended.
     pub(super) fn end_fault(&mut self, number: usize) {
         let Some(fault) = self.plan.faults.get(number).cloned() else { return };
         let Some(victims) = self.faults.victims.remove(&number) else { return };
@@ -304,7 +306,8 @@ impl Simulation {
         }
     }
 
-    /// No fault begins from now on, and those under way end, but for nodes that cannot come back.
+    /// Ends the fault phase. It ends all active faults, upgrades every node to the current release, and tries
+    /// to start every node that is down.
     pub(crate) fn heal(&mut self) {
         self.faults.is_healed = true;
         for number in self.faults.victims.keys().copied().collect::<Vec<_>>() {

@@ -1,4 +1,5 @@
-//! Messages between nodes: from the moment one sends them until they reach the other, or do not.
+//! Carries messages between nodes. It schedules their delivery as the model in `network` decides, and holds
+//! back the messages on blackholed links.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,7 +12,7 @@ use crate::environment::{Environment, Event, Incarnation};
 use crate::network::{Link, Network};
 use crate::plan::Noise;
 
-/// Messages that a silent node's connections hold; what comes later is lost, as where queues are full.
+/// Maximum number of messages held back per blackhole. Further ones are dropped, as by a full queue.
 const HELD_MAX: usize = 5_000;
 
 /// The links between all nodes.
@@ -19,9 +20,9 @@ pub(super) struct Links {
     network: Network,
     env: Rc<Environment>,
     coverage: CoverageCounters,
-    /// What is held back by nodes that fell silent, by fault.
+    /// The deliveries that each blackhole holds back, by fault.
     held: BTreeMap<usize, Vec<Event>>,
-    /// When the state of the cluster was last put back: whatever is older arrives nowhere.
+    /// Time of the last restore of a cluster snapshot. Messages sent before it are dropped.
     restored_us: u64,
 }
 
@@ -36,7 +37,7 @@ impl Links {
         }
     }
 
-    /// A node sends a message to the present incarnation of another.
+    /// Sends a message to the incarnation `receiver` of another node.
     pub(super) fn send(&mut self, link: Link, receiver: Incarnation, message: &PeerMessage) {
         let sent_us = self.env.now_us();
         let arrivals = self.network.send(link, sent_us);
@@ -50,7 +51,7 @@ impl Links {
         }
     }
 
-    /// A message should arrive. Returns it if it does so now.
+    /// Returns the frame of a message that is due, or `None` if the message is lost or held back.
     pub(super) fn try_deliver(
         &mut self,
         link: Link,
@@ -69,36 +70,36 @@ impl Links {
         None
     }
 
-    /// The state of the cluster was put back: nothing that is under way arrives.
+    /// Drops all messages in flight, after a cluster snapshot was restored.
     pub(super) fn drop_in_flight(&mut self) {
         self.restored_us = self.env.now_us();
     }
 
-    /// A fault takes links away. False if there are none.
+    /// Cuts links until `fault` is healed. Returns false if `links` is empty.
     pub(super) fn cut(&mut self, fault: usize, links: Vec<Link>) -> bool {
         let any = !links.is_empty();
         self.network.cut(fault, links, self.env.now_us());
         any
     }
 
-    /// A fault keeps links silent. False if there are none.
+    /// Blackholes links until `fault` is healed. Returns false if `links` is empty.
     pub(super) fn blackhole(&mut self, fault: usize, links: Vec<Link>) -> bool {
         let any = !links.is_empty();
         self.network.blackhole(fault, links, self.env.now_us());
         any
     }
 
-    /// Since when a fault keeps a link silent, if it does.
+    /// Returns the time at which `fault` started to blackhole a link, if it does.
     pub(super) fn blackholed_since_us(&self, link: Link, fault: usize) -> Option<u64> {
         self.network.blackholed_since_us(link, fault)
     }
 
-    /// A fault makes links worse.
+    /// Adds noise to all links until `fault` is healed.
     pub(super) fn add_noise(&mut self, fault: usize, noise: Noise) {
         self.network.add_noise(fault, noise);
     }
 
-    /// A fault has ended: what it held back is on its way.
+    /// Ends a fault, and schedules the delivery of the messages that it held back.
     pub(super) fn heal(&mut self, fault: usize) {
         self.network.heal(fault);
         let now_us = self.env.now_us();
@@ -109,7 +110,7 @@ impl Links {
         }
     }
 
-    /// Everything works from now on.
+    /// Removes all network faults and the background noise.
     pub(super) fn heal_all(&mut self) {
         self.network.heal_all();
     }

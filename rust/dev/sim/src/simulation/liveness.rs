@@ -5,12 +5,12 @@ use chronik_wire::types::PartitionKey;
 use super::report::describe_replicas;
 use super::servers::Servers;
 
-/// The first piece of work that has not finished; `None` if there is none.
+/// Describes the first unfinished background work, if any.
 pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> {
     let image = servers.newest_image()?;
     for (key, assignment) in image.topics().flat_map(|topic| topic.keyed_partitions()) {
         let unfinished = if assignment.is_reassigning() {
-            // A move to a node that has lost its disk waits for an operator.
+            // A reassignment to a node that has lost its disk waits for an operator.
             (!servers.is_any_disk_lost()).then(|| format!("the reassignment {assignment:?} has not finished"))
         } else {
             incomplete_isr(servers, key).or_else(|| compaction_backlog(servers, key, now_us))
@@ -22,7 +22,7 @@ pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> 
     None
 }
 
-/// Every healthy replica must be in the ISR that each of their nodes reports in Metadata.
+/// Describes a node whose Metadata responses omit a healthy replica from the ISR, if there is one.
 fn incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
     let holders = servers.healthy_replica_nodes(key);
     holders.iter().find_map(|id| {

@@ -1,5 +1,9 @@
-//! Changes of who belongs to the cluster: nodes that join, nodes that leave for good, replicas that move, wiped disks
-//! that are admitted again, repairs and the cluster level. Asked for as an administrator does it, again and again until it is so.
+//! Drives membership changes as an administrator would: adding and removing nodes, reassigning partitions,
+//! readmitting wiped disks, repairing nodes and raising the cluster level.
+//!
+//! Each change has a goal. The changes are polled periodically, and the next request of each is sent through
+//! a random node, and retried, until the goal is reached. For example, a node removal sends `DrainBroker`,
+//! waits until the node has no replicas, sends `UnregisterBroker`, and finally stops the node.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -20,28 +24,29 @@ use crate::network::LATE_US_MAX;
 use crate::node::Node;
 use crate::random::SharedRandom;
 
-/// Time between two looks at the changes under way, in microseconds.
+/// Time between two polls of the changes in progress, in microseconds.
 const POLL_INTERVAL_US: u64 = 100_000;
-/// Time that a node has for one attempt, in milliseconds of its clock.
+/// Timeout of one request, in milliseconds on the clock of the node that sends it.
 const ATTEMPT_TIMEOUT_MS: u64 = 2_000;
 /// Time after a node's crash at which an operator removes another one, in microseconds. The crashed node's last
 /// delayed message has arrived by then. Until it has, a leader cannot distinguish that node from a live one.
 const WRONG_REMOVAL_DELAY_US: u64 = LATE_US_MAX + 500_000;
-/// Nodes beyond those that the cluster was bootstrapped with, at most.
+/// Maximum number of nodes that are added to the initial ones.
 const ADDED_NODES_MAX: usize = 2;
 
-/// What is wanted.
+/// The state in which a change is complete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum ChangeGoal {
-    /// The node has its place in the cluster.
+    /// The new node has joined the cluster.
     Joined(NodeId),
-    /// The node is gone for good.
+    /// The node is drained and unregistered.
     Removed(NodeId),
-    /// The disk that the node runs on counts.
+    /// The node's current disk is admitted, so its replicas vote again.
     Readmitted(NodeId),
-    /// The partition is on these nodes.
+    /// The partition is assigned to these nodes.
     Reassigned(PartitionKey, Vec<NodeId>),
-    /// The removal of the node is requested at the first time and cancelled at the second.
+    /// The removal of the node is requested at the first time and cancelled at the second, both in simulated
+    /// microseconds.
     RemovedByMistake(NodeId, u64, u64),
     /// The node is no longer being removed.
     RemovalCancelled(NodeId),
@@ -63,7 +68,7 @@ impl ChangeGoal {
     }
 }
 
-/// How an attempt to have the controller do something came out.
+/// The state of the latest request for a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AttemptState {
     None,
@@ -72,17 +77,17 @@ enum AttemptState {
     Rejected,
 }
 
-/// A change under way.
+/// A change in progress.
 #[derive(Debug)]
 struct Change {
     goal: ChangeGoal,
-    /// Of its present step.
+    /// The request for the current step.
     attempt: Rc<Cell<AttemptState>>,
-    /// A node that leaves is empty, and the cluster is to forget it.
+    /// Whether the node to be removed has no replicas left, so that the next step is to unregister it.
     is_drained: bool,
 }
 
-/// The changes under way.
+/// The membership changes in progress.
 pub(super) struct MembershipChanges {
     in_progress: Vec<Change>,
     env: Rc<Environment>,
@@ -104,7 +109,8 @@ impl MembershipChanges {
         }
     }
 
-    /// What is wanted and not so yet, for a report; `None` if there is nothing.
+    /// Describes the first incomplete change, with the target and current members of its group. Returns
+    /// `None` if all changes are complete.
     pub(super) fn describe_pending(&self, servers: &Servers) -> Option<String> {
         let change = self.in_progress.first()?;
         let initial_members: Vec<NodeId> = (1..=servers.plan().nodes).map(NodeId).collect();
@@ -144,7 +150,7 @@ impl MembershipChanges {
         true
     }
 
-    /// A node that nobody knew starts on an empty disk.
+    /// Starts a new node on an empty disk. Returns false if the maximum number of nodes has been added.
     pub(super) fn add_node(&mut self, servers: &mut Servers) -> bool {
         let initial_members = servers.plan().nodes as usize;
         let ids = servers.ids();
@@ -157,13 +163,14 @@ impl MembershipChanges {
         self.start_change(ChangeGoal::Joined(id))
     }
 
-    /// A node shall leave. Refused if the others could not hold all its replicas.
+    /// Starts to remove a node. Returns false if that is unsafe, for example because the other nodes could
+    /// not take over all its replicas.
     pub(super) fn remove_node(&mut self, servers: &Servers, id: NodeId) -> bool {
         let leaving = |change: &Change| matches!(change.goal, ChangeGoal::Removed(_));
         let node_count = servers.iter().filter(|(_, server)| !server.is_removed()).count();
         let has_spare_node = node_count > servers.plan().nodes as usize;
         let is_member = servers.get(id).is_some_and(|server| !server.is_removed());
-        // Clients begin with the initial members' addresses.
+        // Clients bootstrap from the initial nodes, so one of those must remain.
         let stays = |initial_member: &NodeId| *initial_member != id && !servers.is_removed(*initial_member);
         let has_bootstrap_node =
             (1..=servers.plan().nodes).map(NodeId).any(|initial_member| stays(&initial_member));
@@ -175,14 +182,16 @@ impl MembershipChanges {
         {
             return false;
         }
-        // A partition that finds no other node for its replica becomes smaller, and nobody could write to it again.
+        // A partition that finds no other node for its replica shrinks, and could never again satisfy
+        // `min.insync.replicas`.
         if servers.plan().is_min_insync_above_majority() {
             return false;
         }
         self.start_change(ChangeGoal::Removed(id))
     }
 
-    /// A partition shall be on as many nodes as it is, but not on one of those that could hold it.
+    /// Starts a reassignment that keeps the replication factor and excludes `without`, if there are enough
+    /// other nodes. Returns false if the reassignment is skipped.
     pub(super) fn reassign(&mut self, servers: &Servers, partition_index: usize, without: NodeId) -> bool {
         let Some(key) = servers.partition_at(partition_index) else { return false };
         let Some(image) = servers.newest_image() else { return false };
@@ -194,7 +203,7 @@ impl MembershipChanges {
         if target.len() > factor {
             target.retain(|id| *id != without);
         }
-        // Whoever comes first is the preferred leader.
+        // The first replica is the preferred leader.
         let rotation = partition_index % target.len().max(1);
         target.rotate_left(rotation);
         target.truncate(factor);
@@ -202,14 +211,15 @@ impl MembershipChanges {
         can_move && self.start_change(ChangeGoal::Reassigned(key, target))
     }
 
-    /// The disk that a node has now shall count.
+    /// Starts to readmit a node on its current disk.
     pub(super) fn readmit(&mut self, id: NodeId) {
-        // An older wish was about a disk that is gone by now.
+        // An earlier readmission concerned a disk that has since been wiped.
         self.in_progress.retain(|change| change.goal != ChangeGoal::Readmitted(id));
         self.start_change(ChangeGoal::Readmitted(id));
     }
 
-    /// Removes a node that no other one can replace, and cancels that at `until_us`. False if it cannot be cancelled.
+    /// Removes a node that no other node can replace, and cancels the removal at `until_us`. Returns false if
+    /// the cluster level does not support cancellation or if nodes have been added.
     pub(super) fn remove_by_mistake(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
         let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
         let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
@@ -217,7 +227,8 @@ impl MembershipChanges {
         can_cancel && is_unchanged && self.start_change(goal)
     }
 
-    /// A node that has lost data must recover, with no more help than the manual prescribes.
+    /// Waits for a node that has lost data to recover, with only the operator actions that the manual
+    /// prescribes.
     pub(super) fn await_repair(&mut self, id: NodeId) {
         self.start_change(ChangeGoal::Repaired(id));
     }
@@ -226,7 +237,7 @@ impl MembershipChanges {
         self.start_change(ChangeGoal::LevelRaised)
     }
 
-    /// Looks how far each change is, and asks for its next step.
+    /// Advances every change, drops the completed ones, and schedules the next poll.
     pub(super) fn poll(&mut self, servers: &mut Servers) {
         let Some(image) = servers.newest_image() else {
             self.env.schedule_after(POLL_INTERVAL_US, Event::PollMembership);
@@ -241,11 +252,13 @@ impl MembershipChanges {
         }
     }
 
-    /// One look at one change; false if it is done.
+    /// Checks the progress of one change and sends its next request. Returns false when the change is
+    /// complete or abandoned.
     fn advance(&self, change: &mut Change, servers: &mut Servers, image: &MetaImage) -> bool {
         if change.attempt.get() == AttemptState::Rejected && change.goal.ends_when_rejected() {
-            // The metadata has changed since the change was asked for: a topic was deleted, a node left. Only the
-            // removal of a node goes on: an attempt whose answer was lost may have done it.
+            // The metadata has changed since the change started, for example because a topic was deleted or a
+            // node left, so abandon the change. Only unregistration continues: an attempt whose response was
+            // lost may have completed it.
             if !change.is_drained {
                 return false;
             }
@@ -253,7 +266,7 @@ impl MembershipChanges {
         }
         let accepted = change.attempt.get() == AttemptState::Accepted;
         match change.goal.clone() {
-            // It was told to leave before this had come about.
+            // The node was removed before this change completed.
             ChangeGoal::Joined(id) | ChangeGoal::Readmitted(id) if servers.is_removed(id) => return false,
             ChangeGoal::Joined(id) => {
                 let joined = image.has_vote(id) && servers.has_reached_target(PartitionKey::META);
@@ -363,7 +376,8 @@ impl MembershipChanges {
         true
     }
 
-    /// False when the node is repaired, or when its disk has had a worse fault since.
+    /// Advances a repair. Returns false when the node is repaired, or has since been removed or lost its
+    /// disk.
     fn advance_repair(&self, id: NodeId, change: &Change, servers: &mut Servers, image: &MetaImage) -> bool {
         let awaits_repair = |server: &Server| server.disk.integrity() == Integrity::AwaitingRepair;
         if !servers.get(id).is_some_and(|server| awaits_repair(server) && !server.is_removed()) {
@@ -389,7 +403,8 @@ impl MembershipChanges {
         true
     }
 
-    /// Has some node ask the controller, unless an attempt is under way.
+    /// Sends an action to the controller through a random node, unless an attempt is in flight. `action`
+    /// receives the nodes that this node considers alive.
     fn call_controller(
         &self,
         attempt: &Rc<Cell<AttemptState>>,
@@ -408,7 +423,7 @@ impl MembershipChanges {
         });
     }
 
-    /// Runs a call with a deadline at some node, unless an attempt is in flight.
+    /// Spawns `call` with a deadline on a random running node, unless an attempt is in flight.
     fn spawn_attempt<F: Future<Output = AttemptState> + 'static>(
         &self,
         attempt: &Rc<Cell<AttemptState>>,

@@ -1,13 +1,14 @@
-//! The disk of a node: what faults do to it, and what they excuse the node from.
+//! A node's simulated disk. It injects disk faults and remembers them, so that the checks know which failures
+//! of the node are legitimate.
 
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};
 
 use crate::node::DISK_RESERVE_BYTES;
 
-/// Reads that a slow disk does not answer from memory.
+/// Number of reads that miss the page cache when a disk becomes slow.
 const COLD_READS: u32 = 50;
 
-/// Whether a disk still holds what was synced to it.
+/// Whether a disk still has everything that was synced to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Integrity {
     Intact,
@@ -20,17 +21,17 @@ pub(super) enum Integrity {
 /// A disk, which outlives the processes that run on it.
 pub(super) struct NodeDisk {
     files: MemDisk,
-    /// Mean time of a sync, in microseconds.
+    /// Mean duration of a sync, in microseconds.
     sync_us: u64,
-    /// Its power is about to go: what becomes of unsynced bytes then.
+    /// What happens to unsynced writes in the delayed power cut, if one is pending.
     pending_power_cut: Option<UnsyncedPolicy>,
     integrity: Integrity,
-    /// An operation has failed for good, or may have: replicas may stop.
+    /// Whether the disk has ever had a fault after which replicas may stop.
     failed: bool,
 }
 
 impl NodeDisk {
-    /// A new disk.
+    /// Creates an empty disk.
     pub(super) fn new(sync_us: u64) -> NodeDisk {
         NodeDisk {
             files: MemDisk::new(),
@@ -45,7 +46,7 @@ impl NodeDisk {
         &self.files
     }
 
-    /// Mean time of a sync, in microseconds.
+    /// Returns the mean duration of a sync, in microseconds.
     pub(super) fn sync_us(&self) -> u64 {
         self.sync_us
     }
@@ -54,7 +55,7 @@ impl NodeDisk {
         self.sync_us = sync_us;
     }
 
-    /// Whether it lost or damaged synced bytes.
+    /// Whether synced data was lost or corrupted, and the node has not been repaired or readmitted since.
     pub(super) fn is_corrupt(&self) -> bool {
         self.integrity != Integrity::Intact
     }
@@ -67,7 +68,7 @@ impl NodeDisk {
         self.integrity = if is_corrupt { Integrity::Lost } else { Integrity::Intact };
     }
 
-    /// An operator has removed data.
+    /// Records that an operator has removed data, which the node must repair.
     pub(super) fn await_repair(&mut self) {
         if self.integrity == Integrity::Intact {
             self.integrity = Integrity::AwaitingRepair;
@@ -75,20 +76,20 @@ impl NodeDisk {
         self.failed = true;
     }
 
-    /// Whether replicas may have stopped because of it.
+    /// Whether the disk has ever had a fault after which replicas may stop.
     pub(super) fn has_failed(&self) -> bool {
         self.failed
     }
 
-    /// Syncs take longer from now on, and some reads have to wait for the disk.
+    /// Makes syncs take longer, and makes the next reads miss the page cache.
     pub(super) fn slow_down(&mut self, sync_us: u64) {
         self.sync_us = sync_us;
         self.inject(DiskFault::ColdRead, COLD_READS);
     }
 
-    /// The next operations of a kind fail.
+    /// Makes the next `times` operations of a kind fail.
     pub(super) fn fail_operations(&mut self, fault: DiskFault, times: u32) {
-        // A file that cannot be opened is tried again, and no replica may stop for it.
+        // A failed open is retried, so it must not stop a replica.
         self.failed |= fault != DiskFault::Open;
         self.inject(fault, times);
     }
@@ -97,24 +98,24 @@ impl NodeDisk {
         self.files.inject(FaultPlan { fault, scope: FileScope::everywhere(), skip: 0, times });
     }
 
-    /// The next syncs fail.
+    /// Makes the next `syncs` syncs fail.
     pub(super) fn fail_syncs(&mut self, syncs: u32) {
         self.failed = true;
         self.files.fail_next_syncs(syncs);
     }
 
-    /// Nothing that was to fail fails any more.
+    /// Cancels the injected errors that have not occurred yet.
     pub(super) fn clear_injected_errors(&self) {
         self.files.fail_next_syncs(0);
         self.files.clear_faults();
     }
 
-    /// It is full but for `free_bytes` beyond what Raft keeps for itself.
+    /// Limits the free space to the disk reserve plus `free_bytes`.
     pub(super) fn limit_free_space(&self, free_bytes: u64) {
         self.files.set_quota(Some(self.files.used_bytes() + DISK_RESERVE_BYTES + free_bytes));
     }
 
-    /// Only a part of the reserve is left, so that every produce request is rejected.
+    /// Leaves only a part of the disk reserve free, so that every produce request is rejected.
     pub(super) fn fill(&self) {
         self.files.set_quota(Some(self.files.used_bytes() + DISK_RESERVE_BYTES * 3 / 4));
     }
@@ -123,7 +124,7 @@ impl NodeDisk {
         self.files.available_bytes().ok().flatten().is_some_and(|bytes| bytes < DISK_RESERVE_BYTES)
     }
 
-    /// Synced bytes go or change while the node is down. `modify` returns whether any did.
+    /// Deletes or changes synced data while the node is down. `modify` returns whether it changed anything.
     pub(super) fn corrupt(&mut self, modify: impl FnOnce(&MemDisk) -> bool) {
         if modify(&self.files) {
             self.integrity = Integrity::Lost;
@@ -131,18 +132,18 @@ impl NodeDisk {
         }
     }
 
-    /// The power goes after so many more changes.
+    /// Cuts the power after `changes` further modifications.
     pub(super) fn cut_power_after(&mut self, changes: u64, policy: UnsyncedPolicy) {
         self.files.cut_power_after(changes);
         self.pending_power_cut = Some(policy);
     }
 
-    /// The power was to go: what becomes of unsynced bytes. Once.
+    /// Removes the pending power cut, and returns its policy for unsynced writes.
     pub(super) fn take_power_cut(&mut self) -> Option<UnsyncedPolicy> {
         self.pending_power_cut.take()
     }
 
-    /// The process on it ends.
+    /// Simulates a crash, in which `policy` decides what happens to unsynced writes.
     pub(super) fn crash(&mut self, policy: UnsyncedPolicy) {
         self.pending_power_cut = None;
         self.files.crash(policy);

@@ -1,4 +1,5 @@
-//! Who leads a partition, who holds it, and who counts.
+//! Queries about the cluster as a whole: the leaders, replicas and voters of partitions, and the health of
+//! nodes and disks.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use super::server::Server;
 use super::servers::Servers;
 
 impl Servers {
-    /// The partitions of all topics that some node knows, without the metadata's.
+    /// Returns the partitions that any running node hosts, in order, without the metadata partition.
     pub(crate) fn partitions(&self) -> Vec<PartitionKey> {
         let hosted = self.running().flat_map(|(_, node)| node.host.borrow().keys().collect::<Vec<_>>());
         let mut keys: Vec<PartitionKey> = hosted.collect();
@@ -20,13 +21,13 @@ impl Servers {
         keys
     }
 
-    /// The partition of a number, over all topics; numbers beyond the last begin again.
+    /// Returns the partition with the given index among the partitions of all topics. The index wraps around.
     pub(super) fn partition_at(&self, number: usize) -> Option<PartitionKey> {
         let keys = self.partitions();
         keys.get(number % keys.len().max(1)).copied()
     }
 
-    /// Whoever believes to lead a partition in the highest term.
+    /// Returns the node that considers itself leader of a partition in the highest term.
     pub(crate) fn leader(&self, key: PartitionKey) -> Option<NodeId> {
         let candidates = self.running().filter_map(|(id, node)| {
             let host = node.host.borrow();
@@ -36,19 +37,19 @@ impl Servers {
         candidates.max().map(|(_, id)| id)
     }
 
-    /// Nodes that run, and whose disk was never damaged.
+    /// Returns the running nodes whose disks are intact.
     fn healthy_nodes(&self) -> Vec<NodeId> {
         let healthy = self.iter().filter(|(_, server)| server.node().is_some() && !server.disk.is_corrupt());
         healthy.map(|(id, _)| id).collect()
     }
 
-    /// Nodes that run, whose disk was never damaged, and that hold a partition.
+    /// Returns the running nodes with intact disks to which a partition is assigned.
     pub(crate) fn healthy_replica_nodes(&self, key: PartitionKey) -> Vec<NodeId> {
         self.healthy_nodes().into_iter().filter(|id| self.is_assigned_to(key, *id)).collect()
     }
 
-    /// Whether a node is to have a replica, by its own metadata. Topics of the run are everywhere, internal ones on
-    /// some nodes.
+    /// Whether a partition is assigned to a node, according to that node's own metadata. Also true if the
+    /// metadata has no assignment for it, as for the metadata partition itself.
     fn is_assigned_to(&self, key: PartitionKey, id: NodeId) -> bool {
         let node = self.node(id);
         let image = node.map(|node| node.broker.node().image());
@@ -57,14 +58,15 @@ impl Servers {
         assignment.is_none_or(|assignment| assignment.replicas.contains(&id))
     }
 
-    /// Nodes that are down: whether their disk was damaged, and why they could not start.
+    /// Returns each node that is down and not removed, with whether its disk is corrupt and why its last
+    /// start failed.
     pub(crate) fn down_nodes(&self) -> Vec<(NodeId, bool, String)> {
         let down = self.iter().filter(|(_, server)| server.node().is_none() && !server.is_removed());
         down.map(|(id, server)| (id, server.disk.is_corrupt(), server.start_error())).collect()
     }
 
-    /// Nodes that found damage on a disk that never failed: they have spoilt it themselves, or take something sound for
-    /// damage.
+    /// Describes the problems that nodes reported but that no injected fault explains. Such a node has either
+    /// corrupted its own data or mistaken valid data for corrupt.
     pub(crate) fn false_alarms(&self) -> Vec<String> {
         let alarmed = self.iter().filter(|(_, server)| server.raised_false_alarm());
         let mut alarms: Vec<String> = alarmed
@@ -75,7 +77,8 @@ impl Servers {
         alarms.extend(
             stopped.map(|(id, error)| format!("node {id} cannot decode a committed record: {error}")),
         );
-        // A leader counts these for the disk of a follower, so any failed disk can explain them.
+        // A leader counts conflicts that a follower's disk caused, so a failed disk on any node can explain
+        // them.
         if !self.iter().any(|(_, server)| server.disk.has_failed()) {
             let alarmed = self.iter().filter(|(_, server)| server.saw_conflicting_logs());
             alarms
@@ -84,8 +87,9 @@ impl Servers {
         alarms
     }
 
-    /// Whether every group has a majority of sound disks without this node: as its members know it, and as the metadata
-    /// wants it. Groups shrink when a node leaves and no other one is there to take its replicas.
+    /// Whether every group would keep a majority of intact disks without this node, and enough of them for
+    /// `min.insync.replicas`. Both the current voters and the target members are checked, because a group
+    /// shrinks when a node leaves and no other node can take its replica.
     pub(super) fn can_lose_disk(&self, id: NodeId) -> bool {
         let is_intact = |node: &NodeId| {
             let intact = |server: &Server| !server.disk.is_corrupt() && !server.is_removed();
@@ -110,7 +114,7 @@ impl Servers {
         current_voters_suffice && target_members.all(is_enough)
     }
 
-    /// Whether a disk has lost or damaged what was synced to it.
+    /// Whether any disk has lost or corrupted synced data and has not been repaired.
     pub(crate) fn is_any_disk_corrupt(&self) -> bool {
         self.iter().any(|(_, server)| server.disk.is_corrupt())
     }
@@ -135,12 +139,12 @@ impl Servers {
         })
     }
 
-    /// The metadata of the node that is furthest with it.
+    /// Returns the most recent metadata image of any running node.
     pub(super) fn newest_image(&self) -> Option<Arc<MetaImage>> {
         self.running().map(|(_, node)| node.broker.node().image()).max_by_key(|image| image.offset)
     }
 
-    /// Whether the leader of a partition has a group of the members that are wanted.
+    /// Whether a leader of the partition reports that its group has reached the target membership.
     pub(super) fn has_reached_target(&self, key: PartitionKey) -> bool {
         self.running().any(|(_, node)| {
             let host = node.host.borrow();
@@ -148,15 +152,15 @@ impl Servers {
         })
     }
 
-    /// Whether the controller knows the present incarnation of a node, and so its disk.
+    /// Whether the controller has registered the node's current incarnation, and therefore knows its disk.
     pub(super) fn is_registered(&self, image: &MetaImage, id: NodeId) -> bool {
         let running = self.node(id);
         let incarnation = running.map(|node| node.broker.node().config.incarnation);
         incarnation.is_some() && image.brokers.get(&id).map(|broker| broker.incarnation) == incarnation
     }
 
-    /// Whether a node whose disk was wiped is told anything before it is admitted again: on the disk of an initial
-    /// member that was never admitted again a new one follows in its place.
+    /// Whether a wiped node receives replication without being readmitted. That is the case only for an
+    /// initial member that has never been readmitted: its new disk follows as an unadmitted replica.
     pub(super) fn follows_when_wiped(&self, id: NodeId) -> bool {
         let member = self.newest_image().and_then(|image| image.quorum_member(id));
         member.is_none_or(|member| member.generation == 0)

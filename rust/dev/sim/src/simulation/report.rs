@@ -1,10 +1,10 @@
-//! What findings say about the state of the cluster.
+//! Describes the state of the cluster for the text of findings.
 
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::servers::Servers;
 
-/// Partitions that nobody leads and nodes that lack metadata, each as a part of a sentence.
+/// Describes leaderless partitions and nodes with stale metadata. Each clause starts with a semicolon.
 pub(super) fn describe_problems(servers: &Servers) -> Vec<String> {
     let keys = servers.partitions().into_iter().chain([PartitionKey::META]);
     let leaderless = keys.filter(|key| servers.leader(*key).is_none());
@@ -19,8 +19,8 @@ pub(super) fn describe_problems(servers: &Servers) -> Vec<String> {
     descriptions
 }
 
-/// What every node that runs has of a partition: its term, whether it leads, whether its disk counts, whom it takes
-/// for members.
+/// Describes the replica of a partition on every running node: its term, whether it leads or hibernates,
+/// whether its disk is corrupt, and its membership.
 pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String {
     let running = servers.iter().filter_map(|(id, server)| Some((id, server, server.node()?)));
     let descriptions = running.map(|(id, server, node)| {
@@ -38,7 +38,8 @@ pub(super) fn describe_replicas(servers: &Servers, key: PartitionKey) -> String 
     descriptions.collect::<Vec<_>>().join("; ")
 }
 
-/// How far a node is with the metadata, and what that says of a partition.
+/// Describes a node's metadata offset, its view of a partition's assignment, and the replicas of that
+/// partition.
 pub(super) fn describe_node_metadata(servers: &Servers, id: NodeId, key: PartitionKey) -> String {
     let Some(running) = servers.node(id) else {
         return format!("node {id} is not running");

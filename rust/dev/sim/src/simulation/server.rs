@@ -1,5 +1,5 @@
-//! One node of the cluster over all of its incarnations: its disk, its clock and its counters stay, processes come and
-//! go.
+//! The state of one node that outlives its incarnations: its disk, its clock and its counters. The running
+//! process is a [`Node`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -17,10 +17,10 @@ use crate::node::{Node, NodeClock, StartParams};
 use crate::plan::ClusterPlan;
 use crate::random::{Random, SharedRandom};
 
-/// Time until a process that could not start is started again, in microseconds.
+/// Delay before a failed start is retried, in microseconds.
 const RESTART_DELAY_US: u64 = 500_000;
 
-/// A node, whether it runs or not.
+/// A node of the cluster, whether it is running or not.
 pub(super) struct Server {
     pub(super) disk: NodeDisk,
     /// The highest level of the installed release.
@@ -30,19 +30,19 @@ pub(super) struct Server {
     broker_counters: Arc<BrokerCounters>,
     running: Option<Node>,
     incarnations: Incarnation,
-    /// Faults that hold it frozen.
+    /// The faults that currently freeze the node.
     frozen_by: BTreeSet<usize>,
-    /// What came while it was frozen.
+    /// The events that arrived while the node was frozen.
     backlog: Vec<Event>,
-    /// Why it could not start the last time.
+    /// The error of the last start, if it failed.
     start_error: Option<String>,
     restart_scheduled: bool,
-    /// It has left the cluster for good.
+    /// Whether the node has been permanently removed from the cluster.
     is_removed: bool,
 }
 
 impl Server {
-    /// A node that was never started, with a new disk.
+    /// Creates a node with an empty disk, without starting it.
     pub(super) fn new(clock_per_mille: u64, sync_us: u64, random: &SharedRandom) -> Server {
         Server {
             disk: NodeDisk::new(sync_us),
@@ -60,12 +60,12 @@ impl Server {
         }
     }
 
-    /// The process, if it runs.
+    /// Returns the process, if it is running.
     pub(super) fn node(&self) -> Option<&Node> {
         self.running.as_ref()
     }
 
-    /// How often it was started.
+    /// Returns the number of start attempts, which is also the latest incarnation.
     pub(super) fn incarnations(&self) -> Incarnation {
         self.incarnations
     }
@@ -74,32 +74,32 @@ impl Server {
         &self.clock
     }
 
-    /// Whether it stands still.
     pub(super) fn is_frozen(&self) -> bool {
         !self.frozen_by.is_empty()
     }
 
-    /// Whether it has left the cluster for good.
+    /// Whether the node has been permanently removed from the cluster.
     pub(super) fn is_removed(&self) -> bool {
         self.is_removed
     }
 
-    /// It does not come back.
+    /// Marks the node as removed, so that it is never started again.
     pub(super) fn mark_removed(&mut self) {
         self.is_removed = true;
     }
 
-    /// Why it could not start the last time.
+    /// Returns the error of the last start, or an empty string if it succeeded.
     pub(super) fn start_error(&self) -> String {
         self.start_error.clone().unwrap_or_default()
     }
 
-    /// Whether its last start failed.
+    /// Whether the last start failed.
     pub(super) fn cannot_start(&self) -> bool {
         self.start_error.is_some()
     }
 
-    /// Whether it runs, though it was refused descriptors, and no replica has stopped.
+    /// Whether the node is running with no stopped replica, although opening a file has failed for lack of
+    /// descriptors.
     pub(super) fn has_survived_rejected_opens(&self) -> bool {
         let are_replicas_running = |node: &Node| {
             let host = node.host.borrow();
@@ -108,25 +108,26 @@ impl Server {
         self.disk.files().rejected_opens() > 0 && self.running.as_ref().is_some_and(are_replicas_running)
     }
 
-    /// Whether it found corruption or a rollback on a disk that never failed.
+    /// Whether the node reported corruption or a rollback on a disk that never failed.
     pub(super) fn raised_false_alarm(&self) -> bool {
         let counters = self.counters();
         !self.disk.has_failed() && counters["damage_refusals"] + counters["disk_rollbacks"] > 0
     }
 
-    /// Whether it saw a replica lose acknowledged entries, or two committed logs differ.
+    /// Whether the node saw a replica lose acknowledged entries, or two committed logs differ.
     pub(super) fn saw_conflicting_logs(&self) -> bool {
         self.replica_counters.acknowledged_entries_lost.get() + self.replica_counters.log_conflicts.get() > 0
     }
 
-    /// Everything it has counted, over all incarnations.
+    /// Returns the node's counters, summed over all incarnations.
     pub(super) fn counters(&self) -> BTreeMap<String, u64> {
         let mut counters = self.replica_counters.to_map();
         self.broker_counters.snapshot(&mut counters);
         counters
     }
 
-    /// Starts it if it is down.
+    /// Starts the node, unless it is running or removed. A failed start is retried later if the disk is
+    /// intact.
     pub(super) fn start(
         &mut self,
         id: NodeId,
@@ -168,7 +169,7 @@ impl Server {
             Err(error) => {
                 env.print_event(|| format!("node {id} cannot start: {error}"));
                 self.start_error = Some(error.to_string());
-                // The process ends, and its supervisor starts it again.
+                // The process exits, and its supervisor restarts it.
                 self.disk.files().kill();
                 if !self.disk.is_corrupt() && !std::mem::replace(&mut self.restart_scheduled, true) {
                     env.schedule_after(RESTART_DELAY_US, Event::Restart(id));
@@ -183,12 +184,13 @@ impl Server {
         levels.is_none_or(|levels| levels.required <= self.max_level)
     }
 
-    /// The time for another attempt to start it has come.
+    /// Records that the scheduled restart is due, so that another one can be scheduled.
     pub(super) fn clear_scheduled_restart(&mut self) {
         self.restart_scheduled = false;
     }
 
-    /// Takes it down where it stands. Returns the process and what waited for it.
+    /// Kills the process without a clean shutdown. Returns the process and its deferred events, or `None` if
+    /// it is not running.
     pub(super) fn stop(
         &mut self,
         id: NodeId,
@@ -196,7 +198,7 @@ impl Server {
         env: &Environment,
     ) -> Option<(Node, Vec<Event>)> {
         let node = self.running.take()?;
-        // What it was doing ends unfinished. Dropping that may wake futures of others, and does nothing else.
+        // Drop the node's unfinished tasks. The only side effect is that other tasks may be woken.
         let tasks = env.tasks.borrow_mut().remove_node_tasks(id);
         drop(tasks);
         env.set_impaired(id, true);
@@ -206,7 +208,7 @@ impl Server {
         Some((node, std::mem::take(&mut self.backlog)))
     }
 
-    /// A fault holds it frozen. False if it does not run.
+    /// Freezes the node on behalf of `fault`. Returns false if it is not running.
     pub(super) fn freeze(&mut self, fault: usize) -> bool {
         self.running.is_some() && {
             self.frozen_by.insert(fault);
@@ -214,12 +216,12 @@ impl Server {
         }
     }
 
-    /// Something came while it was frozen.
+    /// Queues an event until the node thaws.
     pub(super) fn defer(&mut self, event: Event) {
         self.backlog.push(event);
     }
 
-    /// A fault holds it no longer. Returns what waited, if no other fault does.
+    /// Ends the freeze of `fault`. Returns the deferred events, unless another fault still freezes the node.
     pub(super) fn thaw(&mut self, fault: usize, now_us: u64) -> Option<Vec<Event>> {
         if !self.frozen_by.remove(&fault) || self.is_frozen() {
             return None;

@@ -1,4 +1,5 @@
-//! The nodes of the cluster: how they start, stop, stand still and go on, and what the auditor sees of their turns.
+//! The nodes of the cluster. This module starts, stops, freezes and thaws them, and runs their turns with the
+//! auditor's checks.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -16,10 +17,11 @@ use crate::node::Node;
 use crate::plan::ClusterPlan;
 use crate::random::SharedRandom;
 
-/// Time over which a thawed node takes what waited, so that new requests come in between, in microseconds.
+/// Period over which a thawed node's deferred events are spread, so that new requests interleave with them,
+/// in microseconds.
 const CATCH_UP_US: u64 = 20_000;
 
-/// All nodes, up or down.
+/// All nodes, whether running or not.
 pub(crate) struct Servers {
     by_id: BTreeMap<NodeId, Server>,
     pub(crate) auditor: Auditor,
@@ -29,7 +31,7 @@ pub(crate) struct Servers {
 }
 
 impl Servers {
-    /// The initial members. None of them runs yet.
+    /// Creates the initial nodes, without starting them.
     pub(super) fn new(plan: &ClusterPlan, env: &Rc<Environment>, random: &SharedRandom) -> Servers {
         let mut by_id = BTreeMap::new();
         for (index, id) in (1..=plan.nodes).map(NodeId).enumerate() {
@@ -69,17 +71,17 @@ impl Servers {
         self.by_id.get_mut(&id)
     }
 
-    /// The nodes that run.
+    /// Returns the running nodes.
     pub(super) fn running(&self) -> impl Iterator<Item = (NodeId, &Node)> {
         self.iter().filter_map(|(id, server)| Some((id, server.node()?)))
     }
 
-    /// The process of a node, if it runs.
+    /// Returns the process of a node, if it is running.
     pub(super) fn node(&self, id: NodeId) -> Option<&Node> {
         self.get(id)?.node()
     }
 
-    /// The same if it is still this incarnation.
+    /// Returns the process of a node, if the given incarnation is still running.
     pub(super) fn node_in_incarnation(&self, id: NodeId, incarnation: Incarnation) -> Option<&Node> {
         self.node(id).filter(|node| node.incarnation == incarnation)
     }
@@ -88,19 +90,19 @@ impl Servers {
         self.get(id).is_some_and(Server::is_frozen)
     }
 
-    /// Whether what comes for this incarnation of a node has to wait.
+    /// Whether an event for this incarnation must be deferred because the node is frozen.
     pub(super) fn should_defer(&self, id: NodeId, incarnation: Incarnation) -> bool {
         self.node_in_incarnation(id, incarnation).is_some() && self.is_frozen(id)
     }
 
-    /// Something came for a node that stands still.
+    /// Queues an event until a frozen node thaws.
     pub(super) fn defer(&mut self, id: NodeId, event: Event) {
         if let Some(server) = self.get_mut(id) {
             server.defer(event);
         }
     }
 
-    /// Does the same to several nodes. False if there are none.
+    /// Applies `update` to each of the given nodes. Returns false if `ids` is empty.
     pub(super) fn update_each(&mut self, ids: &[NodeId], mut update: impl FnMut(&mut Server)) -> bool {
         for id in ids {
             if let Some(server) = self.get_mut(*id) {
@@ -110,7 +112,7 @@ impl Servers {
         !ids.is_empty()
     }
 
-    /// A node that nobody knew starts on an empty disk.
+    /// Adds a new node and starts it on an empty disk.
     pub(super) fn add(&mut self, id: NodeId) {
         self.by_id.insert(id, Server::new(1_000, self.plan.sync_us, &self.random));
         self.start(id);
@@ -125,8 +127,9 @@ impl Servers {
         }
     }
 
-    /// One turn of a node, under the eyes of the auditor. `None` if it is down, or its power went meanwhile: what it
-    /// wanted to say then was never said.
+    /// Runs one turn of a node, with the auditor's checks before and after it. Returns `None` if the
+    /// incarnation is not running, or if the node lost power during the turn, in which case its messages are
+    /// never sent.
     pub(super) fn turn(&mut self, id: NodeId, incarnation: Incarnation) -> Option<TurnOutput> {
         let node = self.by_id.get(&id)?.node().filter(|node| node.incarnation == incarnation)?;
         node.turn_scheduled.set(false);
@@ -150,7 +153,7 @@ impl Servers {
         Some(output)
     }
 
-    /// Takes a node down whose power has gone.
+    /// Stops a node whose delayed power cut has occurred. Returns whether it was stopped.
     pub(super) fn stop_if_power_cut(&mut self, id: NodeId) -> bool {
         let powerless = self.get_mut(id).filter(|server| server.disk.files().is_power_cut());
         let Some(policy) = powerless.and_then(|server| server.disk.take_power_cut()) else { return false };
@@ -159,7 +162,7 @@ impl Servers {
         self.stop(id, policy)
     }
 
-    /// Takes a node down where it stands. False if it does not run.
+    /// Kills a node's process without a clean shutdown. Returns false if it is not running.
     pub(super) fn stop(&mut self, id: NodeId, policy: UnsyncedPolicy) -> bool {
         let closes_connections = self.random.chance(700);
         let stopped = self.by_id.get_mut(&id).and_then(|server| server.stop(id, policy, &self.env));
@@ -176,19 +179,19 @@ impl Servers {
         true
     }
 
-    /// Takes a node down that has left the cluster for good.
+    /// Permanently stops a node that has been removed from the cluster.
     pub(super) fn retire(&mut self, id: NodeId) {
         self.stop(id, UnsyncedPolicy::Keep);
         self.update_each(&[id], Server::mark_removed);
         self.env.record_node_status(id, NodeStatus::Removed, "removed");
     }
 
-    /// Whether a node has left the cluster for good.
+    /// Whether a node has been permanently removed from the cluster.
     pub(super) fn is_removed(&self, id: NodeId) -> bool {
         self.get(id).is_some_and(Server::is_removed)
     }
 
-    /// A fault holds nodes frozen. False if none of them runs.
+    /// Freezes nodes on behalf of `fault`. Returns false if none of them is running.
     pub(super) fn freeze(&mut self, fault: usize, ids: &[NodeId]) -> bool {
         let mut any = false;
         for id in ids {
@@ -201,8 +204,8 @@ impl Servers {
         any
     }
 
-    /// A fault holds a node no longer. If it goes on, what waited comes in pieces, in order for each source, with new
-    /// requests in between.
+    /// Ends the freeze of `fault`. If the node resumes, its deferred events are rescheduled in order over
+    /// [`CATCH_UP_US`], so that new requests interleave with them.
     pub(super) fn thaw(&mut self, fault: usize, id: NodeId) {
         let now_us = self.env.now_us();
         let Some(backlog) = self.get_mut(id).and_then(|server| server.thaw(fault, now_us)) else { return };
@@ -216,7 +219,7 @@ impl Servers {
         }
     }
 
-    /// Nodes take up to `turn_us` until they handle what came in. False if there are none.
+    /// Sets the maximum delay between an input and the turn that handles it. Returns false if `ids` is empty.
     pub(super) fn set_turn_us(&mut self, ids: &[NodeId], turn_us: u64) -> bool {
         let slow = turn_us > self.plan.turn_us;
         ids.iter().for_each(|id| self.env.set_impaired(*id, slow));
@@ -227,14 +230,15 @@ impl Servers {
         })
     }
 
-    /// The leader of a partition hands leadership over. False if it does not.
+    /// Starts a leadership transfer of a partition. Returns false if there is no responsive leader or the
+    /// leader rejects the transfer.
     pub(super) fn transfer_leadership(&self, partition: usize, to: NodeId) -> bool {
         let Some(key) = self.partition_at(partition) else { return false };
         let Some(leader) = self.leader(key).filter(|id| !self.is_frozen(*id)) else { return false };
         self.node(leader).is_some_and(|node| node.host.borrow_mut().transfer_leader(key, to).is_ok())
     }
 
-    /// The run is over: no process is left.
+    /// Drops all nodes at the end of a run.
     pub(super) fn clear(&mut self) {
         self.by_id.clear();
     }

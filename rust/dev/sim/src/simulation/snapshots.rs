@@ -1,6 +1,7 @@
-//! The state of the whole cluster, taken and put back: what all disks hold at one instant, and who ran.
+//! Snapshots of the whole cluster for the `RewindStep` fault: the contents of all disks at one instant, and
+//! which nodes were running.
 //!
-//! Whatever was under way when it is put back is lost with the connections: messages, requests, and what nodes knew.
+//! A restore restarts the nodes, so their memory and all messages and requests in flight are lost.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +11,18 @@ use chronik_wire::types::NodeId;
 use super::servers::Servers;
 use crate::auditor::Auditor;
 
-/// What is to be done with the state of the cluster, by whoever holds the clients as well.
+/// A step that the `RewindStep` fault requests from the schedule, which performs it because it also owns the
+/// clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RewindStep {
-    /// Take it.
     TakeSnapshot,
-    /// Put it back.
     RestoreSnapshot,
 }
 
-/// A state.
+/// The state of all nodes at one instant.
 pub(crate) struct ClusterSnapshot {
     servers: BTreeMap<NodeId, NodeSnapshot>,
-    /// What the auditor had seen: what came after has not happened.
+    /// The auditor's state, which is restored together with the disks.
     auditor: Auditor,
 }
 
@@ -33,7 +33,7 @@ struct NodeSnapshot {
 }
 
 impl ClusterSnapshot {
-    /// The state of all nodes as of now.
+    /// Takes a snapshot of all nodes.
     pub(super) fn take(servers: &Servers) -> ClusterSnapshot {
         let saved = servers.iter().map(|(id, server)| {
             let (disk, was_running) = (server.disk.files().image(), server.node().is_some());
@@ -42,12 +42,12 @@ impl ClusterSnapshot {
         ClusterSnapshot { servers: saved.collect(), auditor: servers.auditor.clone() }
     }
 
-    /// Whether it is of the nodes that there are: none has joined or left since.
+    /// Whether the cluster has the same nodes as the snapshot, and none of them is removed.
     pub(super) fn can_restore(&self, servers: &Servers) -> bool {
         servers.ids().iter().eq(self.servers.keys()) && !servers.iter().any(|(_, server)| server.is_removed())
     }
 
-    /// All nodes go down, get back what they held, and those that ran start.
+    /// Stops all nodes, restores their disks, and starts those that were running.
     pub(super) fn restore(&self, servers: &mut Servers) {
         for id in servers.ids() {
             servers.stop(id, UnsyncedPolicy::Keep);

@@ -1,8 +1,8 @@
-//! One seed decides everything.
+//! Tests that the seed fully determines a run.
 
 use chronik_sim::{OutputMode, Plan, run};
 
-/// Length of the phase with faults, in simulated milliseconds.
+/// Duration of the fault phase, in simulated milliseconds.
 const DURATION_MS: u64 = 2_000;
 
 #[test]

@@ -1,4 +1,4 @@
-//! What `make sim` does at length, for a few seconds.
+//! A short version of `make sim` that runs in a few seconds.
 
 mod determinism;
 mod schedules;

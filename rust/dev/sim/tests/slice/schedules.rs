@@ -1,8 +1,9 @@
-//! A slice of the gate: schedules that must pass, schedules that failed once, and schedules that must fail.
+//! Runs a sample of schedules: random ones that must pass, the saved regressions, and ones without the read
+//! gate that must fail.
 
 use chronik_sim::{Campaign, Outcome, OutputMode, Plan, Totals, run};
 
-/// Length of the phase with faults, in simulated milliseconds.
+/// Duration of the fault phase, in simulated milliseconds.
 const DURATION_MS: u64 = 8_000;
 
 fn describe(outcome: &Outcome) -> String {
@@ -81,7 +82,7 @@ fn checker_finds_stale_reads_when_read_gate_is_disabled() {
         })
         .collect();
     assert!(rules.len() >= 8, "too few schedules found a stale read: {rules:?}");
-    // OFFSET_OUT_OF_RANGE for a position that another replica has is as wrong as an old end.
+    // OFFSET_OUT_OF_RANGE for an offset that another replica has is a stale read too.
     let stale_read_rules = ["stale-read", "false-empty", "end-went-back", "wrong-code"];
     assert!(rules.iter().all(|rule| stale_read_rules.contains(&&**rule)), "unexpected rules: {rules:?}");
 }

@@ -1,7 +1,11 @@
-//! Users that log in, while their passwords and rights change.
+//! Users that authenticate with SASL and produce while their passwords and ACLs change.
 //!
-//! Three rules: no refused request has an effect; who never had a right is never served; who always had it is never
-//! refused, since clients do not try again after that.
+//! The clients check three rules:
+//!
+//! - A rejected request has no effect.
+//! - A user who never had a permission is always rejected.
+//! - A user who always had a permission is never rejected, because real clients do not retry authorization
+//!   errors.
 
 mod operator;
 
@@ -21,20 +25,20 @@ use super::connection::Connection;
 use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_TRANSACTION_V1};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
 
-/// The topic that users may have the right to write to.
+/// The topic for which users can be granted write permission.
 pub(super) const GUARDED_TOPIC: &str = "guarded";
 const PASSWORD: &str = "secret";
 const TIMEOUT_MS: i32 = 1_000;
-/// Writes between two logins, at most.
+/// Exclusive upper bound on the number of writes in one authenticated session.
 const SESSION_WRITES_MAX: u64 = 12;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum User {
-    /// Always has its password and its right.
+    /// Always has a valid password and write permission.
     Steady,
-    /// Has them at times.
+    /// Has a password and write permission that are changed and removed at random.
     Changing,
-    /// Always has its password, never the right.
+    /// Always has a valid password, but never write permission.
     Guest,
 }
 
@@ -42,10 +46,11 @@ impl User {
     pub(super) const ALL: [User; 3] = [User::Steady, User::Changing, User::Guest];
 }
 
-/// Where users write, and what came of it.
+/// The partitions that users write to, and the values that were rejected or stored.
 pub(super) struct UserWrites {
     guarded: TopicPartition,
-    /// No user may write here. What gets there all the same is garbage to the checker.
+    /// A partition that no user may write to. The history checker reports any record that gets there as
+    /// garbage.
     forbidden: TopicPartition,
     rejected: RefCell<BTreeSet<Text>>,
     stored: RefCell<BTreeSet<Text>>,
@@ -56,7 +61,8 @@ impl UserWrites {
         Rc::new(UserWrites { guarded, forbidden, rejected: RefCell::default(), stored: RefCell::default() })
     }
 
-    /// Either may be seen first, the refusal or the record.
+    /// Reports a value that was rejected but is in the log. Either fact can be observed first, so both the
+    /// writer and the reader call this.
     fn check_value(&self, client: &Client, value: &Text) {
         if self.rejected.borrow().contains(value) && self.stored.borrow().contains(value) {
             client.report_violation(&format!("{value} was rejected but is in the log"));
@@ -64,7 +70,7 @@ impl UserWrites {
     }
 }
 
-/// Logs in at one node after the other, and asks for what it may have and what it may not.
+/// Repeatedly authenticates at a random node and sends both permitted and forbidden requests.
 pub(super) async fn run_user(client: Client, user: User, writes: Rc<UserWrites>) {
     while !client.is_closing() {
         let connection = Connection::with_sasl(&client.workload.env, &client.name);
@@ -73,7 +79,7 @@ pub(super) async fn run_user(client: Client, user: User, writes: Rc<UserWrites>)
     }
 }
 
-/// Reads what users have written.
+/// Reads the guarded topic and checks that it contains no rejected write.
 pub(super) async fn read_user_writes(client: Client, writes: Rc<UserWrites>) {
     let mut position = 0;
     while !client.is_closing() {
@@ -93,7 +99,8 @@ pub(super) async fn read_user_writes(client: Client, writes: Rc<UserWrites>) {
     }
 }
 
-/// One connection of a user, to a pinned address, which passes writes on. It ends at the first failure.
+/// One connection of a user. It goes to a pinned address, which forwards writes to the leader, and it ends at
+/// the first failure.
 struct UserSession<'a> {
     client: &'a Client,
     user: User,
@@ -116,7 +123,8 @@ impl UserSession<'_> {
             }
             return None;
         }
-        // If this had an effect, the guest would be served.
+        // No user may create ACLs. If this request took effect, the guest's writes would succeed and be
+        // reported.
         self.send_request(operator::ACLS_VERSION, &operator::create_write_acl_request(User::Guest)).await?;
         for _ in 0..client.random.below(SESSION_WRITES_MAX) {
             self.write(writes).await?;

@@ -1,4 +1,4 @@
-//! Whoever hands out passwords and rights, and takes them back. It may do everything itself.
+//! The operator, a super user that sets and deletes the passwords and ACLs of the simulated users.
 
 use std::rc::Rc;
 
@@ -22,7 +22,8 @@ const ALLOW: i8 = 3;
 const SCRAM_SHA_256: i8 = 1;
 const SALT: &[u8] = b"salt";
 
-/// Gives all users their passwords, and one its lasting right. Ends when every node knows that.
+/// Sets the password of every user and grants write permission to `User::Steady`. Returns when every node has
+/// all the users.
 pub(crate) async fn create_users(workload: Rc<Workload>, random: Random) {
     if !workload.plan.users {
         return;
@@ -44,7 +45,7 @@ pub(crate) async fn create_users(workload: Rc<Workload>, random: Random) {
     }
 }
 
-/// Changes the password and the right of one user all the time.
+/// Repeatedly changes the password and the write permission of `User::Changing`.
 pub(crate) async fn change_users(client: Client) {
     while !client.is_closing() {
         let is_done = match client.random.below(10) {
@@ -61,7 +62,7 @@ pub(crate) async fn change_users(client: Client) {
     }
 }
 
-/// The request that lets a user write.
+/// Builds the CreateAcls request that allows `user` to write to the guarded topic.
 pub(super) fn create_write_acl_request(user: User) -> CreateAclsRequest {
     let creation = AclCreation {
         resource_type: ResourceType::Topic as i8,

@@ -1,4 +1,5 @@
-//! Nodes that vanish without a word: the others must notice by themselves.
+//! Checks failure detection for blackholed nodes. No connection closes, so the other nodes must rely on their
+//! timeouts.
 
 use chronik_wire::types::NodeId;
 
@@ -6,7 +7,8 @@ use crate::coverage::CoverageCounters;
 use crate::simulation::links::Links;
 use crate::simulation::servers::Servers;
 
-/// A node that heard nothing of another for long must have given it up, though no connection closed.
+/// Checks, when a blackhole ends, that no node has considered the blackholed node alive for much longer than
+/// the peer timeout.
 pub(super) fn check_failure_detection(
     servers: &mut Servers,
     links: &Links,
@@ -17,7 +19,7 @@ pub(super) fn check_failure_detection(
 ) {
     let (mut is_considered_dead, mut violation) = (false, None);
     for (id, node) in servers.running().filter(|(id, _)| !servers.is_frozen(*id)) {
-        // A node that joined after the fault began hears the silent one.
+        // A node that joined after the fault began is not affected by it.
         let Some(since_us) = links.blackholed_since_us((blackholed, id), fault) else { continue };
         is_considered_dead |= !node.broker.node().view(|view| view.is_alive(blackholed));
         if node.has_missed_peer_timeout(blackholed, since_us, now_us) {

@@ -1,4 +1,4 @@
-//! Nodes that go down, at once or in the middle of a turn, and come back.
+//! Crashes nodes, either between turns or in the middle of one, and restarts them.
 
 use std::rc::Rc;
 
@@ -11,9 +11,9 @@ use crate::plan::Unsynced;
 use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
 
-/// Longest time until the others know of a crash, where they are told, in microseconds.
+/// Maximum delay until the other nodes are notified of a crash, in microseconds.
 const NOTIFICATION_US_MAX: u64 = 300;
-/// Time in which all nodes come back after a power cut of the whole cluster, in microseconds.
+/// Period over which the nodes restart after a power cut of the whole cluster, in microseconds.
 pub(super) const RESTART_SPREAD_US: u64 = 2_000_000;
 
 fn unsynced_policy(unsynced: Unsynced, random: &SharedRandom) -> UnsyncedPolicy {
@@ -24,12 +24,12 @@ fn unsynced_policy(unsynced: Unsynced, random: &SharedRandom) -> UnsyncedPolicy 
     }
 }
 
-/// A node goes down now. False if it does not run.
+/// Crashes a node immediately. Returns false if it is not running.
 pub(super) fn crash(servers: &mut Servers, id: NodeId, unsynced: Unsynced, random: &SharedRandom) -> bool {
     servers.stop(id, unsynced_policy(unsynced, random))
 }
 
-/// The power of nodes goes soon, whatever they are doing then.
+/// Makes nodes lose power after `changes` further disk modifications, which may be in the middle of a turn.
 pub(super) fn cut_power_after(
     servers: &mut Servers,
     victims: &[NodeId],
@@ -45,7 +45,7 @@ pub(super) fn cut_power_after(
     })
 }
 
-/// The others learn that a process is gone, as they do where its connections close.
+/// Notifies the other nodes that a process has stopped, as the closing of its connections would.
 pub(super) fn notify_peers_of_crash(
     servers: &Servers,
     crashed: NodeId,
@@ -64,9 +64,9 @@ pub(super) fn notify_peers_of_crash(
     }
 }
 
-/// A node comes back.
+/// Restarts a crashed node.
 pub(super) fn restart(servers: &mut Servers, id: NodeId) {
-    // Its power may not have gone yet, where that waited for changes that nobody made.
+    // A delayed power cut is still pending if the disk has had too few modifications. Apply it now.
     let policy = servers.get_mut(id).and_then(|server| server.disk.take_power_cut());
     if let Some(policy) = policy {
         servers.stop(id, policy);

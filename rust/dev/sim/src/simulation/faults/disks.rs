@@ -1,4 +1,4 @@
-//! Disks that lose or damage what they hold, and nodes that are restarted because of their disk.
+//! Faults that wipe or corrupt a disk, and the restart of nodes whose replicas stopped after a disk error.
 
 use chronik_log::{DiskFault, FileScope, MemDisk, UnsyncedPolicy};
 use chronik_replica::ReplicaError;
@@ -10,10 +10,9 @@ use crate::random::SharedRandom;
 use crate::simulation::server::Server;
 use crate::simulation::servers::Servers;
 
-/// What names of index files end with.
 const INDEX_FILE_SUFFIX: &str = ".index";
 
-/// Bits that flip in a node's index files at a time.
+/// Number of bits that one fault flips in a node's index files.
 const FLIPPED_BITS: usize = 8;
 
 pub(super) fn to_disk_fault(operation: DiskOperation) -> DiskFault {
@@ -41,7 +40,8 @@ pub(super) fn wipe(servers: &mut Servers, victims: &[NodeId]) -> bool {
     wiped
 }
 
-/// Damages the disk of a node, if every group then still has a majority of sound disks.
+/// Stops the first victim and corrupts its disk, provided that every group keeps a majority of intact disks.
+/// Returns false if the fault is skipped.
 fn corrupt_disk(servers: &mut Servers, victims: &[NodeId], corrupt: impl FnOnce(&MemDisk) -> bool) -> bool {
     let Some(id) = victims.first().copied() else { return false };
     let is_corrupt = servers.get(id).is_some_and(|server| server.disk.is_corrupt());
@@ -54,7 +54,7 @@ fn corrupt_disk(servers: &mut Servers, victims: &[NodeId], corrupt: impl FnOnce(
     true
 }
 
-/// Removes the index files of a node, or flips bits in them, while it is down.
+/// Stops a node, and either flips bits in its index files or deletes them.
 pub(super) fn corrupt_index_files(
     servers: &mut Servers,
     victims: &[NodeId],
@@ -79,7 +79,7 @@ pub(super) fn corrupt_index_files(
     true
 }
 
-/// Nodes have descriptors again. Nobody restarts them: they have to go on by themselves.
+/// Lifts the limit on open files. The nodes are not restarted, because they must recover by themselves.
 pub(super) fn end_descriptor_shortage(
     servers: &mut Servers,
     victims: &[NodeId],
@@ -91,8 +91,8 @@ pub(super) fn end_descriptor_shortage(
     }
 }
 
-/// A replica that stopped after a fault of its disk, or could not be opened for one, comes back with its process.
-/// Where only descriptors were missing it has to go on by itself.
+/// Restarts each node that has a failed disk and a replica that stopped or could not be opened. A node that
+/// only ran out of file descriptors is not restarted, because it must recover by itself.
 pub(in crate::simulation) fn restart_if_stopped(servers: &mut Servers, ids: &[NodeId]) {
     let mut keys = servers.partitions();
     keys.push(PartitionKey::META);

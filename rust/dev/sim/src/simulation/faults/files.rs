@@ -1,4 +1,4 @@
-//! Operators who delete files from a data directory, or replace it with an older copy.
+//! Operator actions that delete files from a data directory or replace it with an older copy.
 
 use chronik_log::{Disk, DiskImage, MemDisk, UnsyncedPolicy, read_levels};
 use chronik_wire::level::Level;
@@ -17,7 +17,8 @@ pub(super) fn may_lose_data(servers: &Servers, id: NodeId) -> bool {
     is_intact && is_protected && servers.can_lose_disk(id)
 }
 
-/// Stops a node and deletes random files or directories from its disk. False if the node may not lose data.
+/// Stops a node and deletes random files or directories from its disk. Returns false if the node may not lose
+/// data.
 pub(super) fn delete_paths(
     servers: &mut Servers,
     id: NodeId,
@@ -40,7 +41,8 @@ pub(super) fn delete_paths(
             env.print_event(|| format!("{path} is deleted at node {id}"));
         }
     }
-    // Without its identity, it is no longer the disk that made the node's promises.
+    // A disk that has lost its identity counts as wiped, so its earlier votes and acknowledgements no longer
+    // apply.
     if matches!(read_levels(disk), Ok(None)) {
         servers.auditor.on_wiped(id);
     }
@@ -56,7 +58,8 @@ fn delete_directory(disk: &MemDisk, random: &SharedRandom) -> Option<String> {
 fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option<String> {
     let dir = random.pick(&disk.list_dirs().ok()?)?.clone();
     let names = disk.list(&dir).ok()?;
-    // The first and the last segment are the hardest to miss, and there may be hundreds in between.
+    // Prefer the first and the last segment: their loss is the hardest to detect, and there may be hundreds
+    // of others.
     let segments: Vec<&String> = names.iter().filter(|name| name.ends_with(".log")).collect();
     let name = match random.below(4) {
         0 => segments.first().copied(),
@@ -72,7 +75,7 @@ fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option
     Some(format!("{dir}/{name}"))
 }
 
-/// Copies the disk of a node, which is stopped for that unless it is to keep `running`.
+/// Copies the disk of a node. The node is stopped during the copy unless `running` is true.
 pub(super) fn copy_disk(servers: &mut Servers, id: NodeId, running: bool) -> Option<DiskImage> {
     if !running {
         servers.stop(id, UnsyncedPolicy::Keep);

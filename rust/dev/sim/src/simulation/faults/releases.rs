@@ -1,4 +1,5 @@
-//! Nodes that run different releases. The previous release is the current broker, limited to level 1.
+//! Simulates nodes that run different releases. The previous release is the current broker, limited to level
+//! 1.
 
 use chronik_broker::PeerMessage;
 use chronik_log::UnsyncedPolicy;
@@ -9,7 +10,8 @@ use super::crashes;
 use crate::coverage::CoverageCounters;
 use crate::simulation::servers::Servers;
 
-/// Stops a node and installs the release that supports up to `max_level`. False if that release is installed.
+/// Stops a node and installs the release that supports up to `max_level`. Returns false if that release is
+/// already installed.
 pub(super) fn install(servers: &mut Servers, id: NodeId, max_level: Level) -> bool {
     if servers.get(id).is_none_or(|server| server.max_level == max_level) {
         return false;

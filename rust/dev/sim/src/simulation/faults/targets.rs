@@ -1,4 +1,4 @@
-//! Whom a fault hits: which nodes, and which links between them.
+//! Resolves the target of a fault to nodes and links.
 
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -6,7 +6,7 @@ use crate::network::Link;
 use crate::plan::{CutShape, FaultKind, Target};
 use crate::simulation::servers::Servers;
 
-/// The nodes that a fault would hit now.
+/// Returns the nodes that a fault would affect now.
 pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
     let target = match kind {
         FaultKind::Crash { target, .. }
@@ -55,7 +55,7 @@ fn resolve_target(servers: &Servers, target: Target) -> Option<NodeId> {
     }
 }
 
-/// The links between all nodes that a cut takes away.
+/// Returns the links among the nodes `ids` that a cut of the given shape removes.
 pub(super) fn links_to_cut(shape: CutShape, victims: &[NodeId], ids: &[NodeId]) -> Vec<Link> {
     let count = ids.len();
     let pairs = ids.iter().flat_map(|from| ids.iter().map(move |to| (*from, *to)));
