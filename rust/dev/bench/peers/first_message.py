@@ -1,11 +1,12 @@
-"""From `subscribe` to the first message, for a group that nobody has heard of, with clients as their users have them.
+"""Measures the time from `subscribe` to the first message of a new consumer group, with default client timeouts.
 
-The consumer is connected already. A client may let time pass in which it waits for no answer: librdkafka does so for
-100 ms between learning that a group has no committed offset and asking for the earliest one. Such pauses are reported
-apart, since no broker can shorten them.
+The consumer is connected before the measurement starts. A client may pause while it has no request in flight:
+librdkafka waits 100 ms between learning that a group has no committed offset and requesting the earliest one.
+No broker can shorten such pauses, so they are reported separately. The net time is the total without them.
 
-Prints one line per client: name, groups; then in milliseconds the median of the whole, of the pauses, and of the rest,
-the worst rest, and the median rest for the first group of a new cluster. Or the name and why it was skipped.
+Prints one line per client: its name, the number of groups, and five times in milliseconds. These are the median
+total, the median pause, the median net time, the maximum net time, and the median net time for the first group
+of a new cluster. If a client is skipped, its line has the name and the reason.
 """
 
 import logging
@@ -23,21 +24,24 @@ REQUEST = re.compile(r"\S+ \[thrd:(\S+)\]: .*(Sent|Received) \S+ \(.*CorrId (\d+
 
 
 class RequestLog(logging.Handler):
-    """What librdkafka says about its requests and their answers, with the time."""
+    """Records when librdkafka sends each request and receives its response, from its protocol debug log."""
 
     def __init__(self):
-        """Nothing was said yet."""
+        """Starts with no events."""
         super().__init__()
         self.events = []
 
     def emit(self, record):
-        """Keep a line about a request or an answer."""
+        """Records the log line if it reports a request or a response."""
         matched = REQUEST.search(record.getMessage())
         if matched:
             self.events.append((time.perf_counter(), matched[2] == "Sent", (matched[1], matched[3])))
 
     def idle_seconds(self, begin, end):
-        """Seconds between two times in which a good while passed and no request was under way."""
+        """Returns the seconds between `begin` and `end` in which no request was in flight.
+
+        Only gaps of at least `PAUSE_S_MIN` that end with a request are counted.
+        """
         in_flight, idle_since, total = set(), begin, 0.0
         for at, sent, request in sorted(self.events):
             if sent:
@@ -52,7 +56,7 @@ class RequestLog(logging.Handler):
 
 
 def time_confluent_kafka(bootstrap, group):
-    """Seconds from `subscribe` to the first message, and of pauses among them."""
+    """Returns the seconds from `subscribe` to the first message, and how many of them the client paused."""
     from confluent_kafka import Consumer
 
     request_log, logger = RequestLog(), logging.Logger("librdkafka")
@@ -64,7 +68,7 @@ def time_confluent_kafka(bootstrap, group):
     consumer.subscribe([TOPIC])
     message = consumer.poll(TIMEOUT_S)
     end = time.perf_counter()
-    # The lines are handed over by polls.
+    # The client delivers log lines only during `poll`.
     consumer.poll(0)
     consumer.close()
     if message is None or message.error():
@@ -73,7 +77,7 @@ def time_confluent_kafka(bootstrap, group):
 
 
 def time_kafka_python(bootstrap, group):
-    """Seconds from `subscribe` to the first message; there are no pauses to speak of."""
+    """Returns the seconds from `subscribe` to the first message, and 0 because this client has no notable pauses."""
     from kafka import KafkaConsumer
 
     consumer = KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest")
@@ -89,7 +93,7 @@ def time_kafka_python(bootstrap, group):
 
 
 def start_cluster_with_message():
-    """A new cluster whose topic holds one message."""
+    """Starts a cluster whose topic holds one message."""
     from confluent_kafka import Producer
 
     from chronik import Cluster
@@ -104,12 +108,12 @@ def start_cluster_with_message():
 
 
 def median(values):
-    """The one in the middle."""
+    """Returns the median, or the upper of the two middle values."""
     return sorted(values)[len(values) // 2]
 
 
 def measure(client):
-    """The numbers of a client's line."""
+    """Returns the five times of a client's output line, in milliseconds."""
     first_groups, later_groups = [], []
     for number in range(CLUSTERS):
         cluster = start_cluster_with_message()
@@ -126,7 +130,7 @@ def measure(client):
 
 
 def main():
-    """Measure both clients."""
+    """Measures both clients."""
     for name, client in (("confluent-kafka", time_confluent_kafka), ("kafka-python", time_kafka_python)):
         try:
             numbers = measure(client)

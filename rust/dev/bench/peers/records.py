@@ -1,4 +1,4 @@
-"""The record helpers of a three-node cluster as a test sees them, and confluent-kafka seeding the same records.
+"""Times the record helpers of a three-node cluster, and confluent-kafka seeding the same records for comparison.
 
 Usage: python records.py [ROUNDS]
 
@@ -62,7 +62,7 @@ def report(name, samples):
 
 
 def main():
-    """Runs the measurements. The two ways of seeding take turns."""
+    """Runs the measurements, alternating between the two seeding methods."""
     try:
         from chronik import Cluster
     except ImportError as error:

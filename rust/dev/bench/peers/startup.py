@@ -1,7 +1,8 @@
-"""Start-up of three brokers as Python sees it: chronik beside librdkafka's mock, in turn, in one process.
+"""Compares the start-up time of three chronik nodes with that of librdkafka's mock cluster, in one Python process.
 
-Prints one line per broker: name, rounds, p50 and p99 in milliseconds; or the name and why it was skipped.
-Two more lines in the same format give chronik's `failover` and `interrupt` times.
+Prints one line per implementation: its name, the number of rounds, and p50 and p99 in milliseconds. If it is
+skipped, the line has the name and the reason. Two more lines in the same format give chronik's `failover` and
+`interrupt` times.
 """
 
 import os
@@ -14,7 +15,7 @@ ROUNDS = int(sys.argv[1]) if len(sys.argv) > 1 else 20
 
 
 def start_mock():
-    """Start librdkafka's mock; seconds until its metadata shows three brokers, and what keeps it alive."""
+    """Starts librdkafka's mock. Returns the seconds until it lists three brokers, and the producer that owns it."""
     from confluent_kafka import Producer
 
     begin = time.perf_counter()
@@ -25,7 +26,7 @@ def start_mock():
 
 
 def start_chronik():
-    """Start chronik; seconds until `start` returns, and the cluster."""
+    """Starts a chronik cluster. Returns the seconds that `start` took, and the cluster."""
     from chronik import Cluster
 
     begin = time.perf_counter()
@@ -34,7 +35,7 @@ def start_chronik():
 
 
 def failover():
-    """Seconds from the death of a partition's leader until the next write is acknowledged."""
+    """Returns the seconds from killing a partition's leader until the next write is acknowledged."""
     from chronik import Cluster
     from chronik.testing import Connection
 
@@ -54,7 +55,7 @@ def failover():
 
 
 def interrupt():
-    """Seconds from SIGINT until a blocked call raises KeyboardInterrupt."""
+    """Returns the seconds from SIGINT until a blocked call raises KeyboardInterrupt."""
     from chronik import Cluster
 
     sent = []
@@ -63,7 +64,7 @@ def interrupt():
         sent.append(time.perf_counter())
         os.kill(os.getpid(), signal.SIGINT)
 
-    # The background jobs of a shell ignore the signal.
+    # A shell starts background jobs with SIGINT ignored, so install the default handler.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     with Cluster(3) as cluster:
         for node in cluster.nodes[1:]:
@@ -77,7 +78,7 @@ def interrupt():
 
 
 def main():
-    """Time both in turn."""
+    """Times both start-ups in alternation, then failover and interrupt, and prints the results."""
     samples = {"mock": [], "chronik": []}
     skipped = {}
     for _ in range(ROUNDS):

@@ -1,7 +1,11 @@
-//! Servers under test, as child processes of the same program: their CPU is then told apart from the generator's.
+//! Runs servers under test as child processes, so that their CPU time is measured separately from the load
+//! generator's.
 //!
-//! A child runs `chronik-bench serve ...`, says `ready name=value ...` on its standard output once it listens, answers
-//! one line per line it is sent, and ends when its standard input does: it never outlives its parent.
+//! A child runs `chronik-bench serve ...` and follows a line protocol:
+//!
+//! 1. Once it listens, it prints `ready name=value ...` on its standard output.
+//! 2. It responds to each line on its standard input with one line of `name=value` pairs.
+//! 3. It exits when its standard input closes, so it never outlives its parent.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -9,10 +13,10 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use crate::error::BenchError;
 
-/// First word of a child's first line.
+/// The first word of the line that a child prints once it listens.
 pub(crate) const READY: &str = "ready";
 
-/// A running child.
+/// A server that runs in a child process. Dropping it stops the child and waits for it to exit.
 pub struct ChildServer {
     process: Child,
     input: Option<ChildStdin>,
@@ -29,7 +33,8 @@ impl ChildServer {
         ChildServer::launch(command, &format!("starting serve {}", args.join(" ")))
     }
 
-    /// Starts any program that keeps to the same agreement.
+    /// Starts any program that follows the line protocol of this module. `action` describes the start in
+    /// error messages.
     pub fn launch(mut command: Command, action: &str) -> Result<ChildServer, BenchError> {
         let mut process =
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map_err(BenchError::io(action))?;
@@ -46,12 +51,12 @@ impl ChildServer {
         Ok(server)
     }
 
-    /// Its process id.
+    /// Returns the child's process id.
     pub fn pid(&self) -> u32 {
         self.process.id()
     }
 
-    /// The address it said it listens on.
+    /// Returns the address from the child's `ready` line.
     pub fn address(&self) -> Result<&str, BenchError> {
         let address = self.values.get("address");
         address
@@ -59,7 +64,7 @@ impl ChildServer {
             .ok_or_else(|| BenchError::Unexpected("the child reported no address".into()))
     }
 
-    /// The addresses of all nodes of the cluster it is, separated by commas.
+    /// Returns the comma-separated addresses of all nodes. Only `serve cluster` reports them.
     pub fn bootstrap(&self) -> Result<&str, BenchError> {
         let bootstrap = self.values.get("bootstrap");
         bootstrap
@@ -67,7 +72,7 @@ impl ChildServer {
             .ok_or_else(|| BenchError::Unexpected("the child is not a cluster".into()))
     }
 
-    /// Sends a line and returns the values of the answer.
+    /// Sends a line and returns the `name=value` pairs of the response.
     pub fn query(&mut self, line: &str) -> Result<BTreeMap<String, String>, BenchError> {
         if let Some(input) = self.input.as_mut() {
             writeln!(input, "{line}").map_err(BenchError::io("writing to a child process"))?;
@@ -75,7 +80,7 @@ impl ChildServer {
         Ok(parse_values(&self.read_line()?))
     }
 
-    /// Sends a line and returns one number of the answer, 0 if it is not there.
+    /// Sends a line and returns the number called `name` in the response, or 0 if it is missing.
     pub fn query_number(&mut self, line: &str, name: &str) -> Result<u64, BenchError> {
         Ok(self.query(line)?.get(name).and_then(|number| number.parse().ok()).unwrap_or(0))
     }
@@ -93,7 +98,7 @@ impl ChildServer {
 
 impl Drop for ChildServer {
     fn drop(&mut self) {
-        // The end of its input is the child's sign to stop.
+        // Closing the child's standard input makes it exit.
         drop(self.input.take());
         let _ = self.process.wait();
     }

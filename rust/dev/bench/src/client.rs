@@ -1,7 +1,8 @@
-//! A blocking connection to any Kafka broker: versions from ApiVersions, raw frames out, raw frames in.
+//! A blocking connection to any Kafka broker, with version negotiation and access to raw frames.
 //!
-//! One thread, one socket, no runtime: the fewest wake-ups between a measurement and the kernel. Hot loops send frames
-//! that were encoded beforehand and look at single bytes of the answers; everything else goes through [`Client::call`].
+//! It uses one socket on the calling thread and no async runtime, to add as few wake-ups to a measurement as
+//! possible. Hot loops send pre-encoded frames and check only a few bytes of each response. Other code uses
+//! [`Client::call`].
 
 use std::net::TcpStream;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use chronik_wire::messages::api_versions::ApiVersion;
 
 use crate::error::BenchError;
 
-/// What the generator calls itself.
+/// The client id in every request of the load generator.
 pub const CLIENT_ID: &str = "chronik-bench";
 const OPTIONS: ClientOptions = ClientOptions {
     client_id: CLIENT_ID,
@@ -35,7 +36,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to something that takes frames and is no Kafka broker.
+    /// Connects without sending ApiVersions, for servers that exchange frames but are not Kafka brokers.
     pub fn connect_raw(address: &str) -> Result<Client, BenchError> {
         let connection = KafkaClient::connect(address, OPTIONS).map_err(|error| match error {
             ClientError::Connect(source) => BenchError::io(format!("connecting to {address}"))(source),
@@ -44,10 +45,10 @@ impl Client {
         Ok(Client { connection, last_correlation_id: 0, versions: Vec::new() })
     }
 
-    /// Connects and asks for the peer's versions.
+    /// Connects and requests the broker's API versions.
     pub fn connect(address: &str) -> Result<Client, BenchError> {
         let mut client = Client::connect_raw(address)?;
-        // Version 0 is the one layout that every broker answers in.
+        // Every broker supports version 0.
         let response = client.call(0, &ApiVersionsRequest::default())?;
         if response.error_code != ErrorCode::NONE {
             return Err(BenchError::ErrorResponse { what: "ApiVersions".into(), code: response.error_code });
@@ -56,7 +57,7 @@ impl Client {
         Ok(client)
     }
 
-    /// The highest version both sides have, at most `max_version`.
+    /// Returns the highest version of `R` that both sides support, up to `max_version`.
     pub fn negotiate_version<R: Request>(&self, max_version: i16) -> Result<i16, BenchError> {
         let (from, to) = (*R::VERSIONS.start(), max_version.min(*R::VERSIONS.end()));
         let unsupported = BenchError::Version { api: R::NAME, from, to };
@@ -67,19 +68,20 @@ impl Client {
         if version >= from.max(offered.min_version) { Ok(version) } else { Err(unsupported) }
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for its response.
     pub fn call<R: Request>(&mut self, version: i16, body: &R) -> Result<R::Response, BenchError> {
         self.send_request(version, body)?;
         self.receive_response::<R>(version)
     }
 
-    /// Sends a request whose answer is collected later, by [`receive_response`](Self::receive_response), in the order of sending.
+    /// Sends a request without waiting. [`receive_response`](Self::receive_response) returns the responses in
+    /// request order.
     pub fn send_request<R: Request>(&mut self, version: i16, body: &R) -> Result<(), BenchError> {
         self.connection.send(version, body)?;
         Ok(())
     }
 
-    /// Waits for the answer to the oldest request that was posted and has none yet.
+    /// Waits for the response to the oldest request in flight.
     pub fn receive_response<R: Request>(&mut self, version: i16) -> Result<R::Response, BenchError> {
         self.last_correlation_id = self.last_correlation_id.wrapping_add(1);
         let (received, response) = self.connection.receive::<R>(version)?;
@@ -89,18 +91,18 @@ impl Client {
         Ok(response)
     }
 
-    /// Sends a whole frame, its length first.
+    /// Sends a frame that already includes its length prefix.
     pub fn send_frame(&mut self, frame: &[u8]) -> Result<(), BenchError> {
         Ok(self.connection.send_frame(frame)?)
     }
 
-    /// Waits for a frame and returns it without its length.
+    /// Waits for a frame and returns it without its length prefix.
     pub fn receive_frame(&mut self) -> Result<&[u8], BenchError> {
         Ok(self.connection.receive_frame()?)
     }
 }
 
-/// Opens a socket as the generator wants it: no delay, bounded waits.
+/// Opens a socket with `TCP_NODELAY` and the load generator's timeout.
 pub(crate) fn connect_stream(address: &str) -> Result<TcpStream, BenchError> {
     kafka_client::connect_stream(address, OPTIONS.timeout)
         .map_err(BenchError::io(format!("connecting to {address}")))

@@ -1,4 +1,4 @@
-//! The chronik cluster under test: how it is asked for on the command line, and how it is started in a process.
+//! The command-line options of a chronik cluster under test, and its start in the current process.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use clap::{Args, ValueEnum};
 
 use crate::error::BenchError;
 
-/// Where the data of a cluster under test is.
+/// Where a cluster under test stores its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Storage {
     /// In memory.
@@ -19,34 +19,34 @@ pub enum Storage {
     Os,
 }
 
-/// How its nodes talk to each other.
+/// How the nodes of a cluster communicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PeerTransport {
-    /// Through queues of the process.
+    /// Through in-process queues.
     Inproc,
     /// Over loopback TCP.
     Tcp,
 }
 
-/// A cluster under test.
+/// The options of a cluster under test.
 #[derive(Debug, Clone, Args)]
 pub struct ClusterArgs {
     /// Number of nodes
     #[arg(long, default_value_t = 3)]
     pub nodes: usize,
-    /// Where its data is
+    /// Where the cluster stores its data
     #[arg(long, value_enum, default_value_t = Storage::Memory)]
     pub storage: Storage,
-    /// Directory of its files
+    /// Data directory, required unless the storage is in memory
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
-    /// How its nodes talk to each other
+    /// How the nodes communicate
     #[arg(long, value_enum, default_value_t = PeerTransport::Inproc)]
     pub transport: PeerTransport,
     /// Threads that serve partitions
     #[arg(long, default_value_t = 1)]
     pub shards: usize,
-    /// Keep no timeline, as a server does not
+    /// Do not record a timeline, like a standalone server
     #[arg(long)]
     pub no_timeline: bool,
     /// Serve HTTP
@@ -82,12 +82,13 @@ impl ClusterArgs {
     }
 }
 
-/// Adds the failed action to the error of a cluster or node.
+/// Returns a function that converts an error of a cluster or node into a `BenchError` that names the failed
+/// action.
 pub fn with_context<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> BenchError {
     move |error| BenchError::Unexpected(format!("{what}: {error}"))
 }
 
-/// The sum of a counter over all nodes.
+/// Returns the counter called `name`, or 0 if `stats` does not have it.
 pub fn counter(stats: &BTreeMap<String, u64>, name: &str) -> u64 {
     stats.get(name).copied().unwrap_or(0)
 }

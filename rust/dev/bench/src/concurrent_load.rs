@@ -1,5 +1,7 @@
-//! Closed-loop load over many connections: each keeps a number of requests in flight until the round's requests are
-//! used up. One thread, so that the generator never takes more than one core from what it measures.
+//! Closed-loop load over many connections. Each connection keeps a fixed number of requests in flight until
+//! all requests of the round are sent.
+//!
+//! All connections share one thread, so that the load generator takes at most one core from the server.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,49 +16,48 @@ use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::requests::ProduceFrame;
 
-/// Largest answer to a produce.
+/// The maximum size of a Produce response.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
-/// Longest round.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// One connection's part of the load.
+/// The destination and the request of one connection.
 #[derive(Debug, Clone)]
 pub struct ConnectionSpec {
-    /// Whom it connects to.
+    /// The address of the broker.
     pub address: String,
-    /// What it sends, again and again.
+    /// The request that the connection sends repeatedly.
     pub frame: ProduceFrame,
 }
 
-/// What a round came to.
+/// The result of one round, over all connections.
 #[derive(Debug, Clone)]
 pub struct LoadResult {
     /// Requests acknowledged without an error.
     pub acks: u64,
-    /// Requests answered with an error.
+    /// Requests that failed with an error code.
     pub errors: u64,
     /// Batch bytes acknowledged.
     pub bytes: u64,
-    /// From the first send to the last answer.
+    /// The time from the first request to the last response.
     pub elapsed: Duration,
     /// Latency of each request.
     pub latencies: Latencies,
 }
 
 impl LoadResult {
-    /// Acknowledged requests per second.
+    /// Returns the acknowledged requests per second.
     pub fn acks_per_s(&self) -> f64 {
         self.acks as f64 / self.elapsed.as_secs_f64()
     }
 
-    /// Acknowledged batch bytes per second, in units of 10^6.
+    /// Returns the acknowledged batch bytes in MB/s (10^6 bytes).
     pub fn mb_per_s(&self) -> f64 {
         self.bytes as f64 / 1e6 / self.elapsed.as_secs_f64()
     }
 }
 
-/// Sends `requests` requests over all lanes, `depth` at a time on each. Any error answer fails the round: a fast peer
-/// may be answering errors.
+/// Sends `requests` requests in total, with up to `depth` in flight on each connection. Any error response
+/// fails the round, because a broker that only returns errors would appear fast.
 pub fn closed_loop(
     connections: Vec<ConnectionSpec>,
     depth: usize,

@@ -1,4 +1,4 @@
-//! Who coordinates a group or a transactional id, asked of any broker.
+//! Finds the coordinator of a group or a transactional id through any broker.
 
 use std::time::{Duration, Instant};
 
@@ -9,14 +9,14 @@ pub use chronik_wire::messages::find_coordinator::{GROUP, TRANSACTION};
 use crate::client::Client;
 use crate::error::BenchError;
 
-/// The last version that asks for one key in the old encoding.
+/// The last non-flexible version of FindCoordinator.
 const VERSION_MAX: i16 = 2;
-/// Longest wait for a coordinator: the first of a cluster has its topic created for it.
+/// How long to wait for a coordinator. The first lookup in a cluster has to create the internal topic.
 const FIND_TIMEOUT: Duration = Duration::from_secs(20);
-/// Pause between two questions.
 const FIND_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The address of the coordinator of `key`, a group's name or a transactional id as `key_type` says.
+/// Returns the address of the coordinator of `key`, which is a group id or a transactional id depending on
+/// `key_type`.
 pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, BenchError> {
     let version = client.negotiate_version::<FindCoordinatorRequest>(VERSION_MAX)?;
     let deadline = Instant::now() + FIND_TIMEOUT;
@@ -36,12 +36,12 @@ pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, Benc
     }
 }
 
-/// Whether a coordinator's answer means that it is about to become active: to be asked again.
+/// Whether a coordinator's error code means that it is not active yet, so that the request should be retried.
 pub fn is_retriable(code: ErrorCode) -> bool {
     code == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS || code == ErrorCode::NOT_COORDINATOR
 }
 
-/// An error for whatever a coordinator refused.
+/// Builds the error for a request `what` that failed with `code`.
 pub fn response_error(what: &str, code: ErrorCode) -> BenchError {
     BenchError::ErrorResponse { what: what.into(), code }
 }

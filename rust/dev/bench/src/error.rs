@@ -1,4 +1,4 @@
-//! What can go wrong while measuring. A run that fails says which step failed; it never prints a number instead.
+//! Errors of the benchmark. A failed measurement reports the step that failed and never prints a number.
 
 use std::io;
 
@@ -7,51 +7,51 @@ use chronik_wire::codec::{DecodeError, EncodeError};
 use chronik_wire::error_code::ErrorCode;
 use thiserror::Error;
 
-/// Why a step gave no number.
+/// The reason why a measurement failed.
 #[derive(Debug, Error)]
 pub enum BenchError {
     /// A socket, a file or a child process failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was being done.
+        /// The action that failed, such as "sending a request".
         what: String,
-        /// Why it failed.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The peer's answer has another layout than its version says.
+    /// The response does not match the layout of its version.
     #[error("cannot decode the response")]
     Decode(#[from] DecodeError),
-    /// A request cannot be written in the version chosen.
+    /// A request cannot be encoded in the chosen version.
     #[error("cannot encode the request")]
     Encode(#[from] EncodeError),
-    /// A batch cannot be written.
+    /// A record batch cannot be built.
     #[error("cannot build the record batch")]
     Batch(#[from] chronik_wire::batch::BuildError),
-    /// The peer refused.
+    /// The broker responded with an error code.
     #[error("{what} failed with {code:?}")]
     ErrorResponse {
-        /// What was asked.
+        /// The request that failed.
         what: String,
-        /// The peer's code.
+        /// The error code in the response.
         code: ErrorCode,
     },
-    /// The peer lacks an API or a version that the generator needs.
+    /// The broker lacks an API or a version that the load generator needs.
     #[error("the peer offers no {api} in versions {from} to {to}")]
     Version {
-        /// The API.
+        /// The name of the API.
         api: &'static str,
         /// Lowest usable version.
         from: i16,
         /// Highest usable version.
         to: i16,
     },
-    /// Something did not happen in time, or not as it must.
+    /// A timeout, an invalid option or an unexpected result, described by the message.
     #[error("{0}")]
     Unexpected(String),
 }
 
 impl BenchError {
-    /// Turns an I/O error into one that says what was being done.
+    /// Returns a function that wraps an I/O error with the action that failed.
     pub fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> BenchError {
         let what = what.into();
         move |source| BenchError::Io { what, source }

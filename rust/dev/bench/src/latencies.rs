@@ -1,16 +1,16 @@
-//! Latencies of one round, and what is printed of them.
+//! A latency histogram, and the summary of a value over several rounds.
 
 use std::fmt;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
 
-/// Longest latency told apart from longer ones, in nanoseconds: ten minutes.
+/// The histogram's upper bound in nanoseconds: ten minutes. Longer latencies are recorded as this value.
 const LATENCY_NS_MAX: u64 = 600_000_000_000;
-/// Significant digits kept: a tenth of a percent.
+/// The histogram's precision. Three digits resolve 0.1 %.
 const SIGNIFICANT_DIGITS: u8 = 3;
 
-/// Latencies recorded so far.
+/// A histogram of latencies.
 #[derive(Debug, Clone)]
 pub struct Latencies {
     histogram: Histogram<u64>,
@@ -25,39 +25,39 @@ impl Default for Latencies {
 }
 
 impl Latencies {
-    /// None yet.
+    /// Creates an empty histogram.
     pub fn new() -> Latencies {
         Latencies::default()
     }
 
-    /// Adds one.
+    /// Records one sample.
     pub fn record(&mut self, latency: Duration) {
         let nanos = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
         self.histogram.saturating_record(nanos.max(1));
     }
 
-    /// Adds all of another round.
+    /// Adds all samples of `other`.
     pub fn merge(&mut self, other: &Latencies) {
         // Cannot fail: all histograms here have the same bounds.
         let _ = self.histogram.add(&other.histogram);
     }
 
-    /// How many there are.
+    /// Returns the number of samples.
     pub fn count(&self) -> u64 {
         self.histogram.len()
     }
 
-    /// The latency that this share of all does not exceed, in microseconds.
+    /// Returns the latency at `quantile` (0 to 1), in microseconds.
     pub fn quantile_us(&self, quantile: f64) -> f64 {
         self.histogram.value_at_quantile(quantile) as f64 / 1_000.0
     }
 
-    /// The median, in microseconds.
+    /// Returns the median, in microseconds.
     pub fn p50_us(&self) -> f64 {
         self.quantile_us(0.5)
     }
 
-    /// The 99th percentile, in microseconds.
+    /// Returns the 99th percentile, in microseconds.
     pub fn p99_us(&self) -> f64 {
         self.quantile_us(0.99)
     }
@@ -77,19 +77,19 @@ impl fmt::Display for Latencies {
     }
 }
 
-/// Median, smallest and largest of a few rounds.
+/// The median, minimum and maximum of a value over several rounds.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Spread {
-    /// The median.
+    /// For an even number of values, the mean of the two middle ones.
     pub median: f64,
-    /// The smallest.
+    /// The minimum.
     pub low: f64,
-    /// The largest.
+    /// The maximum.
     pub high: f64,
 }
 
 impl Spread {
-    /// Of these values; `None` if there are none.
+    /// Summarizes `values`. Returns `None` if there are none.
     pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Spread> {
         let mut values: Vec<f64> = values.into_iter().collect();
         values.sort_by(f64::total_cmp);

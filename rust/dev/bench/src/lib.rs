@@ -1,12 +1,17 @@
-//! Raw-protocol load generator for chronik and any other Kafka broker.
+//! A load generator that speaks the Kafka protocol directly, for chronik and any other Kafka broker.
 //!
-//! The parts: [`client`] (one blocking connection), [`coordinators`] and [`member`] (groups), [`requests`] (frames
-//! encoded once), [`paced`] (closed and open loop on one connection), [`concurrent_load`] (closed loop on many), [`latencies`],
-//! [`machine`] (CPU, marks, pinning), [`child`] and [`serve`] (servers under test as processes of their own),
-//! [`scenarios`] (what is compared with what), [`report`].
+//! - [`client`] is a blocking connection. [`topics`], [`coordinators`] and [`member`] build on it.
+//! - [`requests`] has pre-encoded requests.
+//! - [`paced`] runs request loops on one connection, and [`concurrent_load`] on many.
+//! - [`latencies`] and [`machine`] record latencies and CPU usage.
+//! - [`child`] and [`serve`] run the servers under test as separate processes.
+//! - [`scenarios`] has the measurements, and [`report`] formats their results.
 //!
-//! Rules: everything is compared with a limit or a peer of the same run, in interleaved rounds; a run on a busy machine
-//! or with a generator at its own limit is marked; an error answer fails the run instead of counting as fast.
+//! A closed loop sends the next request when a response arrives. An open loop sends requests at a fixed rate.
+//!
+//! Where a result has a baseline, such as a hardware limit or another broker, both are measured in the same
+//! run in alternating rounds. A result is marked if the machine was busy or the load generator was the
+//! bottleneck. An error response fails the measurement, so that fast errors do not count as fast requests.
 
 pub mod child;
 pub mod client;

@@ -1,4 +1,5 @@
-//! What the machine was doing meanwhile: CPU of generator, server and everybody else; pinning.
+//! Measures the CPU usage of the load generator, the server and all other processes, reads memory usage, and
+//! pins threads to cores.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -8,12 +9,12 @@ use rustix::thread::{CpuSet, sched_setaffinity};
 
 use crate::error::BenchError;
 
-/// Foreign load, as a share of the whole machine, above which a run is marked.
+/// A result is marked `busy` if other processes use more than this fraction of the machine's cores.
 const BUSY_SHARE: f64 = 0.05;
-/// Cores the generator may use before it counts as the limit.
+/// A result is marked `client-bound` if the load generator uses more than this many cores.
 const CLIENT_BOUND_CORES: f64 = 0.9;
 
-/// CPU time used so far: by this process, by one other, and by the whole machine.
+/// A reading of the CPU time used so far by this process, by the server process, and by the whole machine.
 #[derive(Debug, Clone, Copy)]
 pub struct CpuClock {
     at: Instant,
@@ -23,21 +24,21 @@ pub struct CpuClock {
     server_pid: Option<u32>,
 }
 
-/// CPU used between two readings, in cores.
+/// The average CPU usage between two readings, in cores.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CpuUsage {
-    /// By the generator.
+    /// Usage of the load generator.
     pub client_cores: f64,
-    /// By the server's process.
+    /// Usage of the server process.
     pub server_cores: f64,
-    /// By everything else on the machine.
+    /// Usage of everything else on the machine.
     pub other_cores: f64,
-    /// Cores of the machine.
+    /// The number of cores that the machine has.
     pub cores: f64,
 }
 
 impl CpuClock {
-    /// Reads the clocks; `server_pid` names the process to keep apart.
+    /// Takes a reading. `server_pid` is the process whose CPU time counts as the server's.
     pub fn read(server_pid: Option<u32>) -> CpuClock {
         CpuClock {
             at: Instant::now(),
@@ -48,12 +49,12 @@ impl CpuClock {
         }
     }
 
-    /// Processor time of the server since.
+    /// Returns the CPU time that the server has used since this reading.
     pub fn server_cpu_time(&self) -> Duration {
         CpuClock::read(self.server_pid).server.saturating_sub(self.server)
     }
 
-    /// What was used since.
+    /// Returns the average CPU usage since this reading.
     pub fn usage(&self) -> CpuUsage {
         let now = CpuClock::read(self.server_pid);
         let elapsed = now.at.duration_since(self.at).as_secs_f64().max(1e-9);
@@ -70,12 +71,12 @@ impl CpuClock {
 }
 
 impl CpuUsage {
-    /// The shares as the table shows them: generator and server, in cores.
+    /// Formats the usage for the report as `generator/server`, in cores.
     pub fn format_cores(&self) -> String {
         format!("{:.2}/{:.2}", self.client_cores, self.server_cores)
     }
 
-    /// The mean of several rounds.
+    /// Returns the mean of several rounds.
     pub fn mean(rounds: &[CpuUsage]) -> CpuUsage {
         let count = rounds.len().max(1) as f64;
         let mean = |value: fn(&CpuUsage) -> f64| rounds.iter().map(value).sum::<f64>() / count;
@@ -87,7 +88,8 @@ impl CpuUsage {
         }
     }
 
-    /// Marks that a run deserves: somebody else was busy, or the generator was the limit.
+    /// Returns the marks for a result: `busy` if other processes used too much CPU, and `client-bound` if the
+    /// load generator was the bottleneck.
     pub fn marks(&self) -> Vec<&'static str> {
         let mut marks = Vec::new();
         if self.other_cores > BUSY_SHARE * self.cores {
@@ -100,14 +102,14 @@ impl CpuUsage {
     }
 }
 
-/// Cores of the machine, whatever this process is pinned to.
+/// Returns the number of cores of the machine, regardless of this process's CPU affinity.
 pub fn machine_cores() -> usize {
     let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
     let counted = stat.lines().filter(|line| line.starts_with("cpu") && !line.starts_with("cpu ")).count();
     if counted > 0 { counted } else { std::thread::available_parallelism().map_or(1, usize::from) }
 }
 
-/// Resident memory of a process, in bytes.
+/// Returns the resident memory of a process, in bytes.
 pub fn resident_bytes(pid: u32) -> Result<u64, BenchError> {
     let path = format!("/proc/{pid}/status");
     let status = fs::read_to_string(&path).map_err(BenchError::io(format!("reading {path}")))?;
@@ -116,7 +118,7 @@ pub fn resident_bytes(pid: u32) -> Result<u64, BenchError> {
     kib.map(|kib| kib * 1024).ok_or_else(|| BenchError::Unexpected(format!("{path} has no VmRSS")))
 }
 
-/// Binds this process's current thread, and those it starts later, to one core.
+/// Pins the current thread, and the threads that it starts later, to one core.
 pub fn pin(core: usize) -> Result<(), BenchError> {
     let mut set = CpuSet::new();
     set.set(core);
@@ -124,35 +126,37 @@ pub fn pin(core: usize) -> Result<(), BenchError> {
         .map_err(|error| BenchError::io(format!("pinning to core {core}"))(error.into()))
 }
 
-/// Lets this process's current thread run on every core of the machine again.
+/// Allows the current thread to run on every core again.
 pub fn unpin() -> Result<(), BenchError> {
     let mut set = CpuSet::new();
     (0..machine_cores()).for_each(|core| set.set(core));
     sched_setaffinity(None, &set).map_err(|error| BenchError::io("binding to all cores")(error.into()))
 }
 
-/// What the CPU calls itself.
+/// Returns the CPU's model name from `/proc/cpuinfo`.
 pub fn cpu_model() -> String {
     let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let line = info.lines().find_map(|line| line.strip_prefix("model name"));
     line.map_or("unknown CPU", |line| line.trim_start_matches([' ', '\t', ':'])).to_owned()
 }
 
-/// User and system time of a process and its ended threads. Without /proc it stays zero and no run is marked.
+/// Returns the user and system time of a process, including its exited threads. Without `/proc` the result is
+/// zero, so no result is marked.
 fn process_cpu_time(pid: &str) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    // The command's name may contain anything, so count the fields behind its closing bracket.
+    // The command name may contain any character, so count the fields after its closing parenthesis.
     let fields: Vec<&str> = stat.rsplit_once(')').map_or("", |(_, rest)| rest).split_whitespace().collect();
     let ticks = |index: usize| fields.get(index).and_then(|ticks| ticks.parse::<u64>().ok()).unwrap_or(0);
     ticks_to_duration(ticks(11) + ticks(12))
 }
 
-/// Time in which any core was not idle.
+/// Returns the non-idle time of all cores, summed.
 fn machine_cpu_time() -> Duration {
     let stat = fs::read_to_string("/proc/stat").unwrap_or_default();
     let line = stat.lines().next().unwrap_or_default();
     let fields: Vec<u64> = line.split_whitespace().skip(1).filter_map(|ticks| ticks.parse().ok()).collect();
-    // user nice system idle iowait irq softirq steal: all but idle and iowait, and not guest time, which user holds.
+    // The fields are user, nice, system, idle, iowait, irq, softirq and steal. Skip idle and iowait, and the
+    // guest times that follow, which user and nice already include.
     let busy =
         fields.iter().enumerate().filter(|(index, _)| matches!(index, 0..=2 | 5..=7)).map(|(_, ticks)| ticks);
     ticks_to_duration(busy.sum())

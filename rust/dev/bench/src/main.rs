@@ -1,4 +1,4 @@
-//! The `chronik-bench` program: chooses measurements, prints their report.
+//! The `chronik-bench` binary. It runs the selected measurements and prints their report.
 
 use std::process::{Command, ExitCode};
 
@@ -14,7 +14,7 @@ use chronik_bench::scenarios::{
 use chronik_bench::serve::{self, ServeArgs};
 use clap::{Parser, Subcommand};
 
-/// Raw-protocol measurements of chronik, beside the limits of the machine in the same run.
+/// Benchmarks chronik over the Kafka protocol, and compares it with baselines measured in the same run.
 #[derive(Debug, Parser)]
 #[command(name = "chronik-bench", version)]
 struct CommandLine {
@@ -25,34 +25,34 @@ struct CommandLine {
     /// Print JSON instead of a table
     #[arg(long, global = true)]
     json: bool,
-    /// Exit with 1 if a target was missed in a run without marks
+    /// Exit with 1 if a result without marks missed its target
     #[arg(long, global = true)]
     strict: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum BenchCommand {
-    /// Everything with a target; what `make bench` runs, and the default
+    /// All measurements; the default, and what `make bench` runs
     All,
-    /// What the machine gives: loopback, memory, disk, system call
+    /// Hardware limits: loopback, memory, disk, system call
     Limits,
-    /// Small produces beside the loopback round trip, in process and over TCP
+    /// Small produce requests compared with the loopback round trip, in process and over TCP
     Latency,
-    /// Produce to long-polling consumer
+    /// Latency from a produce request to a long-polling consumer
     E2e,
-    /// What the read gate adds at a follower's tail
+    /// Latency that the read gate adds to a follower fetch at the end of the log
     Gate,
-    /// Cluster start, topic creation, and the mock's start beside it
+    /// Cluster start and topic creation, and the start of librdkafka's mock for comparison
     Startup,
     /// Large batches: RF 3, RF 1, null broker, TCP
     Throughput,
-    /// Readers in three racks beside readers at one node, each node with the same limit
+    /// Readers in three racks compared with readers at the leader, with the same quota on each node
     ReadScaling,
     /// 64 connections on files with fsync
     Fsync,
     /// The same loads on chronik and on franz-go's fake broker
     Kfake,
-    /// 1,000 partitions that nobody uses, and 10,000
+    /// Resource usage of 1,000 and of 10,000 idle partitions
     Idle,
     /// A group of 50 members that rebalances, and 1,000 groups
     Groups,
@@ -62,23 +62,23 @@ enum BenchCommand {
     Records,
     /// Transactions of one producer
     Transactions,
-    /// The speed of compaction, and a producer beside it
+    /// Compaction speed, and its effect on a concurrent producer
     Compaction,
-    /// Offsets by timestamp
+    /// Offset lookup by timestamp
     Timestamps,
     /// One decision of the authorizer
     Authorization,
-    /// What a timeline costs, and metrics of 10,000 partitions
+    /// Overhead of the timeline, and of scraping the metrics of 10,000 partitions
     Watching,
-    /// Load on a running broker, whoever's it is
+    /// Send load to a running broker of any Kafka implementation
     Produce(ProduceArgs),
-    /// The null broker on a port of its own, until standard input ends
+    /// Run the null broker on a free port until standard input closes
     Null,
-    /// A server under test, until standard input ends
+    /// Run a server under test until standard input closes
     Serve(ServeArgs),
 }
 
-/// Its name, where it runs unless told otherwise, and what it does.
+/// A measurement's name, its default CPU placement, and the function that runs it.
 type Measurement = (&'static str, CpuPlacement, fn(&Settings) -> Result<Vec<Row>, BenchError>);
 
 const LIMITS: Measurement = ("limits", CpuPlacement::Free, limits::run);
@@ -190,7 +190,7 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
         settings.set_generator_affinity()?;
         match measure(&settings) {
             Ok(rows) => report.rows.extend(rows),
-            // One failed measurement must not hide the others, and must not look like a success either.
+            // Report the failure as a missed target and continue with the other measurements.
             Err(error) => {
                 let mut row = Row::skipped(name, "", &format!("FAILED: {}", format_error_chain(&error)));
                 row.status = chronik_bench::report::TargetStatus::Missed;
@@ -202,7 +202,7 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
     Ok(if command_line.strict && report.has_missed_target() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// What a reader needs to judge the numbers.
+/// Describes the machine, the build and the command line for the report's header.
 fn describe_environment(settings: &Settings) -> Vec<(String, String)> {
     let commit = Command::new("git").args(["rev-parse", "--short", "HEAD"]).output();
     let commit = commit

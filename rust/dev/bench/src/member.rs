@@ -1,6 +1,7 @@
-//! One member of a classic group, on a connection of its own or on one that it shares.
+//! A member of a consumer group that uses the classic protocol. Several members may share one connection.
 //!
-//! Requests are posted and their answers collected apart, so that one thread plays any number of members at a time.
+//! Sending a request and receiving its response are separate calls, so that one thread can drive any number
+//! of members concurrently.
 
 use bytes::Bytes;
 use chronik_wire::error_code::ErrorCode;
@@ -14,34 +15,36 @@ use crate::client::Client;
 use crate::coordinators::response_error;
 use crate::error::BenchError;
 
-/// Highest versions used: the last in the old encoding, and for leaving the last with one member.
+/// The highest versions used: the last non-flexible ones, and for LeaveGroup the last with a single member
+/// id.
 const JOIN_VERSION_MAX: i16 = 5;
 const SYNC_VERSION_MAX: i16 = 3;
 const HEARTBEAT_VERSION_MAX: i16 = 3;
 const LEAVE_VERSION_MAX: i16 = 2;
 const SESSION_TIMEOUT_MS: i32 = 30_000;
 const REBALANCE_TIMEOUT_MS: i32 = 30_000;
-/// What members tell each other: nothing that a broker looks into.
+/// The protocol metadata in JoinGroup. It is a placeholder, because the benchmark's group leader does not
+/// read it.
 const METADATA: &[u8] = b"topics";
 
-/// A member.
+/// The client-side state of one group member.
 #[derive(Debug, Clone)]
 pub struct ClassicMember {
-    /// Its group.
+    /// The group id.
     pub group: String,
-    /// What the coordinator calls it; empty before that.
+    /// The member id. It is empty until the coordinator assigns one.
     pub id: String,
-    /// The generation that it was in last.
+    /// The last generation that the member joined, or -1.
     pub generation: i32,
 }
 
 impl ClassicMember {
-    /// One that the group does not know yet.
+    /// Creates a member that has not joined yet.
     pub fn new(group: &str) -> ClassicMember {
         ClassicMember { group: group.into(), id: String::new(), generation: -1 }
     }
 
-    /// Asks for a place in the next generation.
+    /// Sends a JoinGroup request.
     pub fn send_join(&self, client: &mut Client) -> Result<(), BenchError> {
         let request = JoinGroupRequest {
             group_id: self.group.clone(),
@@ -58,8 +61,8 @@ impl ClassicMember {
         client.send_request(client.negotiate_version::<JoinGroupRequest>(JOIN_VERSION_MAX)?, &request)
     }
 
-    /// Takes the answer. The coordinator gives a name to whom it does not know, and wants to be asked again: `None`
-    /// then.
+    /// Receives the JoinGroup response. On MEMBER_ID_REQUIRED (KIP-394), stores the assigned id and returns
+    /// `None`; the caller must then send the request again.
     pub fn receive_join(&mut self, client: &mut Client) -> Result<Option<JoinGroupResponse>, BenchError> {
         let version = client.negotiate_version::<JoinGroupRequest>(JOIN_VERSION_MAX)?;
         let response = client.receive_response::<JoinGroupRequest>(version)?;
@@ -76,7 +79,7 @@ impl ClassicMember {
         }
     }
 
-    /// Asks for its part; a leader brings everybody's.
+    /// Sends a SyncGroup request. Only the group leader passes `assignments`.
     pub fn send_sync(
         &self,
         client: &mut Client,
@@ -92,7 +95,7 @@ impl ClassicMember {
         client.send_request(client.negotiate_version::<SyncGroupRequest>(SYNC_VERSION_MAX)?, &request)
     }
 
-    /// Takes its part.
+    /// Receives the SyncGroup response and returns this member's assignment.
     pub fn receive_sync(&self, client: &mut Client) -> Result<Bytes, BenchError> {
         let version = client.negotiate_version::<SyncGroupRequest>(SYNC_VERSION_MAX)?;
         let response = client.receive_response::<SyncGroupRequest>(version)?;
@@ -102,7 +105,7 @@ impl ClassicMember {
         }
     }
 
-    /// Says that it lives.
+    /// Sends a Heartbeat request.
     pub fn send_heartbeat(&self, client: &mut Client) -> Result<(), BenchError> {
         let request = HeartbeatRequest {
             group_id: self.group.clone(),
@@ -113,7 +116,7 @@ impl ClassicMember {
         client.send_request(client.negotiate_version::<HeartbeatRequest>(HEARTBEAT_VERSION_MAX)?, &request)
     }
 
-    /// Takes the answer: whether all is well, or the group wants everybody to join again.
+    /// Receives the Heartbeat response. Returns false if the group is rebalancing and the member must rejoin.
     pub fn receive_heartbeat(&self, client: &mut Client) -> Result<bool, BenchError> {
         let version = client.negotiate_version::<HeartbeatRequest>(HEARTBEAT_VERSION_MAX)?;
         match client.receive_response::<HeartbeatRequest>(version)?.error_code {

@@ -1,7 +1,9 @@
-//! Request loops on one blocking connection: as fast as answers come, or at fixed times.
+//! Request loops on one blocking connection. The closed loop sends each request when the previous response
+//! arrives, and the open loop sends at a fixed rate.
 //!
-//! The open loop sends request i at t0 + i / rate and measures from that time, also when an earlier answer made it send
-//! late: a stall then counts for every request it delayed, not for one (coordinated omission).
+//! The open loop schedules request `i` at `t0 + i / rate` and measures from that time, even if a slow
+//! response delayed the send. A stall therefore counts for every request that it delayed, which avoids
+//! coordinated omission.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,7 +12,7 @@ use crate::client::Client;
 use crate::error::BenchError;
 use crate::latencies::Latencies;
 
-/// Sends `count` requests one after the other. `exchange` does one request and its answer.
+/// Sends `count` requests sequentially. `exchange` sends one request and waits for its response.
 pub fn closed_loop(
     client: &mut Client,
     count: u64,
@@ -25,14 +27,14 @@ pub fn closed_loop(
     Ok(latencies)
 }
 
-/// What an open loop came to.
+/// The result of an open loop.
 #[derive(Debug, Clone)]
 pub struct OpenLoopResult {
-    /// From each request's scheduled time to its answer.
+    /// The time from each request's scheduled start to its response.
     pub latencies: Latencies,
-    /// Requests per second asked for.
+    /// The requested rate, in requests per second.
     pub offered_per_s: f64,
-    /// Requests per second done.
+    /// The achieved rate, in requests per second.
     pub achieved_per_s: f64,
 }
 
@@ -55,8 +57,8 @@ pub fn open_loop(
     Ok(OpenLoopResult { latencies, offered_per_s: rate, achieved_per_s })
 }
 
-/// Sleeps until `at`. Does not spin: on a small machine that takes the core the server needs. Waking late is part of
-/// every latency here, the echo server's included.
+/// Sleeps until `at`. It does not spin, because on a small machine that would take the server's core. The
+/// wake-up delay is therefore part of every open-loop latency, including the echo server's baseline.
 pub(crate) fn wait_until(at: Instant) {
     let remaining = at.saturating_duration_since(Instant::now());
     if !remaining.is_zero() {

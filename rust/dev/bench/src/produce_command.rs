@@ -1,4 +1,4 @@
-//! Load on a broker that is running already, whoever's it is.
+//! The `produce` command, which sends load to a running broker of any Kafka implementation.
 
 use std::time::Instant;
 
@@ -13,10 +13,10 @@ use crate::paced;
 use crate::requests::{ProduceFrame, batch};
 use crate::topics;
 
-/// Most connections of an open loop: each has a thread.
+/// The maximum number of connections in an open loop, which needs one thread per connection.
 const OPEN_CONNECTIONS_MAX: usize = 256;
 
-/// What to send, and to whom.
+/// The options of the `produce` command.
 #[derive(Debug, Clone, Args)]
 pub struct ProduceArgs {
     /// Any broker of the cluster
@@ -37,7 +37,7 @@ pub struct ProduceArgs {
     /// Bytes of each record's value
     #[arg(long, default_value_t = 100)]
     pub value_bytes: usize,
-    /// Acknowledgement wanted: 1 or -1
+    /// Required acknowledgements: 1 or -1
     #[arg(long, default_value_t = -1, allow_hyphen_values = true, value_parser = clap::value_parser!(i16).range(-1..=1))]
     pub acks: i16,
     /// Connections
@@ -54,7 +54,7 @@ pub struct ProduceArgs {
     pub requests: u64,
 }
 
-/// Sends the load and returns what to print.
+/// Sends the load and returns a summary to print.
 pub fn produce(args: &ProduceArgs) -> Result<String, BenchError> {
     if args.acks == 0 || args.connections == 0 || args.depth == 0 || args.rate.is_some_and(|rate| rate <= 0.0)
     {
@@ -89,7 +89,7 @@ pub fn produce(args: &ProduceArgs) -> Result<String, BenchError> {
     ))
 }
 
-/// One thread per connection, each with its share of the rate.
+/// Runs an open loop with one thread per connection. The rate and the requests are divided evenly among them.
 fn run_open_loop(connections: Vec<ConnectionSpec>, rate: f64, requests: u64) -> Result<String, BenchError> {
     if connections.len() > OPEN_CONNECTIONS_MAX {
         return Err(BenchError::Unexpected(format!(

@@ -1,22 +1,22 @@
-//! What was measured: a table for people, JSON for programs.
+//! The results of a run, formatted as a table or as JSON.
 
 use std::fmt::Write;
 
-/// Verdict on a target.
+/// Whether a measurement met its target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TargetStatus {
-    /// Reached.
+    /// The target was met.
     Ok,
-    /// Not reached.
+    /// The target was missed, or the measurement failed.
     Missed,
-    /// There is no target, or nothing to compare with.
+    /// The row has no target.
     None,
-    /// Not measured; the row says why.
+    /// The measurement was skipped. The row gives the reason.
     Skipped,
 }
 
 impl TargetStatus {
-    /// Reached or not.
+    /// Returns `Ok` if the target is met, and `Missed` otherwise.
     pub fn from_met(is_met: bool) -> TargetStatus {
         if is_met { TargetStatus::Ok } else { TargetStatus::Missed }
     }
@@ -31,29 +31,30 @@ impl TargetStatus {
     }
 }
 
-/// One line of the table.
+/// One result in the report. All values are already formatted.
 #[derive(Debug, Clone)]
 pub struct Row {
-    /// What was measured.
+    /// The description of the measurement.
     pub title: String,
-    /// What came out.
+    /// The measured value, or the reason why there is none.
     pub measured: String,
-    /// The limit or peer of the same run.
+    /// The baseline from the same run, such as a hardware limit or another broker. Some rows give details
+    /// here instead.
     pub limit: String,
-    /// How the two relate: median and range over the rounds.
+    /// The measured value divided by the baseline: the median and range over the rounds.
     pub ratio: String,
-    /// What was to be reached.
+    /// The bound that the value or the ratio must meet.
     pub target: String,
-    /// Whether it was.
+    /// Whether the target was met.
     pub status: TargetStatus,
-    /// Cores used by generator and server; empty where that says nothing.
+    /// The cores used by the load generator and the server. Empty if not measured.
     pub cpu: String,
-    /// What makes the number doubtful: `busy`, `client-bound`.
+    /// Warnings that the result may be unreliable: `busy`, `client-bound` or `no disk`.
     pub marks: Vec<&'static str>,
 }
 
 impl Row {
-    /// A row for something that could not be measured here.
+    /// Creates a row for a measurement that cannot run on this machine.
     pub fn skipped(title: &str, target: &str, reason: &str) -> Row {
         Row {
             title: title.into(),
@@ -67,7 +68,7 @@ impl Row {
         }
     }
 
-    /// A number by itself, without a target.
+    /// Creates a row with a measured value. The other columns, including the target, are empty.
     pub fn new(title: &str, measured: String) -> Row {
         Row { measured, status: TargetStatus::None, ..Row::skipped(title, "", "") }
     }
@@ -86,12 +87,12 @@ impl Row {
     }
 }
 
-/// A run's rows and the circumstances they were measured in.
+/// The results of a run and the environment in which they were measured.
 #[derive(Debug, Clone, Default)]
 pub struct Report {
-    /// Name and value: machine, versions, command line.
+    /// Name-value pairs that describe the machine, the build and the command line.
     pub environment: Vec<(String, String)>,
-    /// The rows in order.
+    /// The results, in the order of measurement.
     pub rows: Vec<Row>,
 }
 
@@ -100,7 +101,7 @@ const COLUMNS: [&str; 8] =
 const JSON_NAMES: [&str; 8] = ["what", "reached", "limit", "ratio", "target", "verdict", "cpu", "marks"];
 
 impl Report {
-    /// The table.
+    /// Formats the report as a text table.
     pub fn to_table(&self) -> String {
         let rows: Vec<[String; 8]> =
             std::iter::once(COLUMNS.map(str::to_owned)).chain(self.rows.iter().map(Row::cells)).collect();
@@ -123,7 +124,8 @@ impl Report {
         text
     }
 
-    /// The same as JSON: an object with `environment` and `rows`, all values being strings.
+    /// Formats the report as a JSON object with the keys "circumstances" (the environment) and "rows". All
+    /// values are strings.
     pub fn to_json(&self) -> String {
         let pair =
             |(name, value): &(String, String)| format!("{}: {}", json_string(name), json_string(value));
@@ -141,7 +143,7 @@ impl Report {
         )
     }
 
-    /// Whether any target was missed in a run without marks.
+    /// Whether any row without marks missed its target.
     pub fn has_missed_target(&self) -> bool {
         self.rows.iter().any(|row| row.status == TargetStatus::Missed && row.marks.is_empty())
     }

@@ -1,7 +1,7 @@
-//! Requests encoded once and sent many times, and quick looks at their answers.
+//! Requests that are encoded once and sent many times, with cheap checks of their responses.
 //!
-//! Uses versions with the old, inflexible encoding: error codes then stand at a place that depends on the topic's name
-//! alone, and an answer is checked by reading two bytes.
+//! Only non-flexible versions are used. In those, the position of the error code depends only on the length
+//! of the topic name, so a response can be checked by reading two bytes.
 
 use bytes::Bytes;
 use chronik_wire::batch::BatchBuilder;
@@ -12,9 +12,9 @@ use chronik_wire::messages::{FetchRequest, ProduceRequest};
 use crate::client::{Client, encode};
 use crate::error::BenchError;
 
-/// Highest Produce version in the old encoding.
+/// The last non-flexible version of Produce.
 const PRODUCE_VERSION_MAX: i16 = 8;
-/// Highest Fetch version in the old encoding.
+/// The last non-flexible version of Fetch.
 const FETCH_VERSION_MAX: i16 = 11;
 /// How long a broker may take to acknowledge, in milliseconds.
 const PRODUCE_TIMEOUT_MS: i32 = 30_000;
@@ -22,16 +22,16 @@ const PRODUCE_TIMEOUT_MS: i32 = 30_000;
 /// A Produce request of one batch to one partition.
 #[derive(Debug, Clone)]
 pub struct ProduceFrame {
-    /// The request, length first.
+    /// The encoded request, including its length prefix.
     pub bytes: Bytes,
-    /// Bytes of the batch in it.
+    /// The size of the record batch in the request.
     pub batch_bytes: usize,
-    /// Where the answer has its error code.
+    /// The byte position of the partition's error code in the response.
     error_code_position: usize,
 }
 
 impl ProduceFrame {
-    /// Encodes a request for the versions that `client`'s peer has. `acks` as in Kafka: -1, 0 or 1.
+    /// Encodes a request in a version that `client`'s broker supports. `acks` is -1, 0 or 1, as in Kafka.
     pub fn new(
         client: &Client,
         topic: &str,
@@ -53,12 +53,12 @@ impl ProduceFrame {
         })
     }
 
-    /// Whether the answer says that the batch was appended.
+    /// Whether the response reports no error.
     pub fn is_success(&self, response: &[u8]) -> bool {
         response.get(self.error_code_position..self.error_code_position + 2) == Some(&[0, 0])
     }
 
-    /// The offset that the answer gives the batch's first record.
+    /// Returns the base offset in the response, or `None` if the response is too short.
     pub fn base_offset(&self, response: &[u8]) -> Option<i64> {
         let bytes = response.get(self.error_code_position + 2..)?.first_chunk::<8>()?;
         Some(i64::from_be_bytes(*bytes))
@@ -68,14 +68,14 @@ impl ProduceFrame {
 /// A Fetch request for one partition, without a session.
 #[derive(Debug, Clone)]
 pub struct FetchFrame {
-    /// The version it is encoded in.
+    /// The negotiated Fetch version.
     pub version: i16,
-    /// The request.
+    /// The request, which callers may modify before they encode it.
     pub request: FetchRequest,
 }
 
 impl FetchFrame {
-    /// A request for the versions that `client`'s peer has.
+    /// Creates a request in a version that `client`'s broker supports.
     pub fn new(client: &Client, topic: &str, partition: i32, offset: i64) -> Result<FetchFrame, BenchError> {
         let version = client.negotiate_version::<FetchRequest>(FETCH_VERSION_MAX)?;
         let partition = FetchPartition {
@@ -90,7 +90,7 @@ impl FetchFrame {
         Ok(FetchFrame { version, request })
     }
 
-    /// Sets the first offset wanted.
+    /// Sets the fetch offset.
     pub fn set_offset(&mut self, offset: i64) {
         if let Some(partition) =
             self.request.topics.first_mut().and_then(|topic| topic.partitions.first_mut())
@@ -99,29 +99,30 @@ impl FetchFrame {
         }
     }
 
-    /// Encodes it, length first.
+    /// Encodes the request, including its length prefix.
     pub fn encode(&self) -> Result<Bytes, BenchError> {
         encode(self.version, 0, &self.request)
     }
 
-    /// Where an answer of this version has its partition's error code, and the high watermark behind it.
+    /// Returns the byte position of the partition's error code in the response. The high watermark follows
+    /// it.
     pub fn error_code_position(&self) -> usize {
         let name_length = self.request.topics.first().map_or(0, |topic| topic.topic.len());
-        // From version 7 on an error code and the session stand before the topics.
+        // From version 7, a top-level error code and the session id precede the topics.
         let session_bytes = if self.version >= 7 { 6 } else { 0 };
         4 + 4 + session_bytes + 4 + 2 + name_length + 4 + 4
     }
 }
 
-/// A batch of `records` records of `value_bytes` each. Values are not all alike, so that nothing on the way can profit
-/// from that.
+/// Builds a batch of `records` records with values of `value_bytes` each. The values are pseudorandom, so
+/// that compression or deduplication cannot affect the result.
 pub fn batch(records: usize, value_bytes: usize) -> Result<Bytes, BenchError> {
     let mut builder = BatchBuilder::new();
     let mut noise: u32 = 0x9e37_79b9;
     for _ in 0..records {
         let value: Vec<u8> = (0..value_bytes)
             .map(|_| {
-                // Xorshift: cheap, and the same in every run.
+                // Xorshift is cheap and gives the same values in every run.
                 noise ^= noise << 13;
                 noise ^= noise >> 17;
                 noise ^= noise << 5;
@@ -133,7 +134,8 @@ pub fn batch(records: usize, value_bytes: usize) -> Result<Bytes, BenchError> {
     Ok(builder.build()?)
 }
 
-/// A batch of 1 KiB records, as large as Kafka's default `max.message.bytes` allows: what "1 MiB" means here.
+/// Builds a batch of 1 KiB records that is just below Kafka's default `max.message.bytes`. The report calls
+/// it "1 MiB".
 pub fn large_batch() -> Result<Bytes, BenchError> {
     batch(1_008, 1_024)
 }

@@ -1,4 +1,5 @@
-//! Topics of a run: creating them, waiting for their leaders, deleting them, through any broker's own protocol.
+//! Creates and deletes topics and waits for their leaders. It uses only the Kafka protocol, so it works with
+//! any broker.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,29 +12,28 @@ use chronik_wire::messages::{CreateTopicsRequest, DeleteTopicsRequest, MetadataR
 use crate::client::Client;
 use crate::error::BenchError;
 
-/// Longest wait for a topic's leaders.
+/// How long to wait until every partition of a topic has a leader.
 const LEADERS_TIMEOUT: Duration = Duration::from_secs(20);
-/// Pause between two looks at the metadata.
 const LEADERS_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Highest versions used: the last that name topics by name in the old encoding.
+/// The highest versions used, which are the last non-flexible ones. They identify topics by name.
 const METADATA_VERSION_MAX: i16 = 8;
 const CREATE_TOPICS_VERSION_MAX: i16 = 4;
 const DELETE_TOPICS_VERSION_MAX: i16 = 3;
 
-/// A topic's partitions and where they are served.
+/// The broker addresses of a topic's replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaAddresses {
-    /// By partition: the leader's address, then the other replicas'.
+    /// For each partition, the leader's address followed by those of the other replicas.
     pub by_partition: Vec<Vec<String>>,
 }
 
 impl ReplicaAddresses {
-    /// The address of a partition's leader.
+    /// Returns the address of a partition's leader.
     pub fn leader(&self, partition: usize) -> Result<&str, BenchError> {
         self.replica(partition, 0)
     }
 
-    /// The address of a partition's first follower.
+    /// Returns the address of a partition's first follower.
     pub fn follower(&self, partition: usize) -> Result<&str, BenchError> {
         self.replica(partition, 1)
     }
@@ -46,7 +46,7 @@ impl ReplicaAddresses {
     }
 }
 
-/// Creates a topic and waits until every partition has a leader.
+/// Creates a topic unless it exists, and waits until every partition has a leader.
 pub fn create(
     client: &mut Client,
     name: &str,
@@ -75,7 +75,7 @@ pub fn create(
     wait_for_leaders(client, name)
 }
 
-/// Deletes a topic. Its memory and files are what the next round must not pay for.
+/// Deletes a topic, so that its memory and files do not affect the next round.
 pub fn delete(client: &mut Client, name: &str) -> Result<(), BenchError> {
     let version = client.negotiate_version::<DeleteTopicsRequest>(DELETE_TOPICS_VERSION_MAX)?;
     let request = DeleteTopicsRequest {
@@ -90,7 +90,7 @@ pub fn delete(client: &mut Client, name: &str) -> Result<(), BenchError> {
     }
 }
 
-/// Waits until every partition of a topic has a leader, and says where its replicas are.
+/// Waits until every partition of a topic has a leader, and returns the addresses of the replicas.
 pub fn wait_for_leaders(client: &mut Client, name: &str) -> Result<ReplicaAddresses, BenchError> {
     let deadline = Instant::now() + LEADERS_TIMEOUT;
     loop {
@@ -106,18 +106,18 @@ pub fn wait_for_leaders(client: &mut Client, name: &str) -> Result<ReplicaAddres
     }
 }
 
-/// A broker, as the metadata shows it.
+/// A broker in a Metadata response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Broker {
-    /// Its node id.
+    /// The node id.
     pub id: i32,
-    /// Its address.
+    /// The advertised address, as `host:port`.
     pub address: String,
-    /// Its rack, or nothing.
+    /// The rack, or an empty string if the broker has none.
     pub rack: String,
 }
 
-/// The brokers that this one's metadata shows.
+/// Returns the brokers listed in the metadata of `client`'s broker.
 pub fn brokers(client: &mut Client) -> Result<Vec<Broker>, BenchError> {
     let version = client.negotiate_version::<MetadataRequest>(METADATA_VERSION_MAX)?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
@@ -154,7 +154,7 @@ fn fetch_replica_addresses(client: &mut Client, name: &str) -> Result<Option<Rep
     Ok((!by_partition.is_empty()).then_some(ReplicaAddresses { by_partition }))
 }
 
-/// Whether this broker shows a leader for every partition of a topic.
+/// Whether the metadata of `client`'s broker has a leader for every partition of a topic.
 pub fn has_leaders(client: &mut Client, name: &str) -> Result<bool, BenchError> {
     Ok(fetch_replica_addresses(client, name)?.is_some())
 }

@@ -1,4 +1,5 @@
-//! The program as `make bench` runs it: it drives a broker it does not know, and its comparisons prove their path.
+//! Tests of the `chronik-bench` binary: `produce` works against different brokers, and the read gate
+//! measurement exercises the gate.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};
@@ -7,7 +8,7 @@ fn bench_command() -> Command {
     Command::new(env!("CARGO_BIN_EXE_chronik-bench"))
 }
 
-/// A server that ends with its standard input.
+/// A server process that is killed on drop. It would exit early if its standard input were closed.
 struct Server {
     process: Child,
     _input: ChildStdin,
@@ -84,7 +85,7 @@ fn produce_to_server(kind: &str) {
 
 #[test]
 fn the_gate_comparison_counts_gate_rounds() {
-    // The measurement itself fails unless the gated fetches, and only they, asked the leader.
+    // The measurement fails unless the gated fetches, and only those, caused ReadIndex rounds.
     let output =
         bench_command().args(["gate", "--rounds", "1", "--json"]).output().expect("the program runs");
     let report = combined_output(&output);

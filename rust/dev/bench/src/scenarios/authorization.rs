@@ -1,4 +1,4 @@
-//! What the authorizer takes for one decision, in a cluster with as many entries as it may have.
+//! Measures the time of one authorization decision with the maximum number of ACLs.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -16,7 +16,7 @@ const USERS: usize = 100;
 const ALLOW: u8 = 3;
 const DECISION_NS_MAX: f64 = 1_000.0;
 
-/// The row of a decision.
+/// Times one allowed and one denied operation per ACL, and reports the time per decision.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let entry = |number: usize| Acl {
         resource_type: ResourceType::Topic as u8,

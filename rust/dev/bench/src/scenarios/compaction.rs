@@ -1,4 +1,5 @@
-//! Compaction: how fast a log is compacted, and what that does to a producer of the same cluster meanwhile.
+//! Measures the speed of log compaction, and its effect on the latency of a concurrent producer in the same
+//! cluster.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
 use crate::topics;
 
-/// The log of one round: records of 1 KiB, whose keys come back four times on the average.
+/// The log of one round has records of about 1 KiB. Each key occurs four times on average.
 const BATCHES: usize = 480;
 const RECORDS_PER_BATCH: usize = 800;
 const KEYS: u32 = 96_000;
@@ -27,10 +28,11 @@ const VALUE_BYTES: usize = 1_000;
 const DEPTH: usize = 4;
 /// Kept small, so that nearly all of the log is in closed segments.
 const SEGMENT_BYTES: &str = "8388608";
-/// The producer beside it: requests per second, and how many between two looks at the compaction.
+/// The concurrent producer's rate per second, and the number of its requests between two checks for the end
+/// of the compaction.
 const RATE: f64 = 1_000.0;
 const REQUESTS_PER_CHECK: u64 = 50;
-/// Requests of the producer without compaction.
+/// The number of requests that measure the producer's latency without compaction.
 const BASELINE_REQUESTS: u64 = 3_000;
 const COMPACTIONS_COUNTER: &str = "compactions";
 const NODES: u64 = 3;
@@ -38,7 +40,7 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(120);
 const MB_PER_S_MIN: f64 = 100.0;
 const P99_RATIO_MAX: f64 = 2.0;
 
-/// One round.
+/// The results of one round.
 struct Round {
     mb_per_s: f64,
     baseline: Latencies,
@@ -46,7 +48,7 @@ struct Round {
     cpu: CpuUsage,
 }
 
-/// The rows.
+/// Reports the compaction speed, and the producer's p99 latency relative to its latency without compaction.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut server = settings.start_server(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
@@ -117,7 +119,7 @@ fn run_round(
     Ok(Round { mb_per_s, baseline: baseline.latencies, during_compaction, cpu })
 }
 
-/// Writes the log that is to be compacted; returns its size in bytes.
+/// Creates and fills the topic to compact. Returns the number of batch bytes written.
 fn fill_topic(admin: &mut Client, topic: &str) -> Result<usize, BenchError> {
     let configs = [("cleanup.policy", "compact"), ("segment.bytes", SEGMENT_BYTES)];
     let replicas = topics::create(admin, topic, 1, 3, &configs)?;
@@ -144,12 +146,12 @@ fn receive_ack(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchErr
     Err(BenchError::Unexpected("a Produce request failed".into()))
 }
 
-/// A batch whose records have keys drawn from all there are.
+/// Builds a batch whose keys are drawn pseudorandomly from `KEYS` distinct keys.
 fn keyed_batch(noise: &mut u64) -> Result<Bytes, BenchError> {
     let mut builder = BatchBuilder::new();
     let mut value = [0; VALUE_BYTES];
     for _ in 0..RECORDS_PER_BATCH {
-        // Xorshift: cheap, and the same in every run.
+        // Xorshift is cheap and gives the same keys in every run.
         *noise ^= *noise << 13;
         *noise ^= *noise >> 7;
         *noise ^= *noise << 17;

@@ -1,4 +1,5 @@
-//! A group of the newer protocol (KIP-848), whose coordinator assigns: fifty members find together when one comes.
+//! Measures how long a group of 50 members takes to rebalance after a member joins, with the KIP-848
+//! protocol, in which the coordinator computes the assignment.
 
 use std::time::{Duration, Instant};
 
@@ -20,31 +21,32 @@ const TOPIC: &str = "fifty-consumers";
 const MEMBERS: usize = 50;
 const PARTITIONS: usize = 100;
 const REBALANCE_MS_MAX: f64 = 200.0;
-/// Rebalances of one round: a member comes, and goes.
+/// How often a member leaves and joins in one round. The fastest join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const REBALANCE_TIMEOUT_MS: i32 = 30_000;
 const VERSION_MAX: i16 = 1;
-/// What a member that joins, and one that leaves, says its epoch is.
+/// The member epochs with which a heartbeat joins and leaves the group.
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
-/// Rounds of heartbeats in which a group must have come together.
+/// The maximum number of heartbeats per member until the group must be stable.
 const HEARTBEATS_MAX: usize = 50;
-/// Longest wait for a coordinator to become active.
+/// How long to wait for a coordinator to become active.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A member with a connection of its own.
+/// A group member with its own connection.
 struct Member {
     client: Client,
     id: String,
     epoch: i32,
-    /// What it was given.
+    /// The partitions assigned to this member.
     owned: Vec<TopicPartitions>,
-    /// It has not said yet that it took what it was given.
+    /// Whether the next heartbeat must report the owned partitions, which acknowledges the assignment.
     must_ack_assignment: bool,
 }
 
-/// From the first heartbeat of a member that comes until all partitions are with their members, each of which
-/// heartbeats again as soon as it has its answer. Consumers heartbeat as often as the coordinator tells them.
+/// Measures the time from a joining member's first heartbeat until all members have acknowledged their
+/// assignments. The members send heartbeats back to back, whereas real consumers wait for the coordinator's
+/// heartbeat interval.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
@@ -89,7 +91,8 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     }])
 }
 
-/// Everybody heartbeats until everything is assigned evenly and taken; returns how many times that was.
+/// Sends heartbeats from all members until the partitions are assigned evenly and acknowledged. Returns the
+/// number of heartbeats per member.
 fn converge(members: &mut [Member]) -> Result<usize, BenchError> {
     for heartbeat in 1..=HEARTBEATS_MAX {
         members.iter_mut().try_for_each(Member::send_heartbeat)?;
@@ -121,7 +124,7 @@ impl Member {
         })
     }
 
-    /// How many partitions it has.
+    /// Returns the number of partitions assigned to this member.
     fn partition_count(&self) -> usize {
         self.owned.iter().map(|topic| topic.partitions.len()).sum()
     }

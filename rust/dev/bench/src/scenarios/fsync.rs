@@ -1,4 +1,5 @@
-//! Many small produces on files with fsync, beside what one fdatasync after the other would allow.
+//! Compares the rate of small produce requests on disk with fsync to the rate of sequential `fdatasync`
+//! calls.
 
 use std::fs;
 
@@ -17,12 +18,13 @@ const CONNECTIONS: usize = 64;
 const REQUESTS_PER_ROUND: u64 = 20_000;
 const RATIO_MIN: f64 = 10.0;
 
-/// The row, and beside it what the same load reaches without a disk.
+/// Reports the rate on disk and, for comparison, the rates of the same load on an in-memory cluster and on
+/// the null broker.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let directory = settings.data_dir.join(format!("fsync-{}", std::process::id()));
     fs::create_dir_all(&directory).map_err(BenchError::io(format!("creating {}", directory.display())))?;
     let rows = measure(settings, &directory);
-    // Leaves nothing behind, also after a failure.
+    // Remove the files even if the measurement failed.
     let _ = fs::remove_dir_all(&directory);
     rows
 }
@@ -50,7 +52,7 @@ fn measure(settings: &Settings, directory: &std::path::Path) -> Result<Vec<Row>,
     Ok(vec![row, in_memory.to_row(&syncs, None)?, null.to_row(&syncs, None)?])
 }
 
-/// The connections to one server, and what their rounds came to.
+/// The load on one server, and the results of its rounds.
 struct ServerLoad {
     name: &'static str,
     server: ChildServer,

@@ -1,4 +1,5 @@
-//! What the read gate costs: fetches at a follower's tail with it and without it, in turn.
+//! Measures the latency that the read gate adds. It alternates between follower fetches at the end of the log
+//! with and without the gate.
 
 use super::limits::measure_round_trips;
 use super::{Settings, format_ratio, median, ratios};
@@ -14,14 +15,14 @@ use crate::topics;
 
 const REQUESTS_PER_ROUND: u64 = 2_000;
 const WARM_UP_REQUESTS: u64 = 500;
-/// The topic key that decides, and the counter that proves it did.
+/// The topic configuration that enables the read gate, and the counter that proves which fetches used it.
 const CONSISTENCY_CONFIG: &str = "chronik.read.consistency";
 const ROUNDS_COUNTER: &str = "read_gate_rounds";
-/// The goals: microseconds in process, round trips over TCP.
+/// The maximum added latency: in microseconds in process, and in loopback round trips over TCP.
 const INPROC_US_MAX: f64 = 30.0;
 const TCP_ROUND_TRIPS_MAX: f64 = 2.5;
 
-/// A fetch at the tail of one topic's follower.
+/// Fetches from a follower at the end of one topic's log.
 struct TailFetcher {
     client: Client,
     request: Vec<u8>,
@@ -52,7 +53,8 @@ impl TailFetcher {
         Ok(fetcher)
     }
 
-    /// The follower may hear of the commit a moment later, and until then, without the gate, refuse the offset.
+    /// Waits until the follower reports `end` as its high watermark. The follower learns of the commit after
+    /// the producer does, and without the read gate it may reject the offset until then.
     fn wait_for_high_watermark(&mut self, end: i64) -> Result<(), BenchError> {
         for _ in 0..1_000 {
             self.client.send_frame(&self.request)?;
@@ -81,7 +83,7 @@ impl TailFetcher {
     }
 }
 
-/// Rows for one transport.
+/// Runs the comparison with the nodes connected by `transport`, which is `inproc` or `tcp`.
 pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError> {
     let mut server = settings.start_server(&["cluster", "--transport", transport])?;
     let echo_server = settings.start_server(&["echo"])?;

@@ -1,4 +1,5 @@
-//! Consumer groups: one with fifty members that has to find together again, and a thousand with one member each.
+//! Measures consumer groups with the classic protocol: the rebalance of one group of 50 members, and 1,000
+//! groups of one member each.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -22,18 +23,18 @@ use crate::topics;
 
 const MEMBERS: usize = 50;
 const REBALANCE_MS_MAX: f64 = 200.0;
-/// Rebalances of one round: a member comes, and goes.
+/// How often a member leaves and joins in one round. The fastest join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const GROUPS: usize = 1_000;
-/// Heartbeats of all groups that are timed.
+/// The number of timed heartbeats per group.
 const HEARTBEATS: usize = 5;
-/// Highest versions used: the last in the old encoding.
+/// The highest versions used, which are the last non-flexible ones.
 const COMMIT_VERSION_MAX: i16 = 7;
 const LIST_VERSION_MAX: i16 = 2;
-/// Longest wait for a coordinator to become active.
+/// How long to wait for a coordinator to become active.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The rows.
+/// Runs both measurements on one cluster.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster"])?;
     let mut rows = vec![measure_rebalance(settings, &server)?];
@@ -41,20 +42,20 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     Ok(rows)
 }
 
-/// A member with a connection of its own.
+/// A group member with its own connection.
 struct GroupMember {
     member: ClassicMember,
     client: Client,
 }
 
-/// A group whose members all do at once what the group asks of them.
+/// A group whose members react to a rebalance immediately, without waiting for a heartbeat interval.
 struct Group {
     coordinator: String,
     name: String,
     members: Vec<GroupMember>,
 }
 
-/// From the first request of a member that comes until every member has its part.
+/// Measures the time from when a joining member connects until every member has its assignment.
 fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
     let coordinator = coordinators::find(&mut admin, "fifty", GROUP)?;
@@ -90,7 +91,7 @@ fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, B
 }
 
 impl Group {
-    /// A member comes; the others hear of it from their heartbeats.
+    /// Adds a member and completes the rebalance. The other members learn of it from their heartbeats.
     fn add_member(&mut self) -> Result<(), BenchError> {
         let mut client = Client::connect(&self.coordinator)?;
         let mut member = ClassicMember::new(&self.name);
@@ -106,7 +107,7 @@ impl Group {
         self.complete_rebalance(known)
     }
 
-    /// The member that came last goes.
+    /// Removes the newest member and completes the rebalance.
     fn remove_member(&mut self) -> Result<(), BenchError> {
         let Some(mut member) = self.members.pop() else { return Ok(()) };
         member.member.leave(&mut member.client)?;
@@ -114,7 +115,8 @@ impl Group {
         self.complete_rebalance(self.members.len())
     }
 
-    /// The first `known` members send a heartbeat, are told to join again, and ask to.
+    /// Sends a heartbeat from each of the first `known` members, expects REBALANCE_IN_PROGRESS, and sends
+    /// their JoinGroup requests.
     fn rejoin_members(&mut self, known: usize) -> Result<(), BenchError> {
         let mut known: Vec<&mut GroupMember> = self.members.iter_mut().take(known).collect();
         for GroupMember { member, client } in &mut known {
@@ -131,7 +133,8 @@ impl Group {
         Ok(())
     }
 
-    /// Everybody joins the next generation and fetches a part. All but a first member have asked already.
+    /// Receives all JoinGroup responses, runs SyncGroup and checks the assignments. All members have already
+    /// sent JoinGroup, unless `rejoined` is 0: then this sends it for the group's only member.
     fn complete_rebalance(&mut self, rejoined: usize) -> Result<(), BenchError> {
         if let (0, Some(GroupMember { member, client })) = (rejoined, self.members.first_mut()) {
             member.send_join(client)?;
@@ -164,7 +167,7 @@ impl Group {
     }
 }
 
-/// Gives everybody its own name as its part.
+/// Builds assignments in which each member receives its own id, so that it can verify them.
 fn build_assignments(members: impl Iterator<Item = String>) -> Vec<SyncGroupRequestAssignment> {
     members
         .map(|member_id| {
@@ -174,7 +177,7 @@ fn build_assignments(members: impl Iterator<Item = String>) -> Vec<SyncGroupRequ
         .collect()
 }
 
-/// Asks until the coordinator, which may be about to become active, has given the member a name.
+/// Sends JoinGroup until the coordinator is active and assigns a member id.
 fn obtain_member_id(member: &mut ClassicMember, client: &mut Client) -> Result<(), BenchError> {
     let deadline = Instant::now() + COORDINATOR_TIMEOUT;
     loop {
@@ -194,7 +197,7 @@ fn obtain_member_id(member: &mut ClassicMember, client: &mut Client) -> Result<(
     }
 }
 
-/// A thousand groups form, commit and live.
+/// Measures how long 1,000 groups take to join, sync and commit, and then the time per heartbeat.
 fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
     topics::create(&mut admin, "thousand", 1, 3, &[])?;
@@ -253,7 +256,7 @@ fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
     ])
 }
 
-/// Lets groups of one member each join, fetch their part and commit an offset, all at a time.
+/// Joins, syncs and commits an offset for each single-member group. Each step is pipelined over all groups.
 fn join_sync_and_commit(client: &mut Client, members: &mut [ClassicMember]) -> Result<(), BenchError> {
     if let Some(first) = members.first_mut() {
         obtain_member_id(first, client)?;
@@ -306,7 +309,7 @@ fn commit_request(member: &ClassicMember) -> OffsetCommitRequest {
     }
 }
 
-/// How many of the thousand groups the brokers list together.
+/// Returns how many groups of `measure_many_groups` appear in the ListGroups responses of all brokers.
 fn count_listed_groups(server: &ChildServer) -> Result<usize, BenchError> {
     let mut count = 0;
     for address in server.bootstrap()?.split(',') {

@@ -1,5 +1,5 @@
-//! Clusters with many partitions that nobody uses: the time to create them, their CPU, and their memory beyond an empty
-//! process.
+//! Measures clusters with many idle partitions: the time to create them, their CPU usage, and their memory
+//! beyond that of an empty process.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use crate::machine::{CpuClock, resident_bytes};
 use crate::report::{Row, TargetStatus};
 use crate::topics;
 
-/// Time for groups to fall asleep after their elections.
+/// The time allowed for the Raft groups to hibernate after their elections.
 const SETTLE_TIME: Duration = Duration::from_secs(4);
-/// Clock ticks of 10 ms: five seconds make 0.2 % visible.
+/// CPU time is counted in ticks of 10 ms, so five seconds give a resolution of 0.2 % of a core.
 const MEASURE_TIME: Duration = Duration::from_secs(5);
 
-/// A cluster of a certain size, and what is expected of it.
+/// A partition count and its targets.
 struct IdleCase {
     partitions: i32,
     create_s_max: Option<f64>,
@@ -28,12 +28,12 @@ const THOUSAND: IdleCase =
 const TEN_THOUSAND: IdleCase =
     IdleCase { partitions: 10_000, create_s_max: Some(10.0), cpu_share_max: 0.05, memory_mib_max: None };
 
-/// The rows for a thousand partitions.
+/// Measures 1,000 idle partitions.
 pub fn run_thousand(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     run(settings, &THOUSAND)
 }
 
-/// The rows for ten thousand.
+/// Measures 10,000 idle partitions.
 pub fn run_ten_thousand(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     run(settings, &TEN_THOUSAND)
 }

@@ -1,7 +1,8 @@
-//! The same loads on chronik and on kfake, franz-go's fake broker: the strongest peer for tests.
+//! Runs the same loads on chronik and on kfake, franz-go's fake broker for tests.
 //!
-//! kfake keeps one copy in the process and calls it what the client asks for; chronik replicates to three nodes. Needs
-//! Go and, for the first build, the Go module proxy; without them the rows are skipped.
+//! kfake keeps a single in-memory copy of the data regardless of the replication factor, whereas chronik
+//! replicates to three nodes. Building kfake needs Go and, the first time, the Go module proxy. Without them
+//! the measurement is skipped.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -25,7 +26,7 @@ const REQUESTS_PER_ROUND: u64 = 3_000;
 const CONNECTIONS: usize = 64;
 const MANY_REQUESTS_PER_ROUND: u64 = 30_000;
 
-/// One broker and a topic of one partition on it.
+/// One of the two brokers, with a topic of one partition.
 struct BrokerUnderTest {
     server: ChildServer,
     client: Client,
@@ -57,7 +58,8 @@ impl BrokerUnderTest {
     }
 }
 
-/// The rows.
+/// Compares the latency on one connection, the request rate on many connections, and the throughput of large
+/// batches.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let program = match build_kfake(&settings.data_dir) {
         Ok(program) => program,
@@ -113,7 +115,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     ])
 }
 
-/// Builds the peer, or says why that cannot be done here.
+/// Builds kfake into `directory`. Returns the path of the binary, or the reason why the build failed.
 fn build_kfake(directory: &Path) -> Result<PathBuf, String> {
     std::fs::create_dir_all(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
     let directory = directory.canonicalize().map_err(|error| format!("{}: {error}", directory.display()))?;

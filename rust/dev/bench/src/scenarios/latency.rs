@@ -1,4 +1,5 @@
-//! Small produces, and the way from a produce to a consumer that waits, beside the loopback round trip.
+//! Compares the latency of small produce requests, and the end-to-end latency to a long-polling consumer,
+//! with the loopback round trip.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
@@ -20,21 +21,20 @@ use crate::report::{Row, TargetStatus};
 use crate::requests::{FetchFrame, ProduceFrame, batch};
 use crate::topics;
 
-/// Requests of one closed-loop round.
 const REQUESTS_PER_ROUND: u64 = 3_000;
-/// Requests before the first round.
 const WARM_UP_REQUESTS: u64 = 1_000;
-/// Processor time that a produce over TCP should take, in microseconds.
+/// The target for the CPU time of one produce request with replication over TCP, in microseconds.
 const TCP_CPU_US_MAX: f64 = 80.0;
 /// Rate of the open loop, per second.
 const OPEN_RATE: f64 = 1_000.0;
-/// Rate of produces in the end-to-end run, per second: slow enough for the consumer to be parked again.
+/// Produce requests per second in the end-to-end measurement. The rate is low enough for the consumer's next
+/// fetch to be waiting when a record arrives.
 const END_TO_END_RATE: f64 = 400.0;
 const END_TO_END_PER_ROUND: u64 = 400;
-/// Long poll of the consumer, in milliseconds.
+/// The `max_wait_ms` of the consumer's fetches.
 const CONSUMER_WAIT_MS: i32 = 10_000;
 
-/// Sends a produce and checks that it was acknowledged.
+/// Sends a Produce request and checks that it was acknowledged.
 pub(super) fn produce(client: &mut Client, frame: &ProduceFrame) -> Result<(), BenchError> {
     client.send_frame(&frame.bytes)?;
     let response = client.receive_frame()?;
@@ -44,7 +44,8 @@ pub(super) fn produce(client: &mut Client, frame: &ProduceFrame) -> Result<(), B
     Err(BenchError::Unexpected("a Produce request failed".into()))
 }
 
-/// Produces of 100 B with acks=all at replication factor 3 on one connection: closed loop and open loop.
+/// Measures produce requests of 100 bytes with `acks=all` and replication factor 3 on one connection, in a
+/// closed and an open loop.
 pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster", "--transport", transport])?;
     let echo_server = settings.start_server(&["echo"])?;
@@ -81,7 +82,8 @@ pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, Be
     let placement = settings.placement().label();
     let name =
         |kind: &str| format!("produce 100 B, acks=all, RF 3, {transport}, 1 connection, {placement}, {kind}");
-    // Over TCP the way is two hops longer; the goal there is performance goal 9.
+    // The maximum ratios for p50 and p99. Replication over TCP adds two network hops, so its limits are
+    // higher.
     let limits = if transport == "tcp" { (2.5, 4.0) } else { (1.5, 3.0) };
     let mut rows = compare_with_round_trip(&name("closed loop"), &closed, limits, closed_cpu)?;
     if transport == "tcp" {
@@ -96,8 +98,9 @@ pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, Be
     Ok(rows)
 }
 
-/// Processor time of all nodes for one produce. The least that they read and write is three times what the echo does:
-/// request and answer, and the append and its answer at both ends.
+/// Builds the row for the CPU time of one produce request, summed over all nodes. The baseline is three times
+/// the echo server's CPU time, because the nodes need at least three reads and three writes: the client's
+/// request and response, and the append and its response at both the leader and one follower.
 fn cpu_row(title: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUsage) -> Row {
     let baseline_us = 3.0 * echo_cpu_us;
     Row {
@@ -112,7 +115,7 @@ fn cpu_row(title: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUsage) -> Row {
     }
 }
 
-/// Rows for p50 and p99 of rounds paired with their floor.
+/// Builds the p50 and p99 rows. Each round is a pair of the measured latencies and those of the echo server.
 fn compare_with_round_trip(
     title: &str,
     rounds: &[(Latencies, Latencies)],
@@ -139,7 +142,8 @@ fn compare_with_round_trip(
     Ok(rows)
 }
 
-/// From the scheduled time of a produce to its arrival at a consumer parked at the leader, and at a follower.
+/// Measures the time from the scheduled start of a produce request until a long-polling consumer receives the
+/// record, at the leader and at a follower.
 pub fn end_to_end_rows(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster"])?;
     let echo_server = settings.start_server(&["echo"])?;
@@ -168,7 +172,7 @@ pub fn end_to_end_rows(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         let title =
             format!("produce -> long-polling consumer at the {role}, RF 3, open loop at {END_TO_END_RATE}/s");
         let mut quantile_rows = compare_with_round_trip(&title, &rounds, (2.5, 10.0), clock.usage())?;
-        // The goal is about the median; the 99th percentile is there to be seen.
+        // Only the median has a target. The 99th percentile is informational.
         if let Some(p99) = quantile_rows.get_mut(1) {
             (p99.target, p99.status) = (String::new(), TargetStatus::None);
         }
@@ -195,7 +199,7 @@ fn measure_end_to_end(
     Ok(latencies)
 }
 
-/// A consumer on a thread of its own that is parked in a long poll whenever nothing arrives.
+/// A consumer that long-polls on its own thread and reports when each record arrives.
 struct Consumer {
     arrivals: Receiver<Result<Instant, BenchError>>,
     _thread: JoinHandle<()>,
@@ -209,7 +213,7 @@ impl Consumer {
         let (sender, arrivals) = channel();
         let thread = std::thread::spawn(move || {
             let mut next_offset = 0;
-            // Ends when nobody listens to it any more, at the latest after one long poll.
+            // The thread exits after an error, or when a record arrives after the receiver was dropped.
             while let Ok(true) = report_arrival(&sender, poll_once(&mut client, &mut frame, &mut next_offset))
             {
             }
@@ -223,7 +227,8 @@ impl Consumer {
     }
 }
 
-/// Hands an arrival over. False after an error; `Err` if nobody listens.
+/// Sends the arrival time or the error of a poll, if any, to the measuring thread. Returns false after an
+/// error, and `Err` if sending fails because the receiver was dropped.
 fn report_arrival(
     sender: &Sender<Result<Instant, BenchError>>,
     arrival: Result<Option<Instant>, BenchError>,
@@ -235,7 +240,7 @@ fn report_arrival(
     }
 }
 
-/// One long poll. `None` if it brought nothing.
+/// Runs one long poll. Returns the time at which the record arrived, or `None` if the response was empty.
 fn poll_once(
     client: &mut Client,
     frame: &mut FetchFrame,

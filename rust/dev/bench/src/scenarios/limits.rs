@@ -1,4 +1,4 @@
-//! What the machine gives, measured in the same run as everything it is compared with.
+//! Measures the limits of the machine, which serve as baselines for the other measurements in the same run.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -12,18 +12,18 @@ use crate::latencies::Latencies;
 use crate::paced;
 use crate::report::Row;
 
-/// Bytes of one write of the stream.
+/// The size of each write in the loopback stream.
 const STREAM_WRITE_BYTES: usize = 1 << 20;
-/// Bytes of one append before each sync.
+/// The size of the append before each sync.
 const SYNC_APPEND_BYTES: usize = 4 << 10;
-/// `f_type` of a memory file system.
+/// The `f_type` that `statfs` reports for tmpfs.
 const TMPFS_MAGIC: u64 = 0x0102_1994;
-/// How long appends and syncs are watched.
+/// How long appends and syncs are measured.
 const SYNC_TIME: Duration = Duration::from_millis(500);
-/// Bytes of one copy: more than the caches hold.
+/// The size of each memory copy, chosen to exceed the CPU caches.
 const COPY_BYTES: usize = 64 << 20;
 
-/// Round trips to the echo server, one after the other, with requests of this size.
+/// Sends `request` to the echo server `count` times in sequence, and returns the round-trip latencies.
 pub fn measure_round_trips(echo: &mut Client, request: &[u8], count: u64) -> Result<Latencies, BenchError> {
     paced::closed_loop(echo, count, |client| {
         client.send_frame(request)?;
@@ -31,7 +31,7 @@ pub fn measure_round_trips(echo: &mut Client, request: &[u8], count: u64) -> Res
     })
 }
 
-/// Bytes per second through loopback TCP, to a process that throws them away.
+/// Measures the throughput of loopback TCP to a process that discards the data.
 pub fn stream_bytes_per_s(sink: &str, bytes: u64) -> Result<f64, BenchError> {
     let mut stream = connect_stream(sink)?;
     let buffer = vec![7; STREAM_WRITE_BYTES];
@@ -46,13 +46,14 @@ pub fn stream_bytes_per_s(sink: &str, bytes: u64) -> Result<f64, BenchError> {
     Ok(sent as f64 / start.elapsed().as_secs_f64())
 }
 
-/// Appends and syncs per second on one file of this directory.
+/// Returns the rate of sequential appends and syncs on one file in `directory`, derived from their median
+/// latency.
 pub fn syncs_per_s(directory: &Path) -> Result<f64, BenchError> {
     let latencies = sync_latencies(directory)?;
     Ok(1e6 / latencies.p50_us())
 }
 
-/// Latencies of an append of 4 KiB and a `fdatasync`.
+/// Measures the latency of a 4 KiB append followed by `fdatasync`.
 pub fn sync_latencies(directory: &Path) -> Result<Latencies, BenchError> {
     fs::create_dir_all(directory).map_err(BenchError::io(format!("creating {}", directory.display())))?;
     let path = directory.join(format!("sync-probe-{}", std::process::id()));
@@ -70,12 +71,12 @@ pub fn sync_latencies(directory: &Path) -> Result<Latencies, BenchError> {
     Ok(latencies)
 }
 
-/// Whether files of this directory are on a disk, as far as the file system's type tells.
+/// Whether `directory` is on tmpfs, where a sync does not reach a disk.
 pub fn is_memory_file_system(directory: &Path) -> bool {
     rustix::fs::statfs(directory).is_ok_and(|fs| fs.f_type as u64 == TMPFS_MAGIC)
 }
 
-/// Bytes per second copied within memory, to pages that are there already.
+/// Measures the throughput of a memory copy between pages that are already mapped.
 pub fn copy_bytes_per_s() -> f64 {
     let source = vec![1_u8; COPY_BYTES];
     let mut target = vec![2_u8; COPY_BYTES];
@@ -88,11 +89,11 @@ pub fn copy_bytes_per_s() -> f64 {
     f64::from(rounds) * COPY_BYTES as f64 / start.elapsed().as_secs_f64()
 }
 
-/// Latency of the cheapest system call.
+/// Measures the latency of a trivial system call, `getppid`.
 pub fn system_call_latencies() -> Latencies {
     let mut latencies = Latencies::new();
     for _ in 0..1_000 {
-        // One clock reading around a hundred calls: reading it costs a tenth of a call.
+        // Time 100 calls together, because reading the clock costs about a tenth of a call.
         let start = Instant::now();
         for _ in 0..100 {
             std::hint::black_box(rustix::process::getppid());
@@ -102,7 +103,7 @@ pub fn system_call_latencies() -> Latencies {
     latencies
 }
 
-/// All of them as rows.
+/// Measures all limits and returns one row for each.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let echo = settings.start_server(&["echo"])?;
     let mut client = Client::connect_raw(echo.address()?)?;

@@ -1,4 +1,5 @@
-//! The measurements, one file per question. Each interleaves what it compares and gives rows for the report.
+//! The measurements, one per file. Each returns rows for the report, and alternates between the things that
+//! it compares.
 
 pub mod authorization;
 pub mod compaction;
@@ -27,20 +28,21 @@ use crate::child::ChildServer;
 use crate::error::BenchError;
 use crate::latencies::Spread;
 
-/// Where generator and server run. The kernel's own choice changes a latency by a factor of four from one run to the
-/// next, so latencies are taken with both bound, and their floor in the same place.
+/// The cores on which the load generator and the server run. The kernel's own placement changes latencies by
+/// a factor of four between runs, so latencies and their baselines are measured with both processes pinned in
+/// the same way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum CpuPlacement {
-    /// On a core each, where there are two
+    /// Each on its own core, if the machine has at least two
     Separate,
     /// Both on one core
     Shared,
-    /// Where the kernel puts them
+    /// Not pinned
     Free,
 }
 
 impl CpuPlacement {
-    /// Cores of generator and server, if they are bound.
+    /// Returns the cores of the load generator and the server, or `None` if they are not pinned.
     fn cores(self) -> Option<(usize, usize)> {
         match self {
             CpuPlacement::Separate if crate::machine::machine_cores() > 1 => Some((0, 1)),
@@ -49,7 +51,7 @@ impl CpuPlacement {
         }
     }
 
-    /// How a row says it.
+    /// Returns the description used in row titles.
     pub fn label(self) -> &'static str {
         match self {
             CpuPlacement::Separate => "separate cores",
@@ -59,7 +61,7 @@ impl CpuPlacement {
     }
 }
 
-/// What all measurements share.
+/// The options that apply to all measurements.
 #[derive(Debug, Clone, Args)]
 pub struct Settings {
     /// Rounds of each comparison
@@ -74,7 +76,7 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Starts a server under test.
+    /// Starts a server under test, pinned according to the placement.
     pub fn start_server(&self, args: &[&str]) -> Result<ChildServer, BenchError> {
         let core = self.placement().cores().map(|(_, server)| server.to_string());
         let mut args = args.to_vec();
@@ -84,12 +86,12 @@ impl Settings {
         ChildServer::start(&args)
     }
 
-    /// The placement in force.
+    /// Returns the CPU placement, which is `Free` if none is set.
     pub fn placement(&self) -> CpuPlacement {
         self.placement.unwrap_or(CpuPlacement::Free)
     }
 
-    /// Binds the generator, or lets it go where it likes.
+    /// Pins or unpins the load generator's thread according to the placement.
     pub fn set_generator_affinity(&self) -> Result<(), BenchError> {
         match self.placement().cores() {
             Some((generator, _)) => crate::machine::pin(generator),
@@ -98,18 +100,18 @@ impl Settings {
     }
 }
 
-/// Ratios of paired rounds: of the numerators to the denominators.
+/// Divides the first value of each round's pair by the second, and summarizes the ratios.
 pub(crate) fn ratios(pairs: impl IntoIterator<Item = (f64, f64)>) -> Result<Spread, BenchError> {
     let spread = Spread::of(pairs.into_iter().map(|(numerator, denominator)| numerator / denominator));
     spread.ok_or_else(|| BenchError::Unexpected("no round was measured; pass --rounds 1 or more".into()))
 }
 
-/// The median of what each round gives.
+/// Returns the median of the rounds' values, or an error if there are none.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Result<f64, BenchError> {
     ratios(values.into_iter().map(|value| (value, 1.0))).map(|spread| spread.median)
 }
 
-/// A ratio as the table shows it.
+/// Formats a ratio as `median (minimum-maximum)`.
 pub(crate) fn format_ratio(spread: Spread) -> String {
     format!("{:.2} ({:.2}-{:.2})", spread.median, spread.low, spread.high)
 }

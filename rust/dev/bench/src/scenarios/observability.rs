@@ -1,4 +1,4 @@
-//! What it costs to watch a cluster: its timeline, and scrapes of its metrics.
+//! Measures the overhead of recording a cluster's timeline, and of scraping its metrics.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -18,11 +18,12 @@ use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, batch};
 use crate::{coordinators, topics};
 
-/// Connections, records of 100 bytes in a batch, and requests of a turn.
+/// Each load is the number of connections, the 100-byte records per batch, and the requests per sample.
 const LOADS: [(usize, usize, u64); 3] = [(1, 1, 500), (64, 1, 2_000), (8, 150, 400)];
-/// Many short turns: the difference is smaller than what the machine's speed drifts in a second.
+/// Many short samples are needed, because the overhead is smaller than the drift of the machine's speed
+/// within a second.
 const SAMPLES_PER_ROUND: usize = 20;
-/// Turns that do not count: in them the timeline's buffer fills.
+/// The samples that are discarded while the timeline's buffer fills.
 const WARM_UP_SAMPLES: usize = 11;
 const THROUGHPUT_RATIO_MIN: f64 = 0.97;
 
@@ -30,13 +31,14 @@ const PARTITIONS: i32 = 10_000;
 const SCRAPES_PER_ROUND: usize = 10;
 const SCRAPE_INTERVAL_S: f64 = 15.0;
 const SCRAPE_CORES_MAX: f64 = 0.01;
-/// Time for groups to fall asleep after their elections, and for the coordinator to begin.
+/// The time allowed for the Raft groups to hibernate after their elections, and for the coordinator to become
+/// active.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 const GROUP: &str = "readers";
 const GROUP_KEY_TYPE: i8 = 0;
 const COMMIT_VERSION: i16 = 8;
 
-/// Produces with a timeline beside those without one.
+/// Compares the produce rate with and without a timeline, for each of `LOADS`.
 pub fn measure_timeline(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     LOADS.into_iter().map(|load| timeline_row(settings, load)).collect()
 }
@@ -53,7 +55,8 @@ fn timeline_row(
     };
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
-        // New ones in each round: two processes of one program differ by where their memory lies.
+        // Start new servers in each round, because two processes of the same binary differ in speed with
+        // their memory layout.
         let servers =
             (settings.start_server(&["cluster"])?, settings.start_server(&["cluster", "--no-timeline"])?);
         let (with, without) = (specs(&servers.0)?, specs(&servers.1)?);
@@ -76,7 +79,8 @@ fn timeline_row(
     })
 }
 
-/// Scrapes of one node with 10,000 partitions and a group that has an offset in each.
+/// Measures the CPU time of scraping one node that has 10,000 partitions and a group with a committed offset
+/// in each.
 pub fn measure_metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut server = settings.start_server(&["cluster", "--nodes", "1", "--http"])?;
     let mut client = Client::connect(server.address()?)?;

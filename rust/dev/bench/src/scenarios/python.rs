@@ -1,5 +1,6 @@
-//! What Python sees, where its packages are installed: start-up beside librdkafka's mock, a new group's first message
-//! with two clients, and the size of our wheel.
+//! Measurements of the Python package: the cluster start compared with librdkafka's mock, the time to a new
+//! group's first message with two clients, and the size of the wheel. Each is skipped if a package that it
+//! needs is missing.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,14 +16,16 @@ const FIRST_MESSAGE_SCRIPT: &str = include_str!("../../peers/first_message.py");
 const STARTS_PER_ROUND: usize = 6;
 const GROUPS_PER_ROUND: usize = 4;
 const FIRST_MESSAGE_MS_MAX: f64 = 50.0;
-/// What else the start-up script times: its name in the output, the row's title, and the target in milliseconds.
+/// The other times that the start-up script measures. Each entry has the name in the script's output, the
+/// row's title, and the target in milliseconds.
 const REACTION_TIMES: [(&str, &str, f64); 2] = [
     ("failover", "kill of a leader to the next acknowledged write, in Python, p50", 500.0),
     ("interrupt", "Ctrl-C to KeyboardInterrupt in a blocked call, p50", 100.0),
 ];
 const WHEEL_MB_MAX: f64 = 20.0;
 
-/// Cluster start in Python beside the mock's, each as its own user sees it, and the `REACTION_TIMES`.
+/// Compares the cluster start in Python with the start of librdkafka's mock, and reports the
+/// `REACTION_TIMES`.
 pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let title = "Cluster(3).start() in Python compared with confluent-kafka's mock, p50";
     let target = "≤ 1";
@@ -58,7 +61,7 @@ pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     Ok(std::iter::once(start).chain(reactions).collect())
 }
 
-/// From `subscribe` to the first message of a new group, with the clients that Python has.
+/// Measures the time from `subscribe` to a new group's first message, with confluent-kafka and kafka-python.
 pub fn first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let target = format!("≤ {FIRST_MESSAGE_MS_MAX} ms");
     let title = |client: &str, case: &str| format!("subscribe to first message, {client}, {case}");
@@ -69,8 +72,8 @@ pub fn first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     };
     let clock = CpuClock::read(None);
     let text = run_script(&python, FIRST_MESSAGE_SCRIPT, GROUPS_PER_ROUND * settings.rounds)?;
-    // The clients' own work is not foreign here, but cannot be told apart once they have ended: they use one core at
-    // most.
+    // The Python process counts as other load, because its CPU time cannot be read after it exits. It uses at
+    // most one core, so only load beyond that marks the rows as busy.
     let marks = if clock.usage().other_cores > 1.1 { vec!["busy"] } else { Vec::new() };
     let mut rows = Vec::new();
     for client in clients {
@@ -99,7 +102,7 @@ pub fn first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     Ok(rows)
 }
 
-/// Runs a Python program that takes a number, and returns what it says.
+/// Runs a Python script with `number` as its argument, and returns its standard output.
 pub(super) fn run_script(python: &Path, script: &str, number: usize) -> Result<String, BenchError> {
     let output = Command::new(python)
         .args(["-c", script, &number.to_string()])
@@ -113,7 +116,8 @@ pub(super) fn run_script(python: &Path, script: &str, number: usize) -> Result<S
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// The numbers of the line that begins with `name` and a count; or what the line says instead.
+/// Parses `N` numbers from the line of the form `name count number...`. If the line has no such numbers,
+/// returns its text as the error.
 pub(super) fn parse_numbers<const N: usize>(text: &str, name: &str) -> Result<[f64; N], String> {
     let line = text.lines().find(|line| line.split_whitespace().next() == Some(name)).unwrap_or_default();
     let numbers = line.split_whitespace().skip(2).map_while(|number| number.parse().ok());
@@ -121,7 +125,7 @@ pub(super) fn parse_numbers<const N: usize>(text: &str, name: &str) -> Result<[f
     numbers.try_into().map_err(|_| format!("{name}: {}", line.trim_start_matches(name).trim()))
 }
 
-/// The size of the newest wheel that was built here.
+/// Reports the size of the newest wheel in `target/wheels` or `dist`.
 pub fn wheel_size_row() -> Row {
     let (title, target) = ("wheel", format!("≤ {WHEEL_MB_MAX} MB"));
     let newest =

@@ -1,8 +1,9 @@
-//! Read scaling: what three nodes serve beside what one does, when each may send equally much.
+//! Compares the read throughput of three nodes with that of one node, when each node has the same bandwidth.
 //!
-//! The nodes share this machine's cores, so each gets a limit far below them: a client quota, which every node counts
-//! by itself. The same readers read the same log in turn without a rack, and all stay at the leader, and with the racks
-//! of the nodes, and the leader sends them there (KIP-392).
+//! The nodes share this machine's cores, so a client quota limits each node to far less than the CPU could
+//! serve. Every node enforces the quota independently. The same number of readers read the same log in two
+//! alternating modes. Without a rack, they all stay at the leader. With the nodes' racks, the leader
+//! redirects them to the replica in their rack (KIP-392).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, ScopedJoinHandle};
@@ -25,43 +26,44 @@ use crate::topics::{self, Broker};
 const TOPIC: &str = "read-by-many";
 const NODES: usize = 3;
 const READERS_PER_RACK: usize = 2;
-/// What each node may send, in bytes per second: as much as a gigabit link carries.
+/// The quota of each node, equal to the bandwidth of a gigabit link.
 const QUOTA_BYTES_PER_S: f64 = 125e6;
-/// How far a node may be off its limit, as a share of it, before something else was measured.
+/// The fraction by which a node's rate may deviate from the quota before the measurement is invalid.
 const QUOTA_TOLERANCE: f64 = 0.05;
-/// The log, which readers begin again at its end. Each answer brings one batch, so that a node's count of answers tells
-/// its bytes.
+/// The size of the log, which the readers read cyclically. Each response holds exactly one batch, so the
+/// bytes that a node sent follow from its fetch count.
 const BATCHES: i64 = 128;
 const RECORDS_PER_BATCH: i64 = 128;
 const VALUE_BYTES: usize = 1_000;
-/// How long each part of a round is measured.
+/// How long each mode is measured in a round.
 const WINDOW: Duration = Duration::from_secs(3);
-/// Longest time until the nodes have sent what a quota lets through at once, and how often to look.
+/// How long to wait for the nodes to use up the quota's initial burst, and how often to check.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const THROTTLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const RATIO_MIN: f64 = 2.8;
 
-/// What the readers share.
+/// The state that the reader threads share.
 struct Readers {
     brokers: Vec<Broker>,
     leader: String,
     batch_bytes: usize,
-    /// Bytes of records received by all.
+    /// The record bytes received by all readers.
     received: AtomicU64,
-    /// Readers whose latest answer told them to wait: their node has nothing saved up.
+    /// The number of readers whose latest response had a throttle time, which shows that their node has used
+    /// up its burst.
     throttled: AtomicU64,
     stop: AtomicBool,
 }
 
-/// Bytes per second, in units of 10^6.
+/// Read throughput in MB/s (10^6 bytes).
 struct Rates {
-    /// As the readers received them.
+    /// The total that the readers received.
     received: f64,
-    /// As each node counted them.
+    /// The rate of each node, from its own counters.
     sent: Vec<f64>,
 }
 
-/// The row.
+/// Reports the throughput of readers in three racks relative to readers at the leader.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut server = settings.start_server(&["cluster"])?;
     let mut readers = prepare(server.address()?)?;
@@ -104,7 +106,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     }])
 }
 
-/// Sets the limit and writes the log.
+/// Sets the quota and writes the log.
 fn prepare(address: &str) -> Result<Readers, BenchError> {
     let mut admin = Client::connect(address)?;
     set_quota(&mut admin)?;
@@ -136,7 +138,7 @@ fn set_quota(admin: &mut Client) -> Result<(), BenchError> {
     }
 }
 
-/// Has readers read, some in each of these racks, and measures once every node they read from is at its limit.
+/// Starts `READERS_PER_RACK` readers for each of `racks`, and measures the throughput once all are throttled.
 fn measure(server: &mut ChildServer, readers: &mut Readers, racks: &[String]) -> Result<Rates, BenchError> {
     readers.throttled = AtomicU64::new(0);
     readers.stop = AtomicBool::new(false);
@@ -146,7 +148,7 @@ fn measure(server: &mut ChildServer, readers: &mut Readers, racks: &[String]) ->
         let running: Vec<_> = racks.map(|rack| scope.spawn(|| readers.read(rack))).collect();
         let rates = wait_until_throttled(readers, &running).and_then(|()| measure_window(server, readers));
         readers.stop.store(true, Ordering::Relaxed);
-        // A reader's own error says more than what it led to.
+        // Return a reader's error first, because it is the cause of any error in `rates`.
         for reader in running {
             reader.join().map_err(|_| BenchError::Unexpected("a reader panicked".into()))??;
         }
@@ -154,7 +156,8 @@ fn measure(server: &mut ChildServer, readers: &mut Readers, racks: &[String]) ->
     })
 }
 
-/// Waits until the nodes have sent what a quota lets through at once after a rest, and all readers are held up.
+/// Waits until all readers are throttled, which means that the nodes have used up the burst that a quota
+/// allows after an idle period.
 fn wait_until_throttled(
     readers: &Readers,
     running: &[ScopedJoinHandle<'_, Result<(), BenchError>>],
@@ -183,7 +186,8 @@ fn measure_window(server: &mut ChildServer, readers: &Readers) -> Result<Rates, 
     Ok(Rates { received: mb_per_s(received), sent })
 }
 
-/// Answers with records so far, by each node's own count.
+/// Returns how many fetches each node has served without an error, excluding redirects, from its own
+/// counters.
 fn served_fetches(server: &mut ChildServer, readers: &Readers) -> Result<Vec<u64>, BenchError> {
     let count = |broker: &Broker| {
         let stats = server.query(&format!("stats {}", broker.id))?;
@@ -193,7 +197,8 @@ fn served_fetches(server: &mut ChildServer, readers: &Readers) -> Result<Vec<u64
     readers.brokers.iter().map(count).collect()
 }
 
-/// A ratio says something only if the limit was what held one node back, and if it held back each of the three.
+/// Checks that the ratio is meaningful: without racks, exactly one node served the readers and reached its
+/// quota, and no node exceeded its quota in either mode.
 fn validate_rates(leader_only: &Rates, rack_aware: &Rates) -> Result<(), BenchError> {
     let limit = QUOTA_BYTES_PER_S / 1e6;
     let (least, most) = (limit * (1.0 - QUOTA_TOLERANCE), limit * (1.0 + QUOTA_TOLERANCE));
@@ -212,7 +217,8 @@ fn validate_rates(leader_only: &Rates, rack_aware: &Rates) -> Result<(), BenchEr
 }
 
 impl Readers {
-    /// Reads as client libraries do: from the leader, until that names a better node, and no sooner than it may.
+    /// Fetches until `stop` is set. Like a client library, it starts at the leader, switches to the preferred
+    /// read replica, and waits for the throttle time.
     fn read(&self, rack: &str) -> Result<(), BenchError> {
         let mut client = Client::connect(&self.leader)?;
         let mut fetch = FetchFrame::new(&client, TOPIC, 0, 0)?;

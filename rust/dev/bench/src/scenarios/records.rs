@@ -1,4 +1,4 @@
-//! The record helpers of the Python package: `produce` followed by `records`, and seeding a topic.
+//! Measures the record helpers of the Python package: `produce` followed by `records`, and seeding a topic.
 
 use super::Settings;
 use super::python::{find_python, parse_numbers, run_script};

@@ -1,4 +1,4 @@
-//! Starting a cluster in the process, and creating topics in it.
+//! Measures the start and stop of an in-process cluster, and topic creation in it.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -29,7 +29,7 @@ const CLUSTER: ClusterArgs = ClusterArgs {
     shards: 1,
 };
 
-/// The rows.
+/// Reports the latencies of starting a cluster, stopping it, and creating a topic.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let clock = CpuClock::read(None);
     let (mut starts, mut stops) = (Latencies::new(), Latencies::new());
@@ -43,7 +43,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         stops.record(begin.elapsed());
     }
     let creates = measure_topic_creation(TOPICS_PER_ROUND * settings.rounds)?;
-    // Cluster and generator share the process here, so only foreign load marks the rows.
+    // The cluster runs in the load generator's process here, so the `client-bound` mark does not apply.
     let marks: Vec<&'static str> = clock.usage().marks().into_iter().filter(|mark| *mark == "busy").collect();
     let row = |title: &str, value_us: f64, target_ms: Option<f64>| Row {
         target: target_ms.map_or_else(String::new, |target| format!("≤ {target} ms")),
@@ -61,7 +61,8 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     ])
 }
 
-/// A start that returned too early is not fast but wrong.
+/// Checks that every node lists all nodes in its metadata. Otherwise a start that returns too early would
+/// count as fast.
 fn check_all_nodes_in_metadata(bootstrap: &str) -> Result<(), BenchError> {
     for address in bootstrap.split(',') {
         let listed = topics::brokers(&mut Client::connect(address)?)?.len();

@@ -1,4 +1,5 @@
-//! Large batches: replication factor 3 beside 1, 1 beside the null broker, TCP replication beside the loopback stream.
+//! Measures the throughput of large batches. It compares replication factor 3 with 1, replication factor 1
+//! with the null broker, and replication over TCP with a plain loopback stream.
 
 use super::limits::stream_bytes_per_s;
 use super::{Settings, format_ratio, median, ratios};
@@ -11,13 +12,13 @@ use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, large_batch};
 use crate::topics;
 
-/// Batches of one round: about 0.4 GB, small enough for memory, long enough for the clock.
+/// About 0.4 GB per round, which fits in memory and takes long enough to time accurately.
 pub(super) const BATCHES_PER_ROUND: u64 = 400;
 /// Requests in flight.
 const DEPTH: usize = 4;
 const STREAM_BYTES: u64 = 1 << 30;
 
-/// Produces one round to a fresh topic and deletes it.
+/// Produces `batches` large batches to a new topic, deletes the topic, and returns the throughput.
 pub(super) fn measure_throughput(
     server: &ChildServer,
     number: usize,
@@ -36,14 +37,14 @@ pub(super) fn measure_throughput(
     Ok(Sample { mb_per_s: result.mb_per_s(), cpu })
 }
 
-/// One measurement.
+/// The throughput and CPU usage of one configuration in one round.
 #[derive(Clone, Copy)]
 pub(super) struct Sample {
     pub(super) mb_per_s: f64,
     pub(super) cpu: CpuUsage,
 }
 
-/// One interleaved round of everything.
+/// One sample of every configuration, taken consecutively.
 struct Round {
     null: Sample,
     single: Sample,
@@ -53,14 +54,14 @@ struct Round {
     stream_mb_per_s: f64,
 }
 
-/// The rows.
+/// Runs all configurations in alternating rounds and reports their ratios.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let null = settings.start_server(&["null"])?;
     let sink = settings.start_server(&["sink"])?;
     let inproc = settings.start_server(&["cluster"])?;
     let tcp = settings.start_server(&["cluster", "--transport", "tcp"])?;
     let servers = settings.start_server(&["servers"])?;
-    // The first round pays for memory the process does not have yet; it is not the one to compare.
+    // Warm up: the first round is slower because each process still has to allocate its memory.
     for (server, replication_factor) in [(&null, 1), (&inproc, 1), (&inproc, 3), (&tcp, 3), (&servers, 3)] {
         measure_throughput(server, usize::MAX, replication_factor, BATCHES_PER_ROUND)?;
     }

@@ -1,4 +1,5 @@
-//! Offsets by timestamp in a log of many segments, beside the look-up that needs no search.
+//! Compares an offset lookup by timestamp in a log of many segments with a lookup of the earliest offset,
+//! which needs no search.
 
 use bytes::Bytes;
 use chronik_wire::batch::BatchBuilder;
@@ -17,7 +18,7 @@ use crate::requests::ProduceFrame;
 use crate::topics;
 
 const TOPIC: &str = "by-time";
-/// The smallest that the catalogue takes.
+/// The minimum that `segment.bytes` allows.
 const SEGMENT_BYTES: &str = "1048576";
 const SEGMENTS: i64 = 400;
 /// Twenty batches fit into a segment.
@@ -27,10 +28,11 @@ const VALUE_BYTES: usize = 1_000;
 const LOOKUPS_PER_ROUND: u64 = 400;
 const VERSION_MAX: i16 = 5;
 const RATIO_MAX: f64 = 2.0;
-/// The first record's time, in milliseconds: long ago, but no special value.
+/// The timestamp of the first record. It is far in the past, but is not one of the special values of
+/// ListOffsets.
 const FIRST_TIMESTAMP_MS: i64 = 1_000_000;
 
-/// The rows.
+/// Fills the log and reports the ratio of the two median lookup latencies.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
@@ -50,7 +52,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         })?;
         let mut number = 0;
         let searched = paced::closed_loop(&mut client, LOOKUPS_PER_ROUND, |client| {
-            // A prime step walks through the whole log, in no order that a cache would like.
+            // A large prime step spreads the lookups over the whole log, so that caches do not help.
             number = (number + 104_729) % (BATCHES * RECORDS_PER_BATCH);
             check_offset_lookup(client, FIRST_TIMESTAMP_MS + number, number)
         })?;
@@ -70,7 +72,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     }])
 }
 
-/// Asks for the first record at or after a time, and checks that it is the one.
+/// Requests the offset for `timestamp` and checks that it is `expected`.
 fn check_offset_lookup(client: &mut Client, timestamp: i64, expected: i64) -> Result<(), BenchError> {
     let partition = ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic { name: TOPIC.into(), partitions: vec![partition] };
@@ -89,7 +91,8 @@ fn check_offset_lookup(client: &mut Client, timestamp: i64, expected: i64) -> Re
     }
 }
 
-/// A batch whose records are a millisecond apart: the record at offset n has the time of n.
+/// Builds a batch that starts at offset `first`. The record at offset `n` has the timestamp
+/// `FIRST_TIMESTAMP_MS + n`.
 fn timestamped_batch(first: i64) -> Result<Bytes, BenchError> {
     let value = [b'v'; VALUE_BYTES];
     let mut builder = BatchBuilder::new();

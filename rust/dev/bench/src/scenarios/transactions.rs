@@ -1,5 +1,5 @@
-//! Transactions of one record each, one after the other, by one producer: as producers have always run them, and as
-//! they do since the broker adds partitions by itself and every transaction has an epoch of its own (KIP-890).
+//! Measures sequential single-record transactions from one producer, with the classic protocol and with
+//! KIP-890. With KIP-890, the broker adds partitions implicitly and every transaction has its own epoch.
 
 use std::time::{Duration, Instant};
 
@@ -27,10 +27,11 @@ const PER_SECOND_MIN: f64 = 1_000.0;
 const VALUE_BYTES: usize = 100;
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 const PRODUCE_TIMEOUT_MS: i32 = 30_000;
-/// Longest wait for a coordinator to become active.
+/// How long to wait for a coordinator to become active.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The way of a transaction: versions of its requests, and whether the producer names its partitions first.
+/// A variant of the transaction protocol: its request versions, and whether the producer sends
+/// AddPartitionsToTxn first.
 #[derive(Clone, Copy)]
 struct TransactionProtocol {
     name: &'static str,
@@ -54,7 +55,7 @@ const IMPLICIT: TransactionProtocol = TransactionProtocol {
 const ADD_PARTITIONS_VERSION: i16 = 2;
 const INIT_PRODUCER_ID_VERSION: i16 = 1;
 
-/// The rows.
+/// Reports the transactions per second for each protocol variant.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster"])?;
     [CLASSIC, IMPLICIT].into_iter().map(|protocol| measure_protocol(settings, &server, protocol)).collect()
@@ -210,7 +211,7 @@ impl Producer {
         let response = self.coordinator.call(self.protocol.end_txn_version, &request)?;
         check_first_result("EndTxn", std::iter::once(response.error_code))?;
         if response.producer_id >= 0 && response.producer_epoch != self.epoch {
-            // The next transaction has its own epoch, and its sequence begins anew.
+            // The coordinator bumped the epoch (KIP-890), so the sequence restarts at 0.
             (self.producer_id, self.epoch, self.sequence) =
                 (response.producer_id, response.producer_epoch, 0);
         }
@@ -218,7 +219,7 @@ impl Producer {
     }
 }
 
-/// That there is one result, and no error.
+/// Checks that the response to `what` has a result, and that the first result is not an error.
 fn check_first_result(what: &str, mut codes: impl Iterator<Item = ErrorCode>) -> Result<(), BenchError> {
     match codes.next() {
         Some(ErrorCode::NONE) => Ok(()),

@@ -1,5 +1,8 @@
-//! A chronik cluster in the child process, and what its parent may ask: `stats` of all nodes, `stats 2` of one,
-//! `http` (its address), and `advance` (a second of its clock).
+//! Runs a chronik cluster in the child process. The parent can send these commands:
+//!
+//! - `stats` returns the counters summed over all nodes, and `stats 2` those of node 2.
+//! - `http` returns the URL of the HTTP server.
+//! - `advance` advances the broker clock by one second.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +15,7 @@ use crate::error::BenchError;
 /// How far `advance` moves the clock, in milliseconds.
 const ADVANCE_MS: i64 = 1_000;
 
-/// Serves until standard input ends.
+/// Serves until standard input closes.
 pub(super) fn run(args: &ClusterArgs) -> Result<(), BenchError> {
     let cluster = args.start()?;
     let bootstrap = cluster.bootstrap_servers();
@@ -21,7 +24,7 @@ pub(super) fn run(args: &ClusterArgs) -> Result<(), BenchError> {
     serve_commands(|line| match line {
         "stats" => format_stats(&cluster.stats()),
         "http" => format!("url={}", cluster.http_url().unwrap_or_default()),
-        // Time enough for everything that the brokers do from time to time to be done at once.
+        // Runs the brokers' periodic work, such as compaction, immediately and waits for it to finish.
         "advance" => match cluster.advance(ADVANCE_MS) {
             Ok(()) => "done=1".to_owned(),
             Err(error) => format!("done=0 {error}"),

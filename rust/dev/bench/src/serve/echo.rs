@@ -1,14 +1,14 @@
-//! The floor and the ceiling of loopback: a server that answers at once, and one that only reads.
+//! Baseline servers for loopback TCP. The echo server responds immediately, which gives the minimum latency.
+//! The sink only reads, which gives the maximum throughput.
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 
-/// Read buffer of the sink.
 const SINK_BUFFER_BYTES: usize = 1 << 20;
-/// Largest request of the echo: requests there are small.
+/// The maximum size of a request to the echo server.
 const ECHO_BUFFER_BYTES: usize = 64 << 10;
 
-/// Answers each length-prefixed frame with one of `response_bytes`.
+/// Responds to each length-prefixed frame with a frame of `response_bytes` zero bytes.
 pub(super) fn serve(mut stream: TcpStream, response_bytes: usize) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut response = vec![0; 4 + response_bytes];
@@ -35,13 +35,14 @@ pub(super) fn serve(mut stream: TcpStream, response_bytes: usize) -> io::Result<
     }
 }
 
-/// Length of the frame at the front, its prefix included, if all of it is there.
+/// Returns the length of the first frame including its prefix, or `None` if the frame is incomplete.
 fn complete_frame_length(bytes: &[u8]) -> Option<usize> {
     let length = u32::from_be_bytes(*bytes.first_chunk::<4>()?) as usize;
     (bytes.len() >= 4 + length).then_some(4 + length)
 }
 
-/// Reads until the other side has finished, then answers one byte: everything has arrived.
+/// Discards all input until the client shuts down its side, then writes one byte to confirm that everything
+/// arrived.
 pub(super) fn sink(mut stream: TcpStream) -> io::Result<()> {
     let mut buffer = vec![0; SINK_BUFFER_BYTES];
     while stream.read(&mut buffer)? > 0 {}

@@ -1,4 +1,6 @@
-//! What a child process can be: an echo, a sink, a null broker, an idle process, a chronik cluster, or three servers.
+//! The servers that a child process can run: an echo server, a sink, the null broker, an idle process, an
+//! in-process chronik cluster, or three standalone nodes. See [`crate::child`] for the protocol with the
+//! parent.
 
 mod cluster;
 mod echo;
@@ -17,21 +19,21 @@ use crate::machine;
 /// The kinds of servers.
 #[derive(Debug, Subcommand)]
 pub enum ServerKind {
-    /// Answers every frame with a frame of a fixed size: the floor of any acknowledgement
+    /// Responds to every frame with a fixed-size frame: the baseline for latency
     Echo {
-        /// Bytes of the answer
+        /// Size of the response in bytes
         #[arg(long, default_value_t = 64)]
         answer_bytes: usize,
     },
-    /// Reads and throws away: the ceiling of any loopback stream
+    /// Discards its input: the baseline for loopback throughput
     Sink,
-    /// Speaks Kafka and keeps nothing: the ceiling of any broker
+    /// Speaks the Kafka protocol and stores nothing: the baseline for broker throughput
     Null,
-    /// Does nothing: the memory of a process without a broker
+    /// Does nothing: the baseline for memory usage
     Idle,
     /// A chronik cluster in this process
     Cluster(crate::cluster::ClusterArgs),
-    /// Three nodes with a thread each, which talk over TCP
+    /// Three nodes with one thread each, connected over TCP
     Servers,
 }
 
@@ -46,7 +48,7 @@ pub struct ServeArgs {
     pub core: Option<usize>,
 }
 
-/// Serves until standard input ends.
+/// Serves until standard input closes.
 pub fn run(args: ServeArgs) -> Result<(), BenchError> {
     if let Some(core) = args.core {
         machine::pin(core)?;
@@ -67,13 +69,13 @@ pub fn run(args: ServeArgs) -> Result<(), BenchError> {
     }
 }
 
-/// Says that the server listens.
+/// Prints the `announce_ready` line with `values`, which the parent waits for.
 fn announce_ready(values: &str) {
     println!("{READY} {values}");
     let _ = std::io::stdout().flush();
 }
 
-/// Answers every line of standard input until it ends, which is the parent's sign to stop.
+/// Responds to each line of standard input. Returns when the parent closes it to stop the server.
 fn serve_commands(mut respond: impl FnMut(&str) -> String) {
     for line in std::io::stdin().lock().lines().map_while(Result::ok) {
         println!("{}", respond(&line));
@@ -81,7 +83,8 @@ fn serve_commands(mut respond: impl FnMut(&str) -> String) {
     }
 }
 
-/// A thread per connection: the fewest wake-ups there can be.
+/// Listens on a free port and serves each connection on its own thread, which needs the fewest wake-ups.
+/// Returns when standard input closes.
 fn serve_connections(
     serve: impl Fn(std::net::TcpStream) -> std::io::Result<()> + Clone + Send + 'static,
 ) -> Result<(), BenchError> {

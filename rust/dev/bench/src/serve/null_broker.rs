@@ -1,8 +1,9 @@
-//! The null broker: reads requests, answers them, keeps nothing. What it reaches is the ceiling of any broker that uses
-//! one thread and the kernel's sockets.
+//! The null broker responds to requests and stores nothing. Its throughput is an upper bound for any broker
+//! that uses one thread and kernel sockets.
 //!
-//! A produced batch is thrown away out of one reused buffer, never gathered: fresh memory per frame would make the
-//! ceiling lower than it is. Every topic exists, with one replica, here. Speaks inflexible versions only.
+//! Produced batches are discarded from one reused buffer and never assembled, because allocating memory for
+//! each frame would lower that bound. Every topic appears to exist, with this broker as its only replica.
+//! Only non-flexible versions are supported.
 
 use bytes::{Buf, Bytes, BytesMut};
 use chronik_wire::api::ApiKey;
@@ -27,7 +28,7 @@ use crate::error::BenchError;
 use crate::requests;
 
 const READ_BYTES: usize = 1 << 20;
-/// Enough of a Produce request to know topic and partition.
+/// The length of a Produce request's prefix that is enough to read its topic and partition.
 const HEAD_BYTES: usize = 1 << 10;
 const NODE: i32 = 1;
 const PARTITIONS: i32 = 64;
@@ -41,10 +42,10 @@ const VERSIONS: &[(ApiKey, i16, i16)] = &[
     (ApiKey::DeleteTopics, 1, 3),
 ];
 
-/// Serves until standard input ends.
+/// Serves until standard input closes.
 pub(super) fn run() -> Result<(), BenchError> {
     let (address_sender, address_receiver) = std::sync::mpsc::channel();
-    // The broker has a thread to itself; the main thread watches standard input.
+    // The broker runs on its own thread, because the main thread blocks on standard input.
     std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(async {
@@ -85,7 +86,7 @@ async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Res
             }
             continue;
         }
-        // Reclaims the buffer's front: nothing that was read is held on to.
+        // This reuses the consumed front of the buffer, because no reference to the bytes read is kept.
         input.reserve(READ_BYTES);
         if stream.read_buf(&mut input).await.map_err(BenchError::io("reading"))? == 0 {
             return Ok(());
@@ -93,7 +94,8 @@ async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Res
     }
 }
 
-/// The next answer, and how many bytes of its request are still to be thrown away.
+/// Handles the next request in `input`. Returns the response and the number of request bytes that have not
+/// arrived yet and must be discarded, or `None` if more input is needed.
 fn next_response(
     input: &mut BytesMut,
     port: u16,
@@ -126,7 +128,8 @@ fn next_response(
     Ok(Some((handle_request(&header, reader, port, batch)?, 0)))
 }
 
-/// Reads topic and partition by hand: the frame's records are not here yet, so it cannot be decoded.
+/// Builds a Produce response. It reads the topic and partition field by field, because the full decoder would
+/// need the records, which may not have arrived.
 fn handle_produce(header: &RequestHeader, reader: &mut Reader) -> Result<Vec<Bytes>, BenchError> {
     let _transactional_id = read_string(reader)?;
     let _acks = reader.read_i16()?;
@@ -226,7 +229,7 @@ fn metadata_response(request: &MetadataRequest, port: u16) -> MetadataResponse {
     }
 }
 
-/// One large batch per partition, whatever the offset.
+/// Returns one large batch for each requested partition, starting at the requested offset.
 fn fetch_response(request: FetchRequest, batch: &Bytes) -> FetchResponse {
     let responses = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {

@@ -1,4 +1,5 @@
-//! Three nodes as `chronik-server` runs them, in memory: each has a thread of its own, and they talk over TCP.
+//! Runs three in-memory nodes as `chronik-server` does: each has its own thread, and they communicate over
+//! TCP.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use crate::error::BenchError;
 const NODES: i32 = 3;
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Serves until standard input ends.
+/// Serves until standard input closes.
 pub(super) fn run() -> Result<(), BenchError> {
     let peers = free_addresses().map_err(BenchError::io("finding free ports"))?;
     let start = |(node, raft): &(NodeId, HostPort)| {
@@ -35,7 +36,7 @@ pub(super) fn run() -> Result<(), BenchError> {
     Ok(())
 }
 
-/// The nodes must know each other's before they start.
+/// Picks a free Raft address for each node, because the nodes need each other's addresses before they start.
 fn free_addresses() -> std::io::Result<Vec<(NodeId, HostPort)>> {
     let host = "127.0.0.1";
     let listeners = (1..=NODES).map(|_| TcpListener::bind((host, 0))).collect::<Result<Vec<_>, _>>()?;
