@@ -1,4 +1,5 @@
-//! Writes the seeds of every target into a folder, one folder each, for programs that start from files.
+//! Writes the seed inputs of every target to files, in one subdirectory per target, as an initial corpus for
+//! cargo-fuzz.
 
 use std::path::PathBuf;
 use std::{env, fs, io};

@@ -1,13 +1,17 @@
-//! Bodies of the fuzz targets: each takes any bytes, feeds them to one part of chronik that takes bytes from elsewhere,
-//! and panics if a promise breaks.
+//! The fuzz targets. Each one feeds arbitrary bytes to a part of chronik that handles external input, and
+//! panics if a property is violated.
 //!
-//! In order: a target of [`TARGETS`] is run by `tests/` with random bytes, with damaged [seeds](Target::seeds) and with
-//! the inputs kept in `corpus/` (stable Rust, part of every test run), and by the programs in `fuzz/` under cargo-fuzz
-//! (nightly Rust, guided by coverage). Both run the very same functions. A crash that either finds is kept as a file in
-//! `corpus/`, and as a test beside the code that was wrong.
+//! The targets in [`TARGETS`] run in two ways, which call the same functions:
 //!
-//! Owns the inputs' meaning and the properties; nothing is made public for its own sake. What must hold everywhere:
-//! no panic, no endless loop, and memory in proportion to the bytes given.
+//! - `tests/targets.rs` runs them on stable Rust as part of every test run. It uses their
+//!   [seeds](Target::seeds), the inputs saved in `corpus/`, random mutations of both, and random bytes.
+//! - The binaries in `fuzz/` run them under cargo-fuzz, which is coverage-guided and needs nightly Rust.
+//!
+//! An input that causes a crash is saved in `corpus/`, and the fix gets a regression test next to the
+//! affected code.
+//!
+//! Each target defines its own input format and properties. Three properties apply everywhere: no panic, no
+//! infinite loop, and memory use proportional to the size of the input.
 
 mod input;
 mod memory;
@@ -17,37 +21,38 @@ pub mod targets;
 pub use memory::peak_bytes;
 pub use targets::TARGETS;
 
-/// What a target made of its input. Tests use it to prove that a target gets past the first check.
+/// Whether the code under test accepted an input. Tests use it to check that a target's seeds get past the
+/// initial validation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FuzzOutcome {
-    /// The input was what the part is for, and everything promised about it was checked.
+    /// The input was valid, and the target checked its properties.
     Accepted,
-    /// The input was refused, without harm.
+    /// The input was rejected cleanly.
     Rejected,
 }
 
 impl FuzzOutcome {
-    /// [`FuzzOutcome::Accepted`] if so.
+    /// Returns [`FuzzOutcome::Accepted`] if `accepted` is true, and [`FuzzOutcome::Rejected`] otherwise.
     fn accepted_if(accepted: bool) -> FuzzOutcome {
         if accepted { FuzzOutcome::Accepted } else { FuzzOutcome::Rejected }
     }
 }
 
-/// One part that takes bytes, and what must hold there.
+/// A fuzz target and its seed inputs.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name: of the program in `fuzz/fuzz_targets` and of the folder in `corpus/`.
+    /// The name of the target's binary in `fuzz/fuzz_targets` and of its directory in `corpus/`.
     pub name: &'static str,
-    /// Feeds the input to it.
+    /// Runs the target on one input.
     ///
     /// # Panics
-    /// If a promise is broken.
+    /// If a property is violated.
     pub run: fn(&[u8]) -> FuzzOutcome,
-    /// Inputs that mean something, as places to start from.
+    /// Returns well-formed inputs from which mutation can start.
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-/// The target of this name.
+/// Returns the target with the given name.
 pub fn find(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)
 }

@@ -1,4 +1,4 @@
-//! How much memory a piece of work takes, and how much it may take.
+//! Measures the peak memory use of a closure and asserts limits on it.
 
 use chronik_wire::limits::DECODE_BYTES_FLOOR;
 use chronik_wire::testing::allocation::{self, CountingAllocator};
@@ -6,30 +6,31 @@ use chronik_wire::testing::allocation::{self, CountingAllocator};
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// Most bytes of memory per byte of input.
+/// The maximum number of bytes that decoding may allocate per byte of input.
 const BYTES_PER_INPUT_BYTE: usize = 16;
 
-/// What errors and small tables take, whatever the input.
+/// A fixed allowance for errors and small tables, independent of the input size.
 const SLACK_BYTES: usize = 4 * 1024;
 
-/// The most bytes that were held at one time while `work` ran, beyond those held before, on this thread.
+/// Runs `work` and returns the peak number of bytes that it had allocated at one time on this thread.
 pub fn peak_bytes(work: impl FnOnce()) -> usize {
     allocation::peak_bytes(work)
 }
 
-/// Runs `work` on `input_bytes` bytes from a peer.
+/// Runs `work`, which decodes `input_bytes` bytes of untrusted input, and returns its result. `label` names
+/// the work in the panic message.
 ///
 /// # Panics
-/// If it takes more memory than 16 times the input and a constant.
+/// If `work` uses more memory than 16 times the input size plus a constant.
 pub(crate) fn with_decode_memory_limit<T>(label: &str, input_bytes: usize, work: impl FnOnce() -> T) -> T {
     let allowed = BYTES_PER_INPUT_BYTE * input_bytes + DECODE_BYTES_FLOOR + SLACK_BYTES;
     with_memory_limit(label, allowed, work)
 }
 
-/// Runs `work`.
+/// Runs `work` and returns its result. `label` names the work in the panic message.
 ///
 /// # Panics
-/// If it takes more than `allowed` bytes of memory.
+/// If `work` uses more than `allowed` bytes of memory.
 pub(crate) fn with_memory_limit<T>(label: &str, allowed: usize, work: impl FnOnce() -> T) -> T {
     let mut result = None;
     let peak = peak_bytes(|| result = Some(work()));

@@ -1,4 +1,4 @@
-//! Every request and response body behind one face, so that a byte of the input can choose among them.
+//! A type-erased table of all Kafka request and response messages, so that an input byte can select one.
 
 use std::ops::RangeInclusive;
 use std::sync::OnceLock;
@@ -13,23 +13,22 @@ use kafka_protocol::protocol::{Decodable, Encodable, Message as TheirMessage};
 
 use crate::input::Input;
 
-/// One message.
+/// The operations on one message type.
 pub(crate) struct MessageType {
-    /// Its name.
     pub(crate) name: &'static str,
-    /// Its versions.
     pub(crate) versions: RangeInclusive<i16>,
-    /// Decodes a body and encodes it again; `None` if it does not decode, or not to its end.
+    /// Decodes a body and encodes it again. Returns `None` if decoding fails or leaves trailing bytes.
     pub(crate) canonicalize: fn(Bytes, i16) -> Option<Bytes>,
-    /// The bytes of a value made from these bytes.
+    /// Generates a message from arbitrary bytes and returns its encoding.
     pub(crate) sample: fn(Vec<u8>, i16) -> Bytes,
-    /// What the `kafka-protocol` crate, generated from Kafka's own schema, reads and writes again; `None` if it has no
-    /// such version. Only for valid bytes: it believes lengths.
+    /// Decodes a body and encodes it again with the reference implementation, the `kafka-protocol` crate,
+    /// which is generated from Kafka's schemas. Returns `None` if that crate lacks the message or the
+    /// version. The bytes must be valid, because the crate trusts length fields.
     pub(crate) reference_round_trip: fn(&Bytes, i16) -> Option<Bytes>,
 }
 
 impl MessageType {
-    /// The message and version that the next two bytes choose.
+    /// Reads two bytes that select a message type and one of its versions.
     pub(crate) fn choose(input: &mut Input<'_>) -> (&'static MessageType, i16) {
         let message_types = all();
         let selected = &message_types[input.below(message_types.len())];
@@ -38,14 +37,15 @@ impl MessageType {
         (selected, version.expect("the number is below the count of versions"))
     }
 
-    /// The two bytes by which [`MessageType::choose`] comes to this message and version.
+    /// Returns the two bytes for which [`MessageType::choose`] selects the message type at `index` and this
+    /// version.
     pub(crate) fn selector_bytes(index: usize, version: i16) -> [u8; 2] {
         let first = all().get(index).map_or(0, |body| *body.versions.start());
         [index as u8, version.abs_diff(first) as u8]
     }
 }
 
-/// All messages, requests and responses in turn.
+/// Returns all message types. Each request is followed by its response.
 pub(crate) fn all() -> &'static [MessageType] {
     static MESSAGE_TYPES: OnceLock<Vec<MessageType>> = OnceLock::new();
     MESSAGE_TYPES.get_or_init(|| {
@@ -109,12 +109,12 @@ fn round_trip_with<Theirs: TheirMessage + Encodable + Decodable>(
     Some(encoded_again.freeze())
 }
 
-/// Their crate does not know streams groups yet.
+/// The round trip for messages that `kafka-protocol` does not support, which are those of streams groups.
 fn no_reference(_: &Bytes, _: i16) -> Option<Bytes> {
     None
 }
 
-/// The bytes of a body in one piece.
+/// Encodes a message body into one contiguous buffer.
 pub(crate) fn encode_body<M: Message>(message: &M, version: i16) -> Bytes {
     let mut writer = Writer::new();
     message

@@ -1,4 +1,5 @@
-//! Every target on stable Rust: its seeds, the inputs kept in `corpus/`, both damaged at random, and random bytes.
+//! Runs every fuzz target on stable Rust with its seeds, the inputs saved in `corpus/`, random mutations of
+//! both, and random bytes.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeSet;
@@ -9,7 +10,7 @@ use chronik_fuzz::{FuzzOutcome, TARGETS, Target};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-/// Inputs kept for a target, by the names of their files.
+/// Returns the path and the content of each input saved for a target.
 fn corpus_inputs(target: &Target) -> Vec<(String, Vec<u8>)> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target.name);
     let Ok(files) = fs::read_dir(dir) else { return Vec::new() };
@@ -18,7 +19,7 @@ fn corpus_inputs(target: &Target) -> Vec<(String, Vec<u8>)> {
     paths.into_iter().map(|path| (path.display().to_string(), fs::read(path).unwrap())).collect()
 }
 
-/// One way to spoil an input.
+/// A mutation of an input.
 #[derive(Clone, Debug)]
 enum Mutation {
     Set { at: u16, byte: u8 },
@@ -89,7 +90,8 @@ fn mutate(input: &mut Vec<u8>, mutation: &Mutation) {
     }
 }
 
-/// Runs a target on all it has been given, then on `cases` inputs made from that and on as many random ones.
+/// Runs a target on its seeds and its corpus, then on `cases` mutations of those and on `cases` random
+/// inputs.
 fn exercise(name: &str, cases: u32) {
     let target = chronik_fuzz::find(name).unwrap();
     let mut inputs: Vec<Vec<u8>> = (target.seeds)();
@@ -131,8 +133,8 @@ macro_rules! tests {
     };
 }
 
-// Cases are chosen so that none of them takes more than a few seconds without optimisation; PROPTEST_CASES and another
-// PROPTEST_RNG_SEED look for more.
+// The case counts keep each test within a few seconds in an unoptimized build. To search further, set
+// `PROPTEST_CASES` or another `PROPTEST_RNG_SEED`.
 tests! {
     batches: 1_000,
     bodies: 2_000,

@@ -1,4 +1,4 @@
-//! Record batches: what a producer sends, and what a consumer gets back.
+//! Fuzzes the parsing and validation of record batches, as producers send them and consumers receive them.
 
 use bytes::{Bytes, BytesMut};
 use chronik_wire::batch::{
@@ -14,13 +14,13 @@ use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::with_memory_limit;
 
-/// Where the format says what the magic number is.
+/// The byte position of the magic number in a batch.
 const MAGIC_AT: usize = 16;
 const CHECKSUM_AT: usize = 17;
 const CHECKED_FROM: usize = 21;
 
-/// The first byte says whether length and checksum are made to fit, so that damage reaches what lies behind them; the
-/// rest is the batch.
+/// Validates the input as a produced batch. The first byte selects whether the length and the checksum are
+/// fixed up first, so that mutations reach the code behind those checks. The rest is the batch.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let fix_up = input.byte() & 1 == 1;
@@ -43,7 +43,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     with_memory_limit("records", allowed, || check_records(&batch))
 }
 
-/// Broker fields are written in place and leave the checksum alone.
+/// Checks that writing the base offset and the leader epoch in place keeps the checksum valid.
 fn check_stamping(batch: &BatchView) {
     let mut bytes = into_unique(batch.bytes().clone());
     stamp(&mut bytes, Offset(1 << 40), LeaderEpoch(9));
@@ -53,13 +53,13 @@ fn check_stamping(batch: &BatchView) {
     assert_eq!(stamped.header().record_count, batch.header().record_count);
 }
 
-/// Records that pass the check can be walked, and are as many as the header says.
+/// Checks that records that pass validation can be iterated, and that their number matches the header.
 fn check_records(batch: &BatchView) -> FuzzOutcome {
     let decoded = batch.records().map(|records| records.collect::<Vec<_>>());
     let rules = RecordRules { requires_key: true, ..RecordRules::default() };
     let Ok(summary) = validate_records(batch, &rules) else { return FuzzOutcome::Rejected };
     let decoded = match decoded {
-        // Who holds the plain bytes in memory has a lower bound than who reads them once.
+        // Decompressing into memory has a lower size limit than validation, which decompresses as a stream.
         Err(BatchError::DecompressionBomb { .. }) => return FuzzOutcome::Accepted,
         decoded => decoded.expect("records that pass the check decompress"),
     };
@@ -76,7 +76,8 @@ fn check_records(batch: &BatchView) -> FuzzOutcome {
         keyless.min(MAX_REJECTED_RECORDS)
     );
     if batch.header().attributes.compression() == Ok(Compression::None) {
-        // The other implementation wants header keys in UTF-8 and may refuse. If it reads, it reads as many.
+        // `kafka-protocol` requires UTF-8 header keys, so it may reject the batch. If it accepts the batch,
+        // the record counts must agree.
         if let Ok(set) = RecordBatchDecoder::decode(&mut batch.bytes().clone()) {
             assert_eq!(set.records.len(), decoded.len());
         }
@@ -84,7 +85,7 @@ fn check_records(batch: &BatchView) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-/// Makes the length field and the checksum those of the bytes.
+/// Returns a copy of a batch with its length field and checksum recomputed.
 pub(super) fn fix_length_and_checksum(bytes: &[u8]) -> Bytes {
     let mut bytes = BytesMut::from(bytes);
     if bytes.len() >= HEADER_BYTES {
@@ -96,7 +97,8 @@ pub(super) fn fix_length_and_checksum(bytes: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// One batch per codec, one of a producer, and one that claims to be of format 1.
+/// Returns a batch for each codec, a transactional batch, a batch with headers, and a batch with magic number
+/// 1.
 pub fn seeds() -> Vec<Vec<u8>> {
     let plain =
         || BatchBuilder::new().record(1_000, Some(b"key"), Some(b"value")).record(1_001, None, Some(b"next"));

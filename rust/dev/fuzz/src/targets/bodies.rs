@@ -1,4 +1,5 @@
-//! Bytes as the body of any message, requests and responses alike: clients decode, too.
+//! Fuzzes the decoding of all message bodies. Responses are included because chronik's own clients decode
+//! them.
 
 use bytes::Bytes;
 
@@ -7,13 +8,17 @@ use crate::input::Input;
 use crate::memory::with_decode_memory_limit;
 use crate::messages::{self, MessageType};
 
-/// The first two bytes choose message and version, the rest is the body. What decodes must encode to a form that
-/// decodes to itself, and that the other implementation reads and writes alike.
+/// Decodes the input as a message body. The first two bytes select the message type and version, and the rest
+/// is the body.
+///
+/// If the body decodes, its canonical encoding must survive a round trip unchanged, through both chronik and
+/// `kafka-protocol`.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let (message_type, version) = MessageType::choose(&mut input);
     let bytes = Bytes::copy_from_slice(input.rest());
-    // Decoding is bounded by 16 times the input; what is decoded is encoded once more.
+    // The input size is doubled because the limit covers decoding only, and the message is also encoded
+    // again.
     let canonical = with_decode_memory_limit(message_type.name, 2 * bytes.len(), || {
         (message_type.canonicalize)(bytes.clone(), version)
     });
@@ -26,7 +31,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-/// A sample of every message in its newest version.
+/// Returns a sample of every message in its latest version.
 pub fn seeds() -> Vec<Vec<u8>> {
     let to_seed = |(index, message_type): (usize, &MessageType)| {
         let version = *message_type.versions.end();

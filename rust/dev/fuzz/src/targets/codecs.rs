@@ -1,4 +1,5 @@
-//! The codecs of record batches: bombs end at their bound, and what we compress we read again.
+//! Fuzzes the compression codecs of record batches. Decompression must stop at the size limit, and compressed
+//! data must round-trip.
 
 use bytes::Bytes;
 use chronik_wire::batch::{BatchBuilder, BatchView, Compression};
@@ -8,15 +9,17 @@ use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::with_memory_limit;
 
-/// What a codec holds for itself: the window and the tables of zstd are the largest.
+/// An allowance for a codec's internal state. The window and tables of zstd are the largest.
 const CODEC_BYTES: usize = 12 << 20;
 
-/// Memory that decompressing so many bytes may take: a buffer that has outgrown its bound is copied while it grows.
+/// Returns the memory limit for decompressing `input_bytes` bytes. The output limit counts three times
+/// because a growing buffer is copied when it is reallocated.
 pub(super) fn decompression_memory_limit(input_bytes: usize) -> usize {
     CODEC_BYTES + 3 * MAX_DECOMPRESSED_BYTES + 16 * input_bytes
 }
 
-/// The first byte chooses the codec and the direction, the rest is its input.
+/// Decompresses the input, or compresses it and decompresses the result. The first byte selects the codec and
+/// the mode, and the rest is the data.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let choice = input.byte();
@@ -44,7 +47,8 @@ fn check_round_trip(codec: Compression, value: &[u8]) {
     assert_eq!(record.value.as_deref(), Some(value), "{codec}");
 }
 
-/// Every codec in both directions, and raw snappy, which is not what we write.
+/// Returns inputs for every codec in both modes, and one in raw snappy format, which chronik reads but does
+/// not write.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (position, codec) in Compression::ALL.iter().enumerate() {
@@ -55,7 +59,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         seeds.push([&[choice][..], &batch[chronik_wire::batch::HEADER_BYTES..]].concat());
         seeds.push([&[choice | 1][..], b"abcabcabcabc"].concat());
     }
-    // Five bytes, four of them literal.
+    // Raw snappy that declares five bytes and starts with a four-byte literal.
     seeds.push(vec![4, 5, 0b1100, b'a', b'b', b'c', b'd', 0]);
     seeds
 }

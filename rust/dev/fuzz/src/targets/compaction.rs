@@ -1,6 +1,8 @@
-//! Compacting a log of any batches, sound or not, whose files may be damaged: the newest record of every key stays and
-//! a reader gets to the end, or "corrupt". Never a panic, never a record that nobody wrote, and what was compacted
-//! opens.
+//! Fuzzes log compaction with valid and malformed batches, and with corrupt files.
+//!
+//! Compaction must either succeed or, if a file was corrupted, fail with a corruption error. It must never
+//! panic. If no file was corrupted, the compacted log must keep the latest record of every key, contain no
+//! record that was not written, be readable to its end, and reopen with the same content.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,24 +19,25 @@ use crate::FuzzOutcome;
 use crate::input::Input;
 
 const DIR: &str = "topic-0";
-/// Most batches one input writes.
+/// The maximum number of batches per input.
 const BATCHES_MAX: usize = 24;
-/// Most steps a compaction of so little takes.
+/// The number of steps within which the compaction of such a small log must finish.
 const STEPS_MAX: usize = 10_000;
 
-/// What was written.
+/// What the input wrote to the log.
 #[derive(Default)]
 struct WrittenLog {
-    /// By offset; only batches whose records can be read.
+    /// The records that can be decoded, by offset.
     records: BTreeMap<i64, Record>,
-    /// A batch whose records cannot be read: nothing is promised about keys then.
+    /// Whether some batch has records that cannot be decoded. If so, the checks on keys are skipped.
     unreadable: bool,
-    /// Ends of batches.
+    /// The end offset of each batch.
     batch_ends: Vec<Offset>,
     aborted: Vec<AbortedRecords>,
 }
 
-/// The input writes a log, compacts it twice, and damages a file in between.
+/// Writes a log as the input describes and compacts it twice. The input may corrupt a file between the
+/// compactions.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let config = Arc::new(LogConfig {
@@ -109,7 +112,8 @@ fn write_log(input: &mut Input<'_>, log: &mut PartitionLog) -> WrittenLog {
     written
 }
 
-/// A batch of a few records over a few keys, or one whose records are any bytes.
+/// Builds a batch of one to four records over eight keys. The input may replace the records with arbitrary
+/// bytes.
 fn build_batch(input: &mut Input<'_>, base: Offset, written: &mut WrittenLog) -> Bytes {
     let shape = input.byte();
     let codec = Compression::ALL[usize::from(shape) % Compression::ALL.len()];
@@ -131,7 +135,7 @@ fn build_batch(input: &mut Input<'_>, base: Offset, written: &mut WrittenLog) ->
     }
     let mut batch = builder.build_mut().expect("a small batch can be written");
     if shape & 0x40 != 0 {
-        // Records of any bytes under a checksum that fits, as only a mad producer sends them.
+        // Arbitrary record bytes with a valid checksum, as a faulty or malicious producer could send them.
         let from = batch.len().min(61);
         let garbage = input.take(batch.len() - from).to_vec();
         batch[from..from + garbage.len()].copy_from_slice(&garbage);
@@ -175,7 +179,8 @@ fn compact(log: &mut PartitionLog, plan: CompactionPlan, written: &WrittenLog) -
     panic!("the compaction does not finish");
 }
 
-/// A reader from the beginning gets to the end, meets nothing that was not written, and misses no key that lives.
+/// Checks that the log can be read from start to end, contains only records that were written, and keeps the
+/// latest record of each key unless that is an expired tombstone.
 fn check_compacted_log(log: &PartitionLog, plan: CompactionPlan, written: &WrittenLog) {
     let mut from = log.log_start();
     let mut remaining: BTreeMap<i64, Record> = BTreeMap::new();
@@ -208,7 +213,7 @@ fn check_compacted_log(log: &PartitionLog, plan: CompactionPlan, written: &Writt
     }
 }
 
-/// Logs of every codec and shape, sound, spoilt and damaged.
+/// Returns logs with every codec and batch shape: valid, with malformed records, and with a corrupt file.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (shape, corrupt) in [(0_u8, 0_u8), (8, 0), (0x80, 0), (0x40, 0), (0x18, 1), (0x90, 1)] {

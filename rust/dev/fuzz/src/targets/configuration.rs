@@ -1,5 +1,5 @@
-//! The configuration of a server: file, environment and flags. Whatever users write, they get settings or a list of
-//! mistakes, each with its place.
+//! Fuzzes the server's configuration: the file, environment variables and flags. Any input must yield either
+//! consistent settings or a non-empty list of errors.
 
 use std::collections::BTreeMap;
 
@@ -26,10 +26,11 @@ const FLAGS: &[&str] = &[
     "--set",
 ];
 
-/// What parts the file, the environment and the flags in an input.
+/// Separates the file, the environment and the flags in an input.
 const SEPARATOR: &str = "\n----\n";
 
-/// The input is text: the file, then `NAME=value` lines of the environment, then `--flag=value` lines.
+/// Resolves settings from the input, which is text in three sections: the file, `NAME=value` lines for the
+/// environment, and `--flag=value` lines.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
     let mut parts = text.split(SEPARATOR);
@@ -84,7 +85,8 @@ fn check_kafka_key(name: &str, value: &str) -> Result<Vec<String>, Vec<String>> 
     config_catalogue::check_broker_config(&config).map(|(_, warnings)| warnings)
 }
 
-/// The shapes of the file, every variable, every flag, and every Kafka name with its default.
+/// Returns both layouts of the file, every environment variable, every flag, and every Kafka configuration
+/// key with its default.
 pub fn seeds() -> Vec<Vec<u8>> {
     let cluster = "node_id = 1\ndata_dir = \"/d\"\n[bind]\nkafka = \"0.0.0.0:9092\"\n[advertise]\nkafka = \"a:9092\"\n\
                    [[peers]]\nid = 1\naddr = \"a:9092\"\nraft_port = 5001\n\

@@ -1,4 +1,5 @@
-//! The controller of the metadata group: its commands, its replies and its snapshots, as bytes and as a machine.
+//! Fuzzes the metadata controller: the encodings of its commands, replies and snapshots, and its state
+//! machine.
 
 use bytes::Bytes;
 use chronik_metadata::{
@@ -11,11 +12,11 @@ use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, TopicId};
 use crate::FuzzOutcome;
 use crate::input::Input;
 
-/// Records of one input, and so commands of one machine.
+/// The maximum number of commands per input.
 const COMMANDS_MAX: usize = 64;
 
-/// `data` is a log of commands, each behind its length in 16 bits; bytes that are no command must change
-/// nothing. Then the same bytes are read as a reply and as a snapshot.
+/// Applies `data` as a log of commands, each preceded by a 16-bit length. A command that cannot be decoded
+/// must change nothing. The same bytes are then decoded as a reply and as a snapshot.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut controller = Controller::new();
     let mut input = Input::new(data);
@@ -62,7 +63,8 @@ fn apply(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
     true
 }
 
-/// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
+/// Checks that a snapshot restores to an equal controller with an identical snapshot. Replicas compare
+/// snapshots byte by byte, and a restored replica must behave like the others.
 fn check_snapshot_round_trip(controller: &Controller) {
     let snapshot = controller.snapshot();
     let restored = Controller::restore(&snapshot).expect("our own snapshot restores");
@@ -70,7 +72,8 @@ fn check_snapshot_round_trip(controller: &Controller) {
     assert_eq!(restored.snapshot(), snapshot);
 }
 
-/// One command of every kind, alone and all in a row, and a snapshot.
+/// Returns commands of the main kinds, individually and as one log, with their replies and the resulting
+/// snapshot.
 pub fn seeds() -> Vec<Vec<u8>> {
     let commands: Vec<Vec<u8>> = sample_actions().into_iter().enumerate().map(encode_with_length).collect();
     let mut seeds = vec![commands.concat()];

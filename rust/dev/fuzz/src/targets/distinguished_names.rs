@@ -1,10 +1,12 @@
-//! Certificate subjects and mapping rules. No attribute value can pass for another attribute.
+//! Fuzzes certificate subjects and principal mapping rules. In a formatted name, an attribute value must
+//! never be mistaken for another attribute.
 
 use chronik_broker::security::{DistinguishedName, LegacyPrincipal, PrincipalRules};
 
 use crate::FuzzOutcome;
 
-/// An input that begins with `RULE:` is a list of mapping rules, and any other a DER name.
+/// Parses the input as a list of mapping rules if it starts with `RULE:`, and as a DER-encoded name
+/// otherwise.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
     LegacyPrincipal::from_principal(&format!("User:{text}"), true);
@@ -32,7 +34,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-/// A name with several string types and a multi-valued RDN, and rules with most of the syntax.
+/// Returns a name with several string types and a multi-valued RDN, the name `CN=admin`, and rules that use
+/// most of the syntax.
 pub fn seeds() -> Vec<Vec<u8>> {
     let der = |tag: u8, content: &[u8]| [&[tag, content.len() as u8], content].concat();
     let attribute =

@@ -1,5 +1,5 @@
-//! Flexible headers and bodies: tagged fields that nobody knows yet, in numbers and sizes of the sender's choice, and
-//! bytes behind the end.
+//! Fuzzes flexible headers and bodies (KIP-482) with unknown tagged fields of arbitrary number and size, and
+//! with trailing bytes.
 
 use bytes::Bytes;
 use chronik_wire::api::{ApiKey, Request};
@@ -14,19 +14,20 @@ use crate::input::Input;
 use crate::memory::with_decode_memory_limit;
 use crate::messages::encode_body;
 
-/// Tags from here on are in no schema: Kafka's count from 0, and chronik's own from 10,000.
+/// No schema uses this tag or a higher one. Kafka's tags start at 0, and chronik's own at 10,000.
 const UNKNOWN_TAG_FIRST: u32 = 12_000;
 
-/// What the input adds to a request.
+/// The data that the input adds to a default request.
 struct Additions<'a> {
     header_tags: Vec<&'a [u8]>,
-    /// Claims one tagged field more than there may be, and brings them.
+    /// Whether the header has one more tagged field than the limit allows.
     too_many: bool,
     body_tags: Vec<&'a [u8]>,
     trailing: &'a [u8],
 }
 
-/// The first byte chooses an API, the second a flexible version of it; the rest says what its sender adds.
+/// Builds and decodes a request. The first byte selects an API, the second one of its flexible versions, and
+/// the rest the data to add.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let Some(api) = input.one_of(ApiKey::ALL) else { return FuzzOutcome::Rejected };
@@ -62,7 +63,7 @@ fn read_tags<'a>(input: &mut Input<'a>) -> Vec<&'a [u8]> {
 
 fn check_request<R: Request>(version: i16, additions: &Additions<'_>) -> FuzzOutcome {
     let plain = encode_body(&R::default(), version);
-    // A body of defaults ends with the number of its tagged fields, which is 0.
+    // The encoding of a default body ends with its number of tagged fields, which is 0.
     let (count, fields) = plain.split_last().expect("a flexible body has tagged fields");
     assert_eq!(*count, 0, "{} version {version}", R::NAME);
     let mut writer = Writer::new();
@@ -114,7 +115,7 @@ fn put_too_many_tags(writer: &mut Writer) {
     }
 }
 
-/// One per API, and one of each kind of addition.
+/// Returns one input per API, and inputs for each kind of added data.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds: Vec<Vec<u8>> = (0..ApiKey::ALL.len() as u8).map(|api| vec![api, 1, 0, 0, 0]).collect();
     for api in [0, 5] {

@@ -1,5 +1,5 @@
-//! The state of groups: records of `__consumer_offsets`, markers of transactions and snapshots, as bytes and as a
-//! machine.
+//! Fuzzes the group coordinator's state with `__consumer_offsets` records, transaction markers and snapshots,
+//! and activates a coordinator on the result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,17 +28,17 @@ use chronik_wire::types::{NodeId, Offset, TopicId};
 use crate::FuzzOutcome;
 use crate::input::Input;
 
-/// Records and markers of one input.
+/// The maximum number of records and markers per input.
 const EVENTS_MAX: usize = 64;
-/// Producers of one input: few, so that markers meet their records.
+/// The number of producer ids. It is small so that markers are likely to match transactional records.
 const PRODUCERS: usize = 3;
 
 const HAS_VALUE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 const MARKER: u8 = 4;
 
-/// `data` is a log of records and markers; records that cannot be read change nothing. Then the same bytes are read as
-/// a snapshot.
+/// Applies `data` as a log of records and markers. A record that cannot be decoded must change nothing. The
+/// same bytes are then decoded as a snapshot.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut state = GroupsState::default();
     let mut input = Input::new(data);
@@ -84,7 +84,8 @@ fn apply(state: &mut GroupsState, input: &mut Input<'_>, offset: Offset) -> bool
     result.is_ok()
 }
 
-/// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
+/// Checks that a snapshot restores to an equal state with an identical snapshot. Replicas compare snapshots
+/// byte by byte, and a restored replica must behave like the others.
 fn check_snapshot_round_trip(state: &GroupsState) {
     let snapshot = state.snapshot();
     let restored = GroupsState::restore(&snapshot).expect("our own snapshot restores");
@@ -92,7 +93,7 @@ fn check_snapshot_round_trip(state: &GroupsState) {
     assert_eq!(restored.snapshot(), snapshot);
 }
 
-/// A coordinator begins with whatever the log says, and lets all sessions end.
+/// Activates a coordinator on `state` and advances time until all sessions have expired.
 fn run_coordinator(state: &GroupsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
     let mut machine = Groups::activate(state.clone(), config(), inputs(0));
@@ -106,8 +107,8 @@ fn config() -> GroupsConfig {
     GroupsConfig::from_image(&Arc::new(MetaImage::default()), NodeId(1), &static_configs)
 }
 
-/// What a machine writes for a classic group, for one of the newer protocol, for a share group, for a streams group,
-/// and for offsets alone and in a transaction; and a snapshot of it all.
+/// Returns the records that a coordinator writes for classic, consumer, share and streams groups and for
+/// plain and transactional offset commits, and a snapshot of the resulting state.
 pub fn seeds() -> Vec<Vec<u8>> {
     let inputs = Inputs { now_ms: 0, wall_ms: 1_000, random: 1 };
     let mut machine = Groups::activate(GroupsState::default(), config(), inputs);
@@ -207,7 +208,7 @@ fn sample_calls() -> Vec<GroupCall> {
     ]
 }
 
-/// A member that joins with a small topology.
+/// Builds the joining heartbeat of a streams member with a small topology.
 fn streams_join_request() -> StreamsGroupHeartbeatRequest {
     let subtopology = Subtopology {
         subtopology_id: "0".to_owned(),
@@ -229,7 +230,7 @@ fn streams_join_request() -> StreamsGroupHeartbeatRequest {
     }
 }
 
-/// Partitions of two topics.
+/// Returns three partitions each of two topics.
 fn share_partitions() -> Vec<ShareTopicPartitions> {
     let topic = |id: u128, name: &str| ShareTopicPartitions {
         topic_id: TopicId(id),

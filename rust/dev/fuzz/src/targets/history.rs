@@ -1,5 +1,5 @@
-//! Histories as text, which anyone may hand to the checker: lines that mean something, or an error with its line; and a
-//! verdict, whatever the numbers in them.
+//! Fuzzes the parser for client histories and the consistency checker. Any text must parse or fail with an
+//! error. The checker must reach a verdict for any parsed history, whatever numbers it contains.
 
 use chronik_history::{History, check};
 
@@ -7,15 +7,16 @@ use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::with_memory_limit;
 
-/// Events that repeat are cheap in bytes; what the checker keeps of each is not.
+/// The memory allowance per input byte. It is high because the checker keeps much more for each event than
+/// the event's text takes.
 const BYTES_PER_BYTE: usize = 256;
 const FLOOR_BYTES: usize = 1 << 20;
-/// First byte of an input that chooses events instead of spelling them.
+/// The first byte of an input from which events are generated. Any other input is the text of a history.
 const GENERATE: u8 = 0xff;
-/// Most events that an input chooses.
+/// The maximum number of events generated from one input.
 const EVENTS_MAX: usize = 64;
 
-/// Numbers at the edges of 64 bits, where sums overflow.
+/// Boundary values that are likely to cause integer overflow.
 const BOUNDARY_VALUES: [&str; 6] = [
     "-1",
     "9223372036854775807",
@@ -25,7 +26,8 @@ const BOUNDARY_VALUES: [&str; 6] = [
     "18446744073709551615",
 ];
 
-/// An event of every operation: its name, arguments and result. `#` is a number of the input's choice, `%` a small one.
+/// Event templates for every operation, as name, arguments and result. `#` is replaced with a number from
+/// `generate_number`, and `%` with a number from 0 to 3.
 const TEMPLATES: [(&str, &str, &str); 20] = [
     ("send", r##"{"values":["v%","w%"],"producer":{"id":#,"epoch":%,"sequence":%}}"##, r##"{"offset":#}"##),
     ("send", r##"{"values":["v%"],"acks":-1,"bound_ms":#,"transaction":"x%"}"##, r##"{"offset":#}"##),
@@ -61,11 +63,11 @@ const TEMPLATES: [(&str, &str, &str); 20] = [
     ("state", "{}", r##"{"applied":#,"hash":#}"##),
 ];
 
-/// What happened to an event's call: its status and error code.
+/// The possible outcomes of a call, as status and error code.
 const OUTCOMES: [(&str, &str); 5] = [("ok", "0"), ("ok", "0"), ("ok", "78"), ("info", "7"), ("fail", "6")];
 
-/// Reads `data`, or what it chooses, as JSON lines. What is read is written and read again, and the checker reaches a
-/// verdict about it.
+/// Parses `data`, or the events generated from it, as JSON lines. A history that parses must survive a round
+/// trip through text, and the checker must reach a verdict on it.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     match data.split_first() {
         Some((&GENERATE, choices)) => check_history(generate_history(Input::new(choices)).as_bytes()),
@@ -88,7 +90,8 @@ fn check_history(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-/// The events that an input chooses, as text. Numbers beyond their field's type make no event.
+/// Generates the text of a history from the input. An event is skipped if a number is out of range for its
+/// field.
 fn generate_history(mut input: Input<'_>) -> String {
     let mut text = String::new();
     for _ in 0..EVENTS_MAX {
@@ -123,7 +126,8 @@ fn generate_event(input: &mut Input<'_>) -> String {
     line
 }
 
-/// Small as a rule, so that events speak of the same things.
+/// Generates a number. Most are below 12, so that events refer to the same offsets and ids; the rest are
+/// boundary values.
 fn generate_number(input: &mut Input<'_>) -> String {
     match input.byte() {
         small @ 0..0xf0 => (small % 12).to_string(),
@@ -131,7 +135,7 @@ fn generate_number(input: &mut Input<'_>) -> String {
     }
 }
 
-/// Every operation, spelt and chosen.
+/// Returns every operation both as literal text and as generator input.
 pub fn seeds() -> Vec<Vec<u8>> {
     let templates = 0..TEMPLATES.len() as u8;
     let choices = |template: u8, first: u8| [template, 0].into_iter().chain(first..first + 20);

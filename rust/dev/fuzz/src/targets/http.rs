@@ -1,5 +1,5 @@
-//! HTTP requests, up to and including their authentication. Every response is well formed, and no client gets data without
-//! the password.
+//! Fuzzes HTTP requests, up to and including their authentication. Every response must be well formed, and no
+//! client may get data without the password.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::accepted_if(is_served)
 }
 
-/// Requests for the page, its data and the metrics.
+/// Returns requests for the web UI, its data, the readiness check and the metrics.
 pub fn seeds() -> Vec<Vec<u8>> {
     let request = |target: &str| {
         let headers = "Host: localhost:8080\r\nOrigin: http://localhost:8080";
@@ -63,7 +63,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     ["/", "/readyz", "/metrics", "/api/cluster", "/api/topics?search=a%20b&start=1"].map(request).into()
 }
 
-/// A node that drops the work for its shard, so that Kafka requests fail immediately. Other targets cover those.
+/// A node that drops the tasks for its shard, so that Kafka requests fail immediately. Other targets cover
+/// those requests.
 struct NodeWithoutShard(Arc<NodeState>, Histogram);
 
 impl LocalNode for NodeWithoutShard {

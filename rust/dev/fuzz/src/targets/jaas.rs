@@ -1,4 +1,4 @@
-//! JAAS text. Any password can be quoted, and no comment defines a user.
+//! Fuzzes the JAAS parser. Any password must survive quoting, and text in a comment must never define a user.
 
 use chronik_broker::security::parse_plain_users;
 
@@ -6,7 +6,7 @@ use crate::FuzzOutcome;
 
 const MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
-/// The input is used as a whole entry, as a password and as a comment.
+/// Parses the input as a quoted password, as a comment and as a complete entry.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let text = String::from_utf8_lossy(data);
     let quoted = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n").replace('\r', r"\r");
@@ -18,7 +18,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::accepted_if(parse_plain_users(&text).is_ok())
 }
 
-/// Entries with every kind of token.
+/// Returns entries that contain every kind of token.
 pub fn seeds() -> Vec<Vec<u8>> {
     let options = [r#"user_a="x\"\101" user_b='y' user_c=z"#, "/* user_a=x */ -1.5=a // b\n \"user_d@e\"=f"];
     options.map(|options| format!("{MODULE} required {options};").into_bytes()).into()

@@ -1,4 +1,5 @@
-//! JSON Web Key Sets. No set other than the issuer's verifies its tokens.
+//! Fuzzes the parser for JSON Web Key Sets. A key set without the issuer's key must never verify the issuer's
+//! tokens.
 
 use std::sync::{Arc, OnceLock};
 
@@ -6,7 +7,7 @@ use chronik_broker::security::{KEY_SET_URL, KeySet, SaslSettings, TokenIssuer};
 
 use crate::FuzzOutcome;
 
-/// Reads the input as a key set, and verifies tokens with it.
+/// Parses the input as a key set, and checks that it rejects the tokens of an unrelated issuer.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let Ok(keys) = KeySet::parse(&String::from_utf8_lossy(data)) else { return FuzzOutcome::Rejected };
     let config = [("sasl.enabled.mechanisms", "OAUTHBEARER"), (KEY_SET_URL, "the input")];
@@ -20,7 +21,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::accepted_if(keys.check_usable().is_ok())
 }
 
-/// A token of an issuer that no input knows, with its own header and with those of other algorithms.
+/// Returns a token from an issuer with a random key, once with its own header and once each with an RS256 and
+/// an EdDSA header.
 fn tokens() -> &'static [String] {
     static TOKENS: OnceLock<Vec<String>> = OnceLock::new();
     TOKENS.get_or_init(|| {
@@ -33,7 +35,7 @@ fn tokens() -> &'static [String] {
     })
 }
 
-/// A set for each type of key.
+/// Returns a key set for each key type.
 pub fn seeds() -> Vec<Vec<u8>> {
     let (modulus, coordinate) = ("____".repeat(86), format!("{}A", "B".repeat(42)));
     let keys = [

@@ -1,4 +1,5 @@
-//! The messages by which clients log in. Whatever strangers send, nobody becomes a user without what proves it.
+//! Fuzzes the SASL authentication exchange. Only the existing user may be authenticated, PLAIN must require
+//! the password, and no error may reveal the password.
 
 use std::sync::{Arc, OnceLock};
 
@@ -10,12 +11,12 @@ use chronik_metadata::{DelegationToken, ScramCredential};
 
 use crate::FuzzOutcome;
 
-/// What parts the messages of an input; it is in no text.
+/// Separates the messages in an input. This byte never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
 const USER: &str = "alice";
 const PASSWORD: &str = "tiger";
 
-/// The first byte chooses the mechanism, and the messages follow.
+/// Runs one SASL exchange. The first byte selects the mechanism, and the rest is the client's messages.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let Some((choice, messages)) = data.split_first() else { return FuzzOutcome::Rejected };
     let mechanism = Mechanism::ALL[usize::from(*choice) % Mechanism::ALL.len()];
@@ -39,7 +40,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Rejected
 }
 
-/// A login by each mechanism: whole where that is one message.
+/// Returns an exchange for each mechanism. Those for PLAIN and OAUTHBEARER succeed; those for SCRAM end with
+/// an invalid proof.
 pub fn seeds() -> Vec<Vec<u8>> {
     let token = users().issuer.issue_token(USER, 0, i64::MAX / 2).unwrap_or_default();
     let messages = [
@@ -55,7 +57,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     (0..).zip(messages).map(with_final_message).collect()
 }
 
-/// One user, known by each mechanism.
+/// A credential store with one user, who has credentials for every mechanism.
 struct Users {
     password: Secret,
     credentials: [ScramCredential; 2],
@@ -77,7 +79,7 @@ fn users() -> &'static Users {
         let settings =
             SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?)))
                 .expect("settings");
-        // Hashed once: how often makes no difference to what is read.
+        // One iteration is enough, because the iteration count does not affect parsing.
         let credential = |mechanism| credential_from_password(mechanism, PASSWORD, b"salt", 1);
         Users {
             password: Secret::new(PASSWORD),

@@ -1,4 +1,4 @@
-//! The targets, one file each, and the table of all.
+//! The fuzz targets, one module each, and the table that lists them.
 
 pub mod batches;
 pub mod bodies;
@@ -30,7 +30,7 @@ use crate::Target;
 
 macro_rules! targets {
     ($($name:ident)*) => {
-        /// All targets, by name.
+        /// All targets, sorted by name.
         pub const TARGETS: &[Target] =
             &[$(Target { name: stringify!($name), run: $name::run, seeds: $name::seeds }),*];
     };

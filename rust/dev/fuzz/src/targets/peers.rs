@@ -1,4 +1,4 @@
-//! Messages between nodes and between replicas, as one node reads them from another.
+//! Fuzzes the decoding of the messages that nodes and replicas send to each other.
 
 use bytes::Bytes;
 use chronik_broker::{NodeMessage, PeerMessage};
@@ -11,11 +11,12 @@ use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, Partition
 use crate::FuzzOutcome;
 use crate::memory::with_memory_limit;
 
-/// Memory per byte received: an entry of no bytes takes three on the wire, and a raft entry in memory.
+/// The memory allowance per input byte. An empty Raft entry takes three bytes on the wire, but a whole struct
+/// in memory.
 const BYTES_PER_BYTE: usize = 96;
 const FLOOR_BYTES: usize = 64 * 1024;
 
-/// Reads `data` as one message. What decodes must encode to bytes that mean the same.
+/// Decodes `data` as one message. A message that decodes must survive a round trip through its encoding.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let bytes = Bytes::copy_from_slice(data);
     let allowed = FLOOR_BYTES + BYTES_PER_BYTE * bytes.len();
@@ -36,7 +37,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-/// A message of every kind.
+/// Returns sample node, replica and Raft messages.
 pub fn seeds() -> Vec<Vec<u8>> {
     let key = PartitionKey::new(TopicId(7), PartitionIndex(1));
     let change =
@@ -88,7 +89,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
-/// Raft's own messages, written by hand: this crate does not know raft's types. Head, then numbers of one byte each.
+/// Returns Raft messages, which are encoded by hand because this crate does not depend on `raft`. Each
+/// consists of a header and fields whose values fit into one byte.
 fn raft_messages(key: PartitionKey) -> Vec<Vec<u8>> {
     let hibernate = ReplicaMessage::Hibernate { term: Term(1), index: Index(1), checksum: None };
     let encoded = PeerMessage::Replica(key, hibernate.clone()).encode().concat();

@@ -1,4 +1,5 @@
-//! A request frame as a broker reads it: header, version, body. The first thing any stranger's bytes meet.
+//! Fuzzes the decoding of a request frame: its header, version and body. This is the first code that parses
+//! the bytes of an unauthenticated client.
 
 use bytes::Bytes;
 use chronik_wire::api::{ApiKey, Request};
@@ -13,7 +14,8 @@ use crate::FuzzOutcome;
 use crate::memory::with_decode_memory_limit;
 use crate::messages::{self, encode_body};
 
-/// Reads `data` as a request frame without its length. A request that decodes must encode to bytes that mean the same.
+/// Decodes `data` as a request frame without its length prefix. A request that decodes must survive a round
+/// trip through its encoding.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let frame = Bytes::copy_from_slice(data);
     let read = with_decode_memory_limit("a request", data.len(), || {
@@ -57,7 +59,7 @@ fn check_typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_by
     let client_id = header.client_id.as_deref();
     let chunks = request_frame(version, header.correlation_id, client_id, &request)
         .expect("a decoded request encodes");
-    // Behind the length.
+    // Skip the length prefix.
     let mut again = Reader::new(Bytes::from(chunks.concat()).slice(4..));
     assert_eq!(RequestHeader::read(&mut again).as_ref(), Ok(header));
     let same = decode_request::<R>(again, version).expect("our own encoding decodes");
@@ -65,7 +67,8 @@ fn check_typed_body<R: Request>(header: &RequestHeader, reader: Reader, frame_by
     true
 }
 
-/// An unknown version of ApiVersions has an answer that every client can read (KIP-511).
+/// Checks that a header error is justified. For an unsupported version of ApiVersions, the error response
+/// must be readable as version 0 (KIP-511).
 fn check_header_error(error: HeaderError) {
     match error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, version, correlation_id } => {
@@ -86,7 +89,7 @@ fn check_header_error(error: HeaderError) {
     }
 }
 
-/// Every request in its newest and oldest version.
+/// Returns every request in its oldest and its latest version.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     macro_rules! each {
@@ -97,7 +100,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         };
     }
     for_each_api!(each);
-    // ApiVersions in a version of the future.
+    // ApiVersions with a version that does not exist yet.
     seeds.push(vec![0, 18, 0, 99, 0, 0, 0, 7, 0xff, 0xff]);
     seeds
 }

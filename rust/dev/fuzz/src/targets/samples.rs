@@ -1,10 +1,12 @@
-//! Messages made from the input: every one survives the way through bytes, ours and the other implementation's.
+//! Generates valid messages from the input. Each must survive a round trip through both chronik's codec and
+//! the `kafka-protocol` crate, and must not decode when truncated.
 
 use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::messages::{self, MessageType};
 
-/// The first two bytes choose message and version, the rest fills its fields.
+/// Generates and checks one message. The first two bytes select the message type and version, and the rest
+/// fills its fields.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let (message_type, version) = MessageType::choose(&mut input);
@@ -23,7 +25,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::Accepted
 }
 
-/// Every message in every version.
+/// Returns an input for every message in every version.
 pub fn seeds() -> Vec<Vec<u8>> {
     let each = |(index, message_type): (usize, &'static MessageType)| {
         message_type.versions.clone().map(move |version| {

@@ -1,5 +1,5 @@
-//! The states of share groups: records of `__share_group_state` and snapshots as bytes, questions to the coordinator,
-//! and a leader that takes over whatever they come to.
+//! Fuzzes the share coordinator with `__share_group_state` records, snapshots and requests. Each state that
+//! the coordinator returns is loaded into a share-partition and used, as a new partition leader would.
 
 use std::sync::Arc;
 
@@ -18,14 +18,14 @@ use chronik_wire::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 use crate::FuzzOutcome;
 use crate::input::Input;
 
-/// Records and questions of one input.
+/// The maximum number of records, and of requests, per input.
 const EVENTS_MAX: usize = 64;
 const HAS_VALUE: u8 = 1;
 const RULES: DeliveryRules =
     DeliveryRules { lock_duration_ms: 1_000, delivery_count_max: 3, in_flight_records_max: 100 };
 
-/// `data` is a log of records; those that cannot be read change nothing. Then the same bytes are questions to its
-/// coordinator, and a snapshot.
+/// Applies `data` as a log of records. A record that cannot be decoded must change nothing. The same bytes
+/// are then used as requests to the coordinator, and decoded as a snapshot.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut state = ShareStates::default();
     let mut input = Input::new(data);
@@ -83,7 +83,8 @@ fn send(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
     machine.handle(RequestId(1), ShareRequest { key: key(), call }, inputs())
 }
 
-/// Asks whatever the bytes say, and has a leader go on with the answer.
+/// Sends requests generated from `data` to a coordinator, checks that its records reproduce its state, and
+/// exercises every share-partition state that it returns.
 fn run_requests(state: ShareStates, data: &[u8]) {
     let mut log = state.clone();
     let mut machine = activate_coordinator(state);
@@ -136,7 +137,7 @@ fn generate_call(input: &mut Input<'_>) -> ShareCall {
     }
 }
 
-/// Hands out, takes what is said, and writes down.
+/// Acquires and acknowledges records and persists the changes, with some writes failing.
 fn exercise_partition(mut share: SharePartition) {
     let request = AcquireRequest {
         member: Arc::from("m"),
@@ -165,7 +166,8 @@ fn exercise_partition(mut share: SharePartition) {
     share.expire_locks(&RULES, i64::MAX);
 }
 
-/// What a coordinator writes for a state that is begun, read, written, written whole and deleted; and a snapshot of it.
+/// Returns the records that a coordinator writes when a state is initialized, read, updated, rewritten in
+/// full and deleted, and a snapshot of that state.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut machine = activate_coordinator(ShareStates::default());
     let acknowledged = |first: i64, last: i64| StateBatch {

@@ -1,5 +1,5 @@
-//! The file that `snapshot.save()` writes. Any bytes give a snapshot or an error that names the file, and a snapshot
-//! that was read can be saved and read again.
+//! Fuzzes the reader for the file that `snapshot.save()` writes. Any input must yield a snapshot or an error
+//! that names the file, and a snapshot that was read can be saved and read again.
 
 use std::fs;
 
@@ -10,17 +10,20 @@ use crate::input::Input;
 use crate::memory::with_memory_limit;
 
 const RELEASED: &[u8] = include_bytes!("../../../../../tests/data/format-1/snapshot.chronik");
-/// The magic bytes and the version.
+/// The length of the magic bytes and the version.
 const HEADER_BYTES: usize = 18;
-/// The first byte of an input that is the file itself.
+/// The mode in which the rest of the input is the file itself.
 const RAW: u8 = 0;
-/// The first byte of an input that is compressed here. Mutations of compressed bytes rarely pass the checksum.
+/// The mode in which the target compresses the rest of the input and adds a header. It is needed because
+/// mutations of compressed bytes rarely pass the checksum.
 const CONTENT: u8 = 1;
-/// Memory per decompressed byte: a file of a few bytes needs a directory entry and a chunk.
+/// The memory allowance per decompressed byte. It is high because even a tiny file in the snapshot needs a
+/// directory entry and a chunk.
 const BYTES_PER_CONTENT_BYTE: usize = 256;
 const SLACK_BYTES: usize = 4 << 20;
 
-/// The input is one byte for the mode, then the file or its uncompressed content.
+/// Reads the input as a snapshot file. The first byte selects the mode, and the rest is the file or its
+/// uncompressed content.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let is_raw = input.byte() % 2 == RAW;
@@ -58,7 +61,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     }
 }
 
-/// The file of release 0.1, in both modes.
+/// Returns the snapshot file of release 0.1, in both modes.
 pub fn seeds() -> Vec<Vec<u8>> {
     let content = zstd::decode_all(&RELEASED[HEADER_BYTES..]).expect("the released file is intact");
     vec![[&[RAW], RELEASED].concat(), [&[CONTENT], content.as_slice()].concat()]

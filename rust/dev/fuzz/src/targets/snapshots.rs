@@ -1,5 +1,5 @@
-//! Snapshots as they are loaded: the blob of the log, the state of a replica within it, and a replica that starts on
-//! it.
+//! Fuzzes the loading of Raft snapshots: the log's snapshot encoding, the replica state inside it, and the
+//! start of a replica from it.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,10 +21,11 @@ use crate::memory::with_memory_limit;
 const DIR: &str = "topic-0";
 const KEY: PartitionKey = PartitionKey::new(TopicId(7), PartitionIndex(0));
 const CHECKSUM_AT: usize = 8;
-/// What a host, its raft groups and a disk in memory take by themselves.
+/// The fixed memory allowance for a host, its Raft groups and an in-memory disk.
 const HOST_BYTES: usize = 1 << 20;
 
-/// The first byte chooses who reads it: the log's blob, or a replica that starts on a snapshot with this state.
+/// Loads a snapshot. The first byte selects whether the rest is an encoded snapshot, or the voters and the
+/// state from which a replica starts.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     match input.byte() % 2 {
@@ -33,7 +34,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     }
 }
 
-/// A blob with a checksum that fits decodes to what encodes to it again, or is refused.
+/// Fixes the checksum of `bytes` and decodes them as a snapshot. If they decode, encoding must reproduce
+/// them.
 fn decode_snapshot(bytes: &[u8]) -> FuzzOutcome {
     let mut bytes = BytesMut::from(bytes);
     if bytes.len() >= CHECKSUM_AT + 4 {
@@ -50,7 +52,8 @@ fn decode_snapshot(bytes: &[u8]) -> FuzzOutcome {
     }
 }
 
-/// A replica starts on a log with a snapshot whose state and voters are the input's, with a controller seated.
+/// Starts a replica with a controller as its state machine, from a snapshot whose voters and state come from
+/// the input.
 fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
     let voters = usize::from(input.byte());
     let conf_state = Bytes::copy_from_slice(input.take(voters));
@@ -82,7 +85,8 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
             FuzzOutcome::Accepted
         }
         Err(error) => {
-            // A panic inside would have become a specification that cannot work.
+            // The host catches a panic and returns it as `ReplicaError::Stopped`, so any other error is a
+            // failure.
             let is_expected =
                 matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::StateMachine { .. });
             assert!(is_expected, "expected a snapshot or state machine error, got: {error}");
@@ -91,7 +95,7 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
     }
 }
 
-/// A log of two entries with a snapshot at the first.
+/// Writes a log with two entries and a snapshot at the first.
 fn write_log(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
     let config = Arc::new(LogConfig::default());
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("an empty disk opens");
@@ -128,7 +132,7 @@ fn spec(restored: &Rc<RefCell<Option<Bytes>>>) -> ReplicaSpec {
     }
 }
 
-/// A controller, of which only the restoring matters, and which bytes it took.
+/// A state machine that validates a snapshot as a controller's, and records the bytes that it restored.
 struct RecordingController {
     restored: Rc<RefCell<Option<Bytes>>>,
 }
@@ -154,7 +158,7 @@ impl StateMachine for RecordingController {
     }
 }
 
-/// A blob, and states with and without producers and a controller.
+/// Returns an encoded snapshot, and replica states with and without producers and a controller.
 pub fn seeds() -> Vec<Vec<u8>> {
     let snapshot = Snapshot {
         index: Index(40),
@@ -166,7 +170,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         prefix: Bytes::new(),
     };
     let controller = Controller::new().snapshot();
-    // Version, clock, "forgot some", number of producers, and per producer: id, epoch, index, stamp, time, batches.
+    // Replica states written by hand. The first byte is the format version, and the producer table follows.
     let empty = [1, 0, 0, 0, 0];
     let producers = [1, 8, 1, 2, 2, 0, 5, 1, 9, 1, 0, 4, 6, 4, 2, 6, 0, 0, 0, 0];
     let with_controller = [&[1, 0, 0, 0, 1, controller.len() as u8][..], &controller].concat();

@@ -1,4 +1,5 @@
-//! The state of transactions: records of `__transaction_state` and snapshots, as bytes and as a machine.
+//! Fuzzes the transaction coordinator's state with `__transaction_state` records and snapshots, and activates
+//! a coordinator on the result.
 
 use bytes::Bytes;
 use chronik_coordinator::coordinator::{
@@ -16,16 +17,18 @@ use chronik_wire::types::Offset;
 use crate::FuzzOutcome;
 use crate::input::Input;
 
-/// Records of one input.
+/// The maximum number of records per input.
 const RECORDS_MAX: usize = 64;
-/// Looks at the time, a day apart, after which everything that was open must be decided.
+/// The number of simulated days after which every transaction must be complete. The coordinator's timers run
+/// once per day.
 const DAYS: i64 = 40;
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 const HAS_VALUE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 
-/// `data` is a log of records; those that cannot be read change nothing. Then the same bytes are read as a snapshot.
+/// Applies `data` as a log of records. A record that cannot be decoded must change nothing. The same bytes
+/// are then decoded as a snapshot.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut state = TransactionsState::default();
     let mut input = Input::new(data);
@@ -63,15 +66,15 @@ fn apply(state: &mut TransactionsState, input: &mut Input<'_>, offset: Offset) -
     result.is_ok()
 }
 
-/// Snapshots are compared byte by byte, and a restored replica must go on as the others do.
+/// Checks that a snapshot restores to an equal state, so that a restored replica behaves like the others.
 fn check_snapshot_round_trip(state: &TransactionsState) {
     let snapshot = state.snapshot();
     let restored = TransactionsState::restore(&snapshot).expect("our own snapshot restores");
     assert_eq!(&restored, state);
 }
 
-/// A coordinator begins with whatever the log says. All markers it orders are written, time passes, and in the end no
-/// transaction is open or only decided.
+/// Activates a coordinator on `state`, advances time and writes all markers that it requests. At the end, no
+/// transaction may be ongoing or prepared.
 fn run_coordinator(state: &TransactionsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
     let mut follower = state.clone();
@@ -108,8 +111,8 @@ fn apply_batches(follower: &mut TransactionsState, batches: &[CoordinatorBatch])
     }
 }
 
-/// What a machine writes for a transaction that is begun, added to, and ended both ways; and a snapshot after each
-/// step.
+/// Returns the log and a snapshot after each step of a producer that initializes, commits one transaction,
+/// aborts another and starts a third.
 pub fn seeds() -> Vec<Vec<u8>> {
     let inputs = Inputs { now_ms: 0, wall_ms: 1_000, random: 1 };
     let config = TransactionsConfig::default();

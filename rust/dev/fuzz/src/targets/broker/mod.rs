@@ -1,5 +1,7 @@
-//! Requests to a whole broker, one node in memory: every one is answered in the layout of its version, or its
-//! connection is closed, in bounded simulated time; no replica stops; and the node serves on.
+//! Fuzzes a complete single-node broker in memory with request frames.
+//!
+//! Within a bounded simulated time, every request must get a response in the format of its version, or its
+//! connection must be closed. No replica may stop, and the node must still serve requests afterwards.
 
 pub(super) mod node;
 
@@ -23,15 +25,16 @@ use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::messages;
 
-/// The topic that exists when the input begins.
+/// The topic that exists before the first request.
 const TOPIC: &str = "t";
-/// Most requests of one input.
+/// The maximum number of requests per input.
 const REQUESTS_MAX: usize = 16;
-/// Most partitions a request may create here: each is a raft group, and an input has a second.
+/// The maximum number of partitions that one request may create. Each partition is a Raft group, and an input
+/// must finish within about a second.
 const PARTITIONS_MAX: i32 = 32;
 
-/// The input is a list of frames, each behind its length in 16 bits; the highest bit asks for a frame made from the
-/// bytes instead, of the message that the first two choose.
+/// Sends the input's frames to a new node. Each frame is preceded by a 16-bit length. If the top bit of the
+/// length is set, the bytes are not a frame but the input for `generate_frame`.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let mut node = Node::start();
@@ -52,7 +55,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::accepted_if(accepted)
 }
 
-/// A request frame with fields of the input's choice.
+/// Generates a well-formed request frame. The first two bytes select the message type and version, and the
+/// rest fills its fields. Returns `None` if the selected type is a response.
 fn generate_frame(bytes: &[u8]) -> Option<Vec<u8>> {
     let mut input = Input::new(bytes);
     let (body, version) = messages::MessageType::choose(&mut input);
@@ -77,7 +81,7 @@ fn generate_frame(bytes: &[u8]) -> Option<Vec<u8>> {
     frame
 }
 
-/// Whether a request creates only as many partitions as an input has time for.
+/// Whether a frame stays within `PARTITIONS_MAX`. Only CreateTopics requests are checked.
 fn is_within_partition_limit(frame: &[u8]) -> bool {
     let mut reader = Reader::new(Bytes::copy_from_slice(frame));
     let Ok(header) = RequestHeader::read(&mut reader) else { return true };
@@ -89,7 +93,7 @@ fn is_within_partition_limit(frame: &[u8]) -> bool {
         <= PARTITIONS_MAX
 }
 
-/// Sends one frame. True if it was answered.
+/// Sends one frame and checks the response. Returns false if the broker closed the connection.
 fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
     let header = RequestHeader::read(&mut Reader::new(frame.clone()));
     match node.send_frame(frame) {
@@ -97,7 +101,7 @@ fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
             let response = Bytes::from(chunks.concat());
             match header {
                 Ok(header) => assert_response_decodes(&header, response),
-                // ApiVersions of an unknown version.
+                // Only ApiVersions with an unsupported version gets a response despite a header error.
                 Err(_) => {
                     let response = decode_response::<ApiVersionsRequest>(response, 0);
                     assert_eq!(response.map(|(_, body)| body.error_code), Ok(ErrorCode::UNSUPPORTED_VERSION));
@@ -117,7 +121,7 @@ fn send_and_check(node: &mut Node, frame: Bytes) -> bool {
     }
 }
 
-/// The answer decodes as the client that asked decodes it.
+/// Asserts that the response decodes in the request's version and has its correlation id.
 fn assert_response_decodes(header: &RequestHeader, response: Bytes) {
     macro_rules! of_api {
         ($request:ident, $response:ident) => {
@@ -133,7 +137,7 @@ fn assert_response_decodes(header: &RequestHeader, response: Bytes) {
     panic!("{} is in the API table but has no message type", header.api)
 }
 
-/// Whatever came before, a new topic can be written to and read from, and no replica has stopped.
+/// Asserts that a new topic can be produced to and fetched from, and that no replica has stopped.
 fn assert_still_serving(node: &mut Node) {
     node.create_topic("afterwards");
     let produced = node.call(9, &produce_request("afterwards"));
@@ -177,7 +181,8 @@ fn fetch_request(topic: &str, fetch_offset: i64) -> FetchRequest {
     }
 }
 
-/// What an ordinary client asks, one by one and in a row.
+/// Returns typical client requests, individually and as one sequence, and a generator input for every message
+/// type.
 pub fn seeds() -> Vec<Vec<u8>> {
     let list = ListOffsetsRequest {
         topics: vec![ListOffsetsTopic {

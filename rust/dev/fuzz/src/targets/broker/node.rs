@@ -1,4 +1,5 @@
-//! One broker without sockets, threads or clocks. Time passes when nothing else can happen.
+//! A broker that runs without sockets, threads or a real clock. Simulated time advances only when the node is
+//! idle.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -19,16 +20,18 @@ use chronik_wire::header::{decode_response, request_frame};
 use chronik_wire::types::{NodeId, TopicId};
 
 const ID: NodeId = NodeId(1);
-/// Steps of simulated time: fine at first, then coarse, since a request may ask to be parked for minutes.
+/// Simulated time advances in small steps at first and then in large ones, because a request may be parked
+/// for minutes.
 const FINE_STEP_MS: u64 = 10;
 const FINE_STEPS: u32 = 200;
 const COARSE_STEP_MS: u64 = 5_000;
-/// Longest simulated time in which everything must be answered: the longest wait a request may ask for, and some.
+/// The simulated time within which every request must complete: the longest wait that a request can specify,
+/// plus a margin.
 const REQUEST_TIMEOUT_MS: u64 = 360_000;
-/// Passes over all tasks after which a node must have come to rest.
+/// The maximum number of passes over all tasks before the node must be idle.
 const PASSES_MAX: usize = 10_000;
 
-/// A node that is a cluster by itself.
+/// A single-node cluster.
 pub(crate) struct Node {
     broker: Rc<Broker>,
     host: Rc<RefCell<Host>>,
@@ -37,7 +40,7 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Starts it and waits until it is registered.
+    /// Starts the node and runs it until it is registered in the metadata.
     pub(crate) fn start() -> Node {
         let time = Rc::new(SteppedTime::default());
         let config = HostConfig { incarnation: 9, ..HostConfig::for_test(ID) };
@@ -58,12 +61,12 @@ impl Node {
         node
     }
 
-    /// What its shards share.
+    /// Returns the state that the node's shards share.
     pub(crate) fn state(&self) -> Arc<NodeState> {
         Arc::clone(self.broker.node())
     }
 
-    /// Creates a topic of one partition.
+    /// Creates a topic with one partition.
     pub(super) fn create_topic(&mut self, name: &str) {
         let topic = NewTopic {
             name: name.to_owned(),
@@ -80,14 +83,15 @@ impl Node {
         assert!(created.iter().all(|(_, result)| result.is_ok()), "{created:?}");
     }
 
-    /// Sends a frame without its length and waits for what becomes of it.
+    /// Handles a request frame, given without its length prefix, on a new connection. Returns the response
+    /// chunks, `None` if the request has no response, or the reason for closing the connection.
     pub(super) fn send_frame(&mut self, frame: Bytes) -> Result<Option<Vec<Bytes>>, CloseReason> {
         let broker = Rc::clone(&self.broker);
         let connection = Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)), false);
         self.block_on(async move { broker.handle(&connection, frame).await })
     }
 
-    /// Sends a request and reads the answer.
+    /// Sends a request and decodes the response.
     pub(super) fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         let frame = request_frame(version, 7, None, request).expect("a small request encodes");
         let response = self.send_frame(Bytes::from(frame.concat()).slice(4..));
@@ -95,6 +99,8 @@ impl Node {
         decode_response::<R>(Bytes::from(response.concat()), version).expect("the response decodes").1
     }
 
+    /// Checks that all replicas are running.
+    ///
     /// # Panics
     /// If a replica has stopped.
     pub(super) fn check_replicas(&self) {
@@ -105,7 +111,7 @@ impl Node {
         }
     }
 
-    /// Runs everything until `future` is ready.
+    /// Runs the node until `future` is ready, and advances time whenever the node is idle.
     fn block_on<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
         let deadline_ms = self.time.now_ms.get() + REQUEST_TIMEOUT_MS;
@@ -131,7 +137,7 @@ impl Node {
         self.broker.on_heartbeat(now_ms);
     }
 
-    /// Polls every task and turns the host until nothing moves. True if anything did.
+    /// Polls all tasks and runs host turns until the node is idle. Returns whether there was any progress.
     fn run_until_idle(&mut self) -> bool {
         let mut progressed = false;
         for _ in 0..PASSES_MAX {

@@ -1,8 +1,9 @@
-//! Scripts of client connections, without a socket: frames split and merged by the way bytes arrive, pipelined, too
-//! large, cut off, of other protocols; answers that the client takes in its own time. And the first frame of a peer.
+//! Fuzzes the handling of client connections, and the handshake of peer connections, without sockets.
 //!
-//! What comes out is compared with the same bytes cut into frames at once: the same requests start in the same order,
-//! none beside another but produces beside produces, and every answer leaves whole and in order.
+//! A scripted client sends frames that may be split or merged across reads, pipelined, oversized, truncated
+//! or of another protocol, and it reads the responses at its own pace. The result is compared with splitting
+//! the same bytes into frames all at once. The same requests must start in the same order, only Produce
+//! requests may run concurrently, and every response must be written completely and in order.
 
 mod stream;
 
@@ -21,19 +22,23 @@ use crate::FuzzOutcome;
 use crate::input::Input;
 use crate::memory::with_memory_limit;
 
-/// What a connection, its buffers and its runtime take by themselves.
+/// The fixed memory allowance for a connection, its buffers and its runtime.
 const CONNECTION_BYTES: usize = 1 << 20;
-/// A large frame's buffer may run ahead of the bytes that came, a service holds copies, and so does this test.
+/// The memory allowance per input byte. The buffer for a large frame may be allocated ahead of the received
+/// bytes, and both the service and this target keep copies.
 const BYTES_PER_BYTE: usize = 32;
-/// Most bytes that a script makes up.
+/// No more frames are generated once the client's stream has reached this size.
 const STREAM_BYTES_MAX: usize = 1 << 18;
 
-/// First bytes of frames with a meaning for the service.
+/// The first byte of a frame selects the behaviour of `EchoService`: treat it as a Produce request, send no
+/// response, or close the connection.
 const PRODUCE: u8 = b'p';
 const NO_RESPONSE: u8 = b's';
 const CLOSE: u8 = b'x';
 
-/// The first byte chooses the listener, the next ones the pace of both directions, and the rest is the script.
+/// Serves one connection. The first byte selects the peer listener or the client listener. For a peer, the
+/// rest is the handshake. For a client, four bytes set the pace of reads and writes, and the rest is the
+/// script.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
@@ -59,7 +64,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::accepted_if(expected.frame_error.is_none() && !expected.responses.is_empty())
 }
 
-/// The bytes of a client: small and large frames, raw bytes, and lengths that promise more than comes.
+/// Generates the client's byte stream: small and large frames, raw bytes, and length prefixes without a body.
 fn generate_stream(input: &mut Input<'_>) -> Vec<u8> {
     let mut bytes = Vec::new();
     while !input.is_empty() && bytes.len() < STREAM_BYTES_MAX {
@@ -86,14 +91,14 @@ fn generate_stream(input: &mut Input<'_>) -> Vec<u8> {
     bytes
 }
 
-/// What the connection must come to.
+/// The expected outcome of a connection.
 struct ExpectedOutcome {
     frames: Vec<Bytes>,
-    /// The answers, framed, up to the first frame that closes.
+    /// The framed responses to all requests before the first one that closes the connection.
     responses: Vec<u8>,
     closes: bool,
     frame_error: Option<FrameError>,
-    /// Half a frame is left at the end.
+    /// Whether the stream ends in an incomplete frame.
     partial: bool,
 }
 
@@ -130,7 +135,8 @@ impl ExpectedOutcome {
         self.frames.push(frame);
     }
 
-    /// Bytes of answers after which the client hangs up; `None` if it waits for the other side to do so.
+    /// Returns the number of response bytes after which the client disconnects; `None` if it waits for the
+    /// server to close the connection.
     fn disconnect_after_bytes(&self) -> Option<usize> {
         let disconnects = !self.closes && !self.partial && self.frame_error.is_none();
         disconnects.then_some(self.responses.len())
@@ -140,7 +146,7 @@ impl ExpectedOutcome {
         assert!(self.frames.starts_with(started), "unexpected or reordered requests");
         assert!(self.responses.starts_with(written), "unexpected or reordered responses");
         if let Some(error) = self.frame_error {
-            // Whether a request that closes was answered before the bad length was seen depends on the pace.
+            // Depending on the pace, a request may close the connection before the invalid length is read.
             assert!(end == error.to_string() || self.closes, "{end}, not {error}");
             return;
         }
@@ -160,7 +166,8 @@ fn request_class(frame: &Bytes) -> RequestClass {
     if frame.first() == Some(&PRODUCE) { RequestClass::Produce } else { RequestClass::Ordered }
 }
 
-/// A service that answers with the frame, after as many polls as its second byte says.
+/// A service that echoes each frame. The frame's second byte, modulo 4, is the number of polls for which the
+/// request stays pending.
 #[derive(Default)]
 struct EchoService {
     started: RefCell<Vec<Bytes>>,
@@ -201,8 +208,8 @@ impl EchoService {
     }
 }
 
-/// Pipelined requests at several paces, a large frame, foreign protocols, half a frame, a hello, and one with a
-/// question.
+/// Returns pipelined requests at several paces, large frames, a request that closes the connection, another
+/// protocol, an invalid length, an incomplete frame, a peer handshake, and a handshake with an admin request.
 pub fn seeds() -> Vec<Vec<u8>> {
     let frame = |body: &[u8]| [&[0, body.len() as u8][..], body].concat();
     let pipelined = [&b"a"[..], b"p\x02", b"p\x01", b"p", b"b\x03", b"s", b"", b"p\x03", b"c"];

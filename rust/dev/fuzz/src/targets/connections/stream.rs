@@ -1,4 +1,5 @@
-//! A stream that follows a script: it gives and takes so many bytes at a time, and is not ready every so often.
+//! A scripted in-memory stream. It transfers a limited number of bytes per call and periodically returns
+//! `Pending`.
 
 use std::cell::RefCell;
 use std::io;
@@ -10,38 +11,38 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::input::Input;
 
-/// Most turns that a direction takes for what a client sends: a large stream goes no slower, or one input takes
-/// seconds.
+/// The maximum number of calls that one direction may need to transfer the client's bytes. The pace is raised
+/// for large streams, because one input would otherwise take seconds.
 const CALLS_MAX: usize = 1 << 15;
 
-/// How one direction moves.
+/// The pace of one direction of the stream.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
-    /// Most bytes at a time.
+    /// The maximum number of bytes per call.
     bytes: usize,
-    /// Not ready once after every so many times; 0 is always ready.
+    /// The number of ready calls between two that return `Pending`; 0 means always ready.
     pending_every: u32,
     calls: u32,
 }
 
 impl Pace {
-    /// A pace from two bytes: 0 is as fast as it goes.
+    /// Reads a pace from two bytes. Two zero bytes mean unlimited speed.
     pub(super) fn from_input(input: &mut Input<'_>) -> Pace {
         let bytes = match input.byte() {
             0 => usize::MAX,
-            // From single bytes to a few kilobytes: the buffers' edges are in between.
+            // The range from one byte to a few kilobytes covers the buffer boundaries.
             few @ 1..=127 => usize::from(few),
             many => usize::from(many - 127) * 41,
         };
         Pace { bytes, pending_every: u32::from(input.byte() % 8), calls: 0 }
     }
 
-    /// This pace, but fast enough for so many bytes.
+    /// Returns this pace, raised if necessary to transfer `stream_bytes` within `CALLS_MAX` calls.
     fn at_least_for(self, stream_bytes: usize) -> Pace {
         Pace { bytes: self.bytes.max(stream_bytes.div_ceil(CALLS_MAX)), ..self }
     }
 
-    /// Whether it rests now; it is woken at once.
+    /// Counts a call and returns whether it should return `Pending`. If so, the task is woken immediately.
     fn should_yield(&mut self, context: &Context<'_>) -> bool {
         self.calls += 1;
         let is_pending = self.pending_every > 0 && self.calls.is_multiple_of(self.pending_every + 1);
@@ -52,10 +53,11 @@ impl Pace {
     }
 }
 
-/// The client's side: sends its bytes, then waits for answers, then hangs up.
+/// The server's end of a connection to a scripted client, which sends its bytes, waits for the responses and
+/// then disconnects.
 pub(super) struct ScriptedStream<'a> {
     unsent: &'a [u8],
-    /// Bytes of answers after which it hangs up; `None`: it never does.
+    /// The number of response bytes after which the client disconnects; `None` if it never does.
     disconnect_after: Option<usize>,
     written: Rc<RefCell<Vec<u8>>>,
     reading: Pace,
@@ -64,7 +66,7 @@ pub(super) struct ScriptedStream<'a> {
 }
 
 impl<'a> ScriptedStream<'a> {
-    /// A client that sends `bytes`.
+    /// Creates a stream whose client sends `bytes`.
     pub(super) fn new(
         bytes: &'a [u8],
         disconnect_after: Option<usize>,
@@ -82,7 +84,8 @@ impl<'a> ScriptedStream<'a> {
         }
     }
 
-    /// What the other side has written; stays when the stream is gone.
+    /// Returns a handle to the bytes that the server has written. It remains valid after the stream is
+    /// dropped.
     pub(super) fn written(&self) -> Rc<RefCell<Vec<u8>>> {
         Rc::clone(&self.written)
     }

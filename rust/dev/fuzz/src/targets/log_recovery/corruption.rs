@@ -1,40 +1,43 @@
-//! What happens to the files of a log while nobody looks.
+//! Corrupts the files of a closed log in the ways that the input selects.
 
 use bytes::Bytes;
 use chronik_log::{Disk, MemDisk};
 
 use crate::input::Input;
 
-/// Kinds of damage.
+/// The number of kinds of corruption that `corrupt_file` distinguishes.
 pub(super) const KINDS: usize = 8;
 
-/// An entry header in a segment begins with this and the checksum of its place and of what follows.
+/// An entry header in a segment starts with this magic number. A checksum follows, which covers the entry's
+/// location and the rest of the header.
 const ENTRY_MAGIC: [u8; 4] = [0xC4, 0x0E, 0x1F, 0xE7];
 const ENTRY_HEADER_BYTES: usize = 64;
-/// The state file.
+/// The layout of the state file: two slots at a fixed stride.
 const SLOTS: usize = 2;
 const SLOT_BYTES: usize = 72;
 const SLOT_STRIDE_BYTES: usize = 512;
 const SEGMENT_HEADER_BYTES: usize = 48;
 
-/// Which promises the damage has voided.
+/// Records which kinds of files were corrupted, which determines the guarantees that still apply.
 #[derive(Debug, Default)]
 pub(super) struct Corruption {
     segment: bool,
-    /// The state file or a snapshot, which say how much was synced and where the log begins.
+    /// Whether a file other than a segment was corrupted. The state file and the snapshots record how much
+    /// was synced and where the log starts.
     pub(super) state: bool,
-    /// A checksum was made to fit.
+    /// Whether checksums were recomputed to hide a change.
     pub(super) forged: bool,
 }
 
 impl Corruption {
-    /// Whether anything was damaged.
+    /// Whether any file was corrupted.
     pub(super) fn any(&self) -> bool {
         self.segment || self.state
     }
 }
 
-/// Damages one file in one way, as the input says.
+/// Corrupts a file that the input selects. It flips a bit, truncates the file, zeroes a range, inserts bytes,
+/// deletes the file, swaps it with another, or overwrites bytes and recomputes the checksums.
 pub(super) fn corrupt_file(input: &mut Input<'_>, disk: &MemDisk, dir: &str, corruption: &mut Corruption) {
     let kind = input.below(KINDS);
     let names = disk.list(dir).unwrap_or_default();
@@ -59,7 +62,7 @@ pub(super) fn corrupt_file(input: &mut Input<'_>, disk: &MemDisk, dir: &str, cor
         }
         4 => {
             record_corruption(corruption, name);
-            // A file that is listed can be removed.
+            // The file was just listed, so removing it cannot fail.
             let _ = disk.remove(dir, name);
             return;
         }
@@ -99,7 +102,8 @@ fn overwrite_file(disk: &MemDisk, dir: &str, name: &str, bytes: Vec<u8>) {
     file.sync().expect("the disk works");
 }
 
-/// Makes every checksum that covers a header fit again.
+/// Recomputes the checksums of a file: the segment and entry headers of a segment, a whole snapshot, or the
+/// slots of the state file.
 fn fix_checksums(name: &str, bytes: &mut [u8]) {
     if let Some((generation, first_index)) = parse_segment_name(name) {
         if let Some(header) = bytes.get_mut(..SEGMENT_HEADER_BYTES) {
@@ -123,13 +127,13 @@ fn fix_checksums(name: &str, bytes: &mut [u8]) {
     }
 }
 
-/// Generation and first index, from the name of a segment.
+/// Parses the generation and the first index from a segment's file name.
 fn parse_segment_name(name: &str) -> Option<(u64, u64)> {
     let (generation, first_index) = name.strip_suffix(".log")?.split_once('-')?;
     Some((u64::from_str_radix(generation, 16).ok()?, first_index.parse().ok()?))
 }
 
-/// Writes at `at` the checksum of `location` and of everything behind.
+/// Writes at position `at` the CRC-32C of `location` followed by all bytes after the checksum field.
 fn put_checksum(bytes: &mut [u8], at: usize, location: &[u64]) {
     if bytes.len() > at + 4 {
         let mut covered: Vec<u8> = location.iter().flat_map(|number| number.to_be_bytes()).collect();

@@ -1,5 +1,8 @@
-//! Opening a log whose files were damaged: a prefix of what was written and all that was synced, or "corrupt". Never
-//! more than was written, never a panic, and what opens can be written to and opened again.
+//! Fuzzes log recovery after a crash and file corruption.
+//!
+//! Opening the log must either fail with a corruption error or recover a prefix of the written entries that
+//! includes those known to be synced. It must never panic or return entries that were not written. A
+//! recovered log must accept appends and open again.
 
 mod corruption;
 
@@ -18,17 +21,18 @@ use crate::FuzzOutcome;
 use crate::input::Input;
 
 const DIR: &str = "topic-0";
-/// Most entries one input writes.
+/// The maximum number of entries per input.
 const ENTRIES_MAX: usize = 24;
-/// Most times one input damages a file.
+/// The maximum number of corruptions per input.
 const CORRUPTIONS_MAX: usize = 4;
 
-/// What was written before the damage.
+/// What the input wrote before the crash.
 struct WrittenLog {
     entries: Vec<Entry>,
-    /// The last entry that was synced: no power cut takes it.
+    /// The index of the last synced entry. A power loss alone must not lose it.
     synced: Index,
-    /// The last entry that the state file, itself synced, calls synced: no damage to a segment hides its loss.
+    /// The last index that the durable state file records as synced. If a corrupt segment loses an entry up
+    /// to this index, recovery must fail instead of truncating the log.
     recorded_synced: Index,
     log_start: Offset,
 }
@@ -39,7 +43,7 @@ impl WrittenLog {
     }
 }
 
-/// The input writes a log, cuts the power, damages files and opens the log.
+/// Writes a log, crashes the disk, corrupts files and reopens the log, all as the input describes.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let config = Arc::new(LogConfig {
@@ -72,7 +76,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     }
 }
 
-/// Whoever only looks at the files gets an answer about every segment, and changes nothing.
+/// Checks that read-only inspection handles every segment and does not change the disk usage.
 fn check_inspection(disk: &MemDisk) {
     let before = disk.used_bytes();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
@@ -80,13 +84,13 @@ fn check_inspection(disk: &MemDisk) {
     for at in 0..files.segment_count() {
         assert!(files.segment(at).expect("the disk works").is_some());
         let entries = files.entries(at, files.log_start()).expect("the disk works").into_iter().flatten();
-        // As many as there are bytes would do; a walk that goes in circles has more.
+        // There cannot be more entries than bytes, so a higher count means that the iteration loops.
         assert!(entries.count() as u64 <= before);
     }
     assert_eq!(disk.used_bytes(), before);
 }
 
-/// Writes entries, syncs and drops old segments, as the input says.
+/// Appends entries, syncs and deletes old segments, as the input describes.
 fn write_log(input: &mut Input<'_>, disk: &MemDisk, config: &Arc<LogConfig>) -> WrittenLog {
     let mut log = open_log(disk, config);
     let mut written = WrittenLog {
@@ -145,7 +149,8 @@ fn entry_offset(log: &PartitionLog, index: Index) -> Offset {
     log.offset_after_index(index.prev()).expect("the previous entry exists")
 }
 
-/// What a replica does about old records: log start to the middle, a snapshot at a boundary, old segments away.
+/// Applies retention as a replica would: advances the log start offset to the middle, saves a snapshot at a
+/// segment boundary, and deletes the old segments.
 fn apply_retention(log: &mut PartitionLog, synced: Index) {
     let middle = Offset((log.log_start().0 + log.log_end().0) / 2);
     log.set_log_start(middle).expect("the disk has free space");
@@ -166,7 +171,7 @@ fn apply_retention(log: &mut PartitionLog, synced: Index) {
     log.run_snapshot_jobs().expect("the disk works");
 }
 
-/// The log has opened: what it says must be what was written.
+/// Checks a recovered log against what was written, and checks that it accepts an append and opens again.
 fn check_recovered_log(
     mut log: PartitionLog,
     disk: &MemDisk,
@@ -178,7 +183,8 @@ fn check_recovered_log(
     let entries = log.entries(first, last.next(), u64::MAX);
     let records = log.read(log.log_start(), log.log_end(), usize::MAX, true);
     if corrupted.forged {
-        // Headers with a checksum of their own may say anything; they only must not hurt.
+        // With forged checksums the content can be anything. The only requirement is that reading it does not
+        // panic.
         return FuzzOutcome::Accepted;
     }
     let entries = entries.expect("what was recovered can be read");
@@ -209,7 +215,8 @@ fn check_recovered_log(
     FuzzOutcome::Accepted
 }
 
-/// A log of many kinds of entries, then each kind of damage to each of its first files.
+/// Returns a log with many kinds of entries, after several kinds of crash, and with each kind of corruption
+/// in each of its first four files.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut log = vec![10, 23];
     for position in 0..23_u8 {

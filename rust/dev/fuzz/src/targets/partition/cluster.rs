@@ -1,5 +1,5 @@
-//! Three hosts with one partition, and what lies between them: messages under way, disks, time. Everything moves by
-//! hand.
+//! A simulated cluster of hosts that replicate one partition, with its network, disks and clock. Nothing
+//! happens unless the caller drives it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,9 +21,9 @@ use super::transactions::TransactionEnd;
 const KEY: PartitionKey = PartitionKey::new(TopicId(7), PartitionIndex(0));
 const DIR: &str = "topic-0";
 const TICK_MS: u64 = 10;
-/// How long a client waits for an answer, in milliseconds.
+/// The timeout of client requests, in milliseconds.
 const TIMEOUT_MS: u64 = 400;
-/// Passes over all nodes after which a settled cluster must have come to rest.
+/// The maximum number of passes over all nodes before the cluster must be idle.
 const PASSES_MAX: usize = 20_000;
 
 struct Node {
@@ -40,14 +40,14 @@ struct InFlightMessage {
     message: ReplicaMessage,
 }
 
-/// A read that waits at the gate of a node.
+/// A read that is waiting at a node's read gate.
 struct PendingRead {
     node: usize,
     lower_bounds: ObservedOffsets,
     gate: oneshot::Receiver<Result<GatePass, GateError>>,
 }
 
-/// The nodes of one partition.
+/// The nodes that replicate the partition, and the messages and client requests in flight.
 pub(super) struct Cluster {
     now_ms: u64,
     nodes: Vec<Node>,
@@ -62,7 +62,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// `count` nodes that have just started.
+    /// Starts `count` nodes with empty disks.
     pub(super) fn new(count: usize, segment_bytes: u64, faults: Faults) -> Cluster {
         let node =
             |_| Node { host: None, disk: MemDisk::new(), job: None, syncs_stalled: false, start_count: 0 };
@@ -82,14 +82,14 @@ impl Cluster {
         cluster
     }
 
-    /// Simulated milliseconds.
+    /// Returns the simulated time.
     pub(super) fn now_ms(&self) -> u64 {
         self.now_ms
     }
 
     // ---- faults
 
-    /// Starts a node that is down.
+    /// Starts the node if it is down.
     pub(super) fn restart(&mut self, node: usize) {
         let voters: Vec<NodeId> = (0..self.nodes.len()).map(node_id).collect();
         let Some(target) = self.nodes.get_mut(node).filter(|target| target.host.is_none()) else { return };
@@ -119,7 +119,7 @@ impl Cluster {
         target.host = Some(host);
     }
 
-    /// A node goes down with what its disk had not synced.
+    /// Crashes a node. `policy` decides what happens to its unsynced writes.
     pub(super) fn crash(&mut self, node: usize, policy: UnsyncedPolicy) {
         let target = &mut self.nodes[node];
         target.host = None;
@@ -128,22 +128,22 @@ impl Cluster {
         self.reads.retain(|pending| pending.node != node);
     }
 
-    /// Nothing reaches or leaves the node from now on.
+    /// Drops all messages that are sent to or from the node from now on.
     pub(super) fn isolate(&mut self, node: usize) {
         self.isolated.insert(node);
     }
 
-    /// Every link works again.
+    /// Ends the isolation of all nodes.
     pub(super) fn reconnect_all(&mut self) {
         self.isolated.clear();
     }
 
-    /// What is under way is lost.
+    /// Drops all messages in flight.
     pub(super) fn drop_messages(&mut self) {
         self.in_flight.clear();
     }
 
-    /// What is under way arrives twice.
+    /// Duplicates all messages in flight.
     pub(super) fn duplicate_messages(&mut self) {
         let duplicate =
             |envelope: &InFlightMessage| InFlightMessage { message: envelope.message.clone(), ..*envelope };
@@ -151,12 +151,12 @@ impl Cluster {
         self.in_flight.extend(duplicates);
     }
 
-    /// The node's syncs stay under way from now on, or no longer.
+    /// Stalls the node's syncs and log tasks, or resumes them if they are stalled.
     pub(super) fn toggle_sync_stall(&mut self, node: usize) {
         self.nodes[node].syncs_stalled ^= true;
     }
 
-    /// Everything works again.
+    /// Ends all faults: reconnects the nodes, resumes their syncs and restarts those that are down.
     pub(super) fn heal(&mut self) {
         self.reconnect_all();
         for node in 0..self.nodes.len() {
@@ -167,18 +167,18 @@ impl Cluster {
 
     // ---- clients
 
-    /// Sends a batch to a node; one that is down loses it.
+    /// Sends a batch to a node. If the node is down, the outcome is unknown.
     pub(super) fn produce(&mut self, node: usize, batch: Batch) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         let receiver = match &mut self.nodes[node].host {
             Some(host) => host.append(KEY, encode_batch(batch), Acks::All, deadline_ms),
-            // An answer that never comes.
+            // The sender is dropped, as if the connection had been closed.
             None => oneshot::channel().1,
         };
         self.produces.push((batch.number, receiver));
     }
 
-    /// Has a node write the end of a transaction; one that is down loses it.
+    /// Asks a node to write a transaction marker. If the node is down, the outcome is unknown.
     pub(super) fn write_marker(&mut self, node: usize, end: TransactionEnd) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         let marker = EndMarker {
@@ -191,13 +191,13 @@ impl Cluster {
         };
         let receiver = match &mut self.nodes[node].host {
             Some(host) => host.append_marker(KEY, marker, deadline_ms),
-            // An answer that never comes.
+            // The sender is dropped, as if the connection had been closed.
             None => oneshot::channel().1,
         };
         self.marker_writes.push((end, receiver));
     }
 
-    /// Enters the read gate of a node.
+    /// Starts a read at a node's read gate. The result must not be behind `lower_bounds`.
     pub(super) fn read(&mut self, node: usize, lower_bounds: ObservedOffsets) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         if let Some(host) = &mut self.nodes[node].host {
@@ -205,23 +205,24 @@ impl Cluster {
         }
     }
 
-    /// Proposes to drop `fraction` of 256 of what a node holds.
+    /// Asks a node to advance the log start offset by `fraction / 255` of the distance to the high watermark.
     pub(super) fn move_log_start(&mut self, node: usize, fraction: u8) {
         let Some(host) = &mut self.nodes[node].host else { return };
         let Ok(view) = host.view(KEY) else { return };
         let to = view.log_start.0 + (view.high_watermark.0 - view.log_start.0) * i64::from(fraction) / 255;
-        // A node that does not lead refuses.
+        // A node that is not the leader rejects the request.
         let _ = host.move_log_start(KEY, Offset(to));
     }
 
-    /// Hands leadership from one node to another, if it has it.
+    /// Transfers leadership from `node` to `to`, if `node` is the leader.
     pub(super) fn transfer_leader(&mut self, node: usize, to: usize) {
         if let Some(host) = &mut self.nodes[node].host {
             let _ = host.transfer_leader(KEY, node_id(to));
         }
     }
 
-    /// What clients were told since the last call.
+    /// Returns the outcomes of the produce requests that completed since the last call, with their batch
+    /// numbers.
     pub(super) fn take_produce_outcomes(&mut self) -> Vec<(u32, AppendOutcome)> {
         let mut outcomes = Vec::new();
         self.produces.retain_mut(|(number, receiver)| match receiver.try_recv() {
@@ -234,7 +235,7 @@ impl Cluster {
         outcomes
     }
 
-    /// What the coordinators were told since the last call.
+    /// Returns the outcomes of the marker writes that completed since the last call.
     pub(super) fn take_marker_outcomes(&mut self) -> Vec<(TransactionEnd, AppendOutcome)> {
         let mut outcomes = Vec::new();
         self.marker_writes.retain_mut(|(end, receiver)| match receiver.try_recv() {
@@ -247,14 +248,14 @@ impl Cluster {
         outcomes
     }
 
-    /// The reads that ended since the last call.
+    /// Returns the reads that succeeded since the last call.
     pub(super) fn take_reads(&mut self) -> Vec<ReadResult> {
         std::mem::take(&mut self.completed_reads)
     }
 
     // ---- time and messages
 
-    /// One turn of every node, then at most `deliveries` messages.
+    /// Runs one turn on every node, then delivers at most `deliveries` messages.
     pub(super) fn step(&mut self, deliveries: usize) {
         (0..self.nodes.len()).for_each(|node| {
             self.turn(node);
@@ -265,7 +266,7 @@ impl Cluster {
         }
     }
 
-    /// Turns and deliveries until nothing moves.
+    /// Runs turns and delivers messages until the cluster is idle.
     pub(super) fn run_until_idle(&mut self) {
         for _ in 0..PASSES_MAX {
             let mut progressed = false;
@@ -283,7 +284,7 @@ impl Cluster {
         panic!("the cluster never becomes idle");
     }
 
-    /// Lets time pass, settling after each tick.
+    /// Advances time by `count` ticks, and runs the cluster until it is idle after each.
     pub(super) fn advance_ticks(&mut self, count: usize) {
         for _ in 0..count {
             self.now_ms += TICK_MS;
@@ -328,7 +329,7 @@ impl Cluster {
         progressed
     }
 
-    /// Reads that the gate let through see everything at once.
+    /// Completes the node's reads that have passed the read gate. Each reads the whole visible log.
     fn complete_reads(&mut self, node: usize) {
         let mut passed = Vec::new();
         let is_at_node = |pending: &mut PendingRead| pending.node == node;
@@ -336,7 +337,7 @@ impl Cluster {
             match pending.gate.try_recv() {
                 Err(TryRecvError::Empty) => self.reads.push(pending),
                 Ok(Ok(_)) => passed.push(pending.lower_bounds),
-                // An honest error.
+                // A read may fail; it must only never return stale data.
                 Ok(Err(_)) | Err(TryRecvError::Closed) => {}
             }
         }
@@ -346,7 +347,7 @@ impl Cluster {
         }
     }
 
-    /// Gives a message to its node, through the codec.
+    /// Delivers a message after a round trip through its wire encoding.
     fn deliver(&mut self, envelope: InFlightMessage) {
         let bytes = Bytes::from(envelope.message.encode().concat());
         let message = ReplicaMessage::decode(bytes).expect("our own messages decode");
@@ -355,9 +356,9 @@ impl Cluster {
         }
     }
 
-    // ---- what is there
+    // ---- inspection
 
-    /// The node that leads and knows it, in the highest term.
+    /// Returns the confirmed leader with the highest leader epoch, if any.
     pub(super) fn leader(&self) -> Option<usize> {
         let views = self.nodes.iter().enumerate().filter_map(|(node, target)| {
             let view = target.host.as_ref()?.view(KEY).ok()?;
@@ -366,7 +367,7 @@ impl Cluster {
         views.max().map(|(_, node)| node)
     }
 
-    /// Whether there is a leader, all have applied the same, and nobody waits for an answer.
+    /// Whether there is a leader, all replicas have applied the same entries, and no request is pending.
     pub(super) fn has_converged(&self) -> bool {
         let applied: BTreeSet<_> = self
             .nodes
@@ -380,7 +381,7 @@ impl Cluster {
             && self.reads.is_empty()
     }
 
-    /// What holds the cluster up, for a failure's text.
+    /// Describes the pending requests and the state of each replica, for failure messages.
     pub(super) fn describe(&self) -> String {
         let views = self.nodes.iter().map(|node| node.host.as_ref().map(|host| host.view(KEY)));
         format!(
@@ -391,12 +392,12 @@ impl Cluster {
         )
     }
 
-    /// Everything visible at a node.
+    /// Returns all records that are visible at a node.
     pub(super) fn content(&mut self, node: usize) -> LogContent {
         self.read_local(node, ObservedOffsets::default()).content
     }
 
-    /// What a node shows to a reader who does not ask the gate.
+    /// Reads a node's log directly, without passing the read gate.
     pub(super) fn read_local(&mut self, node: usize, lower_bounds: ObservedOffsets) -> ReadResult {
         let host = self.nodes[node].host.as_mut().expect("the node runs");
         let view = host.view(KEY).expect("the partition is hosted");
@@ -420,7 +421,8 @@ impl Cluster {
     }
 }
 
-/// What a client that reads committed records makes of batches and the aborted transactions among them.
+/// Returns the records that a `read_committed` consumer delivers from these batches, given the aborted
+/// transactions among them.
 fn committed_records(batches: Vec<Bytes>, mut aborted: Vec<AbortedTransaction>) -> LogContent {
     aborted.sort_by_key(|transaction| transaction.first_offset);
     let mut aborted = aborted.into_iter().peekable();
@@ -440,7 +442,7 @@ fn committed_records(batches: Vec<Bytes>, mut aborted: Vec<AbortedTransaction>) 
     content
 }
 
-/// The id of a transactional producer; the others have smaller ones.
+/// Returns the producer id of a transactional producer. Idempotent producers use lower ids.
 fn transactional_producer_id(producer: usize) -> i64 {
     producer as i64 + 1_000
 }

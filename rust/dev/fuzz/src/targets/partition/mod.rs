@@ -1,9 +1,13 @@
-//! One partition on three nodes under a sequence of operations, against a model of what its clients know.
+//! Fuzzes one partition on three nodes with a sequence of operations, and checks the results against a model
+//! of what the clients have observed.
 //!
-//! The operations: produce, with and without sequence numbers, in transactions and to end them, repeat, move the log
-//! start, hand leadership over, read through the gate; cut, crash with unsynced bytes lost or torn, restart, lose and
-//! double messages, hold back syncs. At the end all is healed, and everything pending must finish. The simulator does
-//! the same to whole clusters and for longer; here a coverage-guided search looks for the odd short sequence.
+//! The client operations are plain, idempotent and transactional produces, retries, transaction markers,
+//! advancing the log start offset, leadership transfers, and reads through the read gate. The faults are
+//! network partitions, crashes that lose or tear unsynced writes, restarts, lost and duplicated messages, and
+//! stalled syncs. At the end all faults are healed, and every pending request must complete.
+//!
+//! The simulator tests whole clusters in the same way with longer runs. This target lets a coverage-guided
+//! fuzzer search for short, unusual sequences.
 
 mod cluster;
 mod model;
@@ -17,16 +21,17 @@ use self::model::Model;
 use crate::FuzzOutcome;
 use crate::input::Input;
 
-/// Most operations of one input.
+/// The maximum number of operations per input.
 const OPERATIONS_MAX: usize = 80;
 const NODES: usize = 3;
 const PRODUCERS: usize = 3;
-/// These bits of an operation make it one of transactions.
+/// An operation byte with both of these bits set is a transactional operation.
 const TRANSACTIONAL: u8 = 0x30;
-/// Simulated milliseconds until the healed partition must have finished everything.
+/// The simulated time within which the partition must finish all work after the faults are healed.
 const RECOVERY_TIMEOUT_MS: u64 = 20_000;
 
-/// The input is a sequence of operations, each a byte and its operands.
+/// Runs the input as a sequence of operations, each one byte followed by its operands. The first byte of the
+/// input sets the segment size.
 pub fn run(data: &[u8]) -> FuzzOutcome {
     run_with_faults(Faults::default(), data)
 }
@@ -95,7 +100,8 @@ fn run_operation(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model
     }
 }
 
-/// Writes in a producer's transaction, or has it ended; at the leader, or anywhere.
+/// Produces within a transaction, ends the transaction, or repeats its last marker. The request usually goes
+/// to the leader, and sometimes to an arbitrary node.
 fn run_transactional_operation(
     operation: u8,
     input: &mut Input<'_>,
@@ -120,7 +126,7 @@ fn run_transactional_operation(
     }
 }
 
-/// Hands the model what clients have been told.
+/// Passes the results of all completed requests to the model.
 fn collect_results(cluster: &mut Cluster, model: &mut Model) {
     for (number, outcome) in cluster.take_produce_outcomes() {
         model.record_outcome(number, outcome);
@@ -133,7 +139,8 @@ fn collect_results(cluster: &mut Cluster, model: &mut Model) {
     }
 }
 
-/// Heals everything: each answer must come, each replica must hold the same, and all of it must fit what clients know.
+/// Heals all faults, then checks that every request completes and that all replicas have the same content,
+/// which matches the model.
 fn heal_and_check(cluster: &mut Cluster, model: &mut Model) {
     cluster.heal();
     let deadline_ms = cluster.now_ms() + RECOVERY_TIMEOUT_MS;
@@ -156,7 +163,7 @@ fn heal_and_check(cluster: &mut Cluster, model: &mut Model) {
     }
 }
 
-/// Every transaction is ended: aborted, unless a commit was decided before.
+/// Ends every producer's transaction. It is aborted unless a commit was already decided.
 fn end_all_transactions(cluster: &mut Cluster, model: &mut Model, deadline_ms: u64) {
     for producer in 0..PRODUCERS {
         let mut end = model.transactions.decide(producer, false);
@@ -176,7 +183,8 @@ fn end_all_transactions(cluster: &mut Cluster, model: &mut Model, deadline_ms: u
     }
 }
 
-/// A partition that has healed takes new batches, once a transfer of leadership has been decided or given up.
+/// Produces until a batch is acknowledged. Retries are needed because a leadership transfer may still be in
+/// progress.
 fn produce_until_acknowledged(cluster: &mut Cluster, model: &mut Model, deadline_ms: u64) {
     loop {
         if let Some(leader) = cluster.leader() {
@@ -193,7 +201,7 @@ fn produce_until_acknowledged(cluster: &mut Cluster, model: &mut Model, deadline
     }
 }
 
-/// A quiet run, and runs with each of the faults.
+/// Returns a run without faults, and runs with each kind of fault.
 pub fn seeds() -> Vec<Vec<u8>> {
     const SETTLE: u8 = 5;
     const WRITE: u8 = TRANSACTIONAL;
@@ -222,7 +230,8 @@ mod tests {
     use chronik_replica::GateMode;
     use std::panic::catch_unwind;
 
-    /// What the target is worth: without the read gate a follower that is cut off shows an old end.
+    /// Checks that the target can find real bugs: with the read gate disabled, an isolated follower returns a
+    /// stale high watermark.
     #[test]
     fn stale_read_is_detected_when_read_gate_is_disabled() {
         const THIRD: u8 = 2 << 6;
@@ -234,7 +243,8 @@ mod tests {
         assert!(catch_unwind(|| run_with_faults(off, &operations)).is_err(), "a stale read was not noticed");
     }
 
-    /// The path of transactions is taken, and a reader of committed records is told apart from others.
+    /// Checks that the harness exercises transactions, and that a `read_committed` reader sees only committed
+    /// records.
     #[test]
     fn transactions_are_written_committed_and_aborted() {
         let mut cluster = Cluster::new(NODES, 2_000, Faults::default());

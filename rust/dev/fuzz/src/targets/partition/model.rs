@@ -1,51 +1,52 @@
-//! What the clients of the partition know, and what must follow from it.
+//! A model of what the partition's clients have observed, with the checks that follow from those
+//! observations.
 
 use std::collections::BTreeMap;
 
 use super::transactions::Transactions;
 
-/// A batch to send.
+/// The description of a batch to produce.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Batch {
-    /// Names the batch for ever; every record carries it.
+    /// A unique number for the batch. It is the value of each of its records.
     pub(super) number: u32,
-    /// Producer and first sequence number, if it is idempotent.
+    /// The producer and the first sequence number, if the batch is idempotent or transactional.
     pub(super) sequence: Option<(usize, i32)>,
-    /// The epoch of its producer, if it is part of a transaction: each transaction has one of its own.
+    /// The producer epoch, if the batch is transactional. Each transaction has its own epoch.
     pub(super) transaction: Option<i16>,
-    /// Its records.
+    /// The number of records.
     pub(super) count: usize,
 }
 
-/// What became of one attempt to send a batch.
+/// The outcome of one attempt to append a batch or a marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AppendOutcome {
-    /// Acknowledged; its first record has this offset.
+    /// The append was acknowledged with this base offset.
     Acknowledged(i64),
-    /// It may have been appended.
+    /// The batch may or may not have been appended.
     Unknown,
     /// This attempt appended nothing.
     Rejected,
 }
 
-/// Stands for the batch of a record that ends a transaction.
+/// The batch number that represents a transaction marker.
 pub(super) const MARKER: u32 = u32::MAX;
 
-/// Visible records: offset, and number of the batch that a record belongs to.
+/// Records as pairs of offset and batch number.
 pub(super) type LogContent = Vec<(i64, u32)>;
 
-/// What a read that begins now must show at least.
+/// The highest offsets that any client has observed. A read that starts later must not return lower ones.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ObservedOffsets {
-    /// The largest end that anyone was told of.
+    /// The highest end offset, from an acknowledged produce or from the high watermark of a read.
     pub(super) end: i64,
-    /// The largest log start that anyone was told of.
+    /// The highest log start offset.
     pub(super) log_start: i64,
-    /// The largest last stable offset that anyone was told of.
+    /// The highest last stable offset.
     pub(super) stable: i64,
 }
 
-/// What a read showed.
+/// The result of a read. `lower_bounds` holds the offsets that had been observed when the read started.
 #[derive(Clone, Debug)]
 pub(super) struct ReadResult {
     pub(super) lower_bounds: ObservedOffsets,
@@ -53,7 +54,7 @@ pub(super) struct ReadResult {
     pub(super) log_start: i64,
     pub(super) stable: i64,
     pub(super) content: LogContent,
-    /// What a reader of committed records makes of it.
+    /// The records that a `read_committed` consumer would deliver.
     pub(super) committed: LogContent,
 }
 
@@ -65,20 +66,19 @@ struct SentBatch {
     offset: Option<i64>,
 }
 
-/// Everything the clients know.
+/// Everything that the clients have sent and observed.
 #[derive(Debug, Default)]
 pub(super) struct Model {
     sent: Vec<SentBatch>,
     next_sequence: BTreeMap<usize, i32>,
     observed: ObservedOffsets,
-    /// What stood at an offset when it was first seen.
+    /// The batch number at each offset, as it was first observed.
     seen: BTreeMap<i64, u32>,
-    /// The transactions of the clients.
     pub(super) transactions: Transactions,
 }
 
 impl Model {
-    /// The next batch of a producer, or of nobody in particular.
+    /// Creates the next batch of an idempotent producer, or a non-idempotent batch if `producer` is `None`.
     pub(super) fn next_batch(&mut self, producer: Option<usize>, count: usize) -> Batch {
         let sequence = producer.map(|producer| {
             let next = self.next_sequence.entry(producer).or_default();
@@ -89,7 +89,8 @@ impl Model {
         self.track_batch(Batch { number: self.sent.len() as u32, sequence, transaction: None, count })
     }
 
-    /// The next batch in a producer's transaction; none while its end is not known.
+    /// Creates the next batch in a producer's transaction. Returns `None` while the transaction's marker is
+    /// pending.
     pub(super) fn next_transactional_batch(&mut self, producer: usize, count: usize) -> Option<Batch> {
         let (epoch, first) = self.transactions.reserve_sequences(producer, count)?;
         let number = self.sent.len() as u32;
@@ -106,7 +107,8 @@ impl Model {
         batch
     }
 
-    /// The `back`th newest batch with a sequence number, once more.
+    /// Returns a non-transactional idempotent batch for a retry, and counts the attempt. `back` counts from
+    /// the latest such batch, which is 0.
     pub(super) fn retry_batch(&mut self, back: usize) -> Option<Batch> {
         let is_idempotent = |batch: &Batch| batch.sequence.is_some() && batch.transaction.is_none();
         let mut idempotent = self.sent.iter_mut().rev().filter(|sent| is_idempotent(&sent.batch));
@@ -115,7 +117,7 @@ impl Model {
         Some(sent.batch)
     }
 
-    /// An attempt was answered.
+    /// Records the outcome of an attempt to produce batch `number`.
     pub(super) fn record_outcome(&mut self, number: u32, outcome: AppendOutcome) {
         let sent = &mut self.sent[number as usize];
         match outcome {
@@ -132,22 +134,22 @@ impl Model {
         }
     }
 
-    /// Whether a batch was acknowledged.
+    /// Whether batch `number` was acknowledged.
     pub(super) fn is_acknowledged(&self, number: u32) -> bool {
         self.sent.get(number as usize).is_some_and(|sent| sent.offset.is_some())
     }
 
-    /// Batches that were acknowledged.
+    /// Returns the number of acknowledged batches.
     pub(super) fn acknowledged_count(&self) -> usize {
         self.sent.iter().filter(|sent| sent.offset.is_some()).count()
     }
 
-    /// What a read that begins now must show at least.
+    /// Returns the lower bounds for a read that starts now.
     pub(super) fn observed_offsets(&self) -> ObservedOffsets {
         self.observed
     }
 
-    /// A read through the gate was answered.
+    /// Checks a read against all earlier observations, and records its result.
     pub(super) fn observe_read(&mut self, read: &ReadResult) {
         assert!(read.end >= read.lower_bounds.end, "stale read: {read:?}");
         assert!(read.log_start >= read.lower_bounds.log_start, "the log start went back: {read:?}");
@@ -174,14 +176,15 @@ impl Model {
         }
     }
 
-    /// What was decided of a batch's transaction; `None` if it is part of none.
+    /// Returns `None` if the batch is not transactional. Otherwise returns its transaction's decision:
+    /// `Some(true)` for commit, `Some(false)` for abort, or `None` if undecided.
     fn transaction_decision(&self, number: u32) -> Option<Option<bool>> {
         let batch = self.sent.get(number as usize)?.batch;
         let (producer, _) = batch.sequence?;
         Some(self.transactions.decision(producer, batch.transaction?))
     }
 
-    /// A reader of committed records lacks nothing that counts.
+    /// Checks that a `read_committed` consumer gets exactly the non-transactional and the committed records.
     pub(super) fn check_committed(&self, read: &ReadResult) {
         let is_visible = |number: u32| {
             number != MARKER && self.transaction_decision(number).is_none_or(|commit| commit == Some(true))
@@ -191,7 +194,9 @@ impl Model {
         assert_eq!(read.committed, expected, "the visible records differ from the committed ones");
     }
 
-    /// The content that all replicas agree on in the end.
+    /// Checks the final content of the log. Each batch must be complete, in sequence and at its acknowledged
+    /// offset. No batch may be present if all its attempts were rejected, and no acknowledged batch above the
+    /// log start offset may be missing.
     pub(super) fn check_final_content(&mut self, content: &LogContent) {
         let log_start = content.first().map_or(self.observed.end, |(offset, _)| *offset);
         let mut expected_sequences = BTreeMap::new();
@@ -205,7 +210,7 @@ impl Model {
                 &self.sent[*number as usize];
             let run = content[at..].iter().take_while(|(_, other)| other == number).count();
             if at == 0 && run < batch.count {
-                // The log start lies within the first batch.
+                // The log start offset is inside the first batch.
                 at += run;
                 continue;
             }

@@ -1,17 +1,17 @@
-//! Transactional producers as their coordinator knows them: an epoch for each transaction, and one decision.
+//! A model of the transaction coordinator. Each transaction has its own producer epoch and is decided exactly
+//! once.
 
 use std::collections::BTreeMap;
 
 use super::model::AppendOutcome;
 
-/// The end of a transaction, to be written.
+/// The decision that ends a transaction, to be written as a marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TransactionEnd {
-    /// The producer.
     pub(super) producer: usize,
-    /// Epoch of the transaction; that of its marker is one above.
+    /// The producer epoch of the transaction. The marker has the next epoch.
     pub(super) epoch: i16,
-    /// What was decided.
+    /// True for a commit, false for an abort.
     pub(super) commit: bool,
 }
 
@@ -19,13 +19,13 @@ pub(super) struct TransactionEnd {
 struct Producer {
     epoch: i16,
     next_sequence: i32,
-    /// What was decided of its newest transaction, while no marker is known to be written.
+    /// The decision for the current transaction, until its marker is acknowledged.
     pending_decision: Option<bool>,
-    /// The newest end that was written or tried.
+    /// The most recent decision, whether or not its marker has been written.
     last_end: Option<TransactionEnd>,
 }
 
-/// All transactional producers.
+/// The state of all transactional producers.
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
     producers: BTreeMap<usize, Producer>,
@@ -33,7 +33,8 @@ pub(super) struct Transactions {
 }
 
 impl Transactions {
-    /// Epoch and first sequence number of a producer's next batch; none while its transaction is being ended.
+    /// Reserves `count` sequence numbers, and returns the epoch and the first sequence number for the
+    /// producer's next batch. Returns `None` while a marker is pending.
     pub(super) fn reserve_sequences(&mut self, producer: usize, count: usize) -> Option<(i16, i32)> {
         let producer = self.producers.entry(producer).or_default();
         if producer.pending_decision.is_some() {
@@ -44,7 +45,8 @@ impl Transactions {
         Some((producer.epoch, first))
     }
 
-    /// Decides how a producer's transaction ends, unless that is decided.
+    /// Decides the outcome of the producer's current transaction. If it is already decided, returns the
+    /// earlier decision.
     pub(super) fn decide(&mut self, producer: usize, commit: bool) -> TransactionEnd {
         let state = self.producers.entry(producer).or_default();
         let commit = *state.pending_decision.get_or_insert(commit);
@@ -54,12 +56,13 @@ impl Transactions {
         end
     }
 
-    /// The newest end of a producer's transactions once more, whether or not it is known to be written.
+    /// Returns the producer's most recent decision, so that its marker can be sent again.
     pub(super) fn last_end(&self, producer: usize) -> Option<TransactionEnd> {
         self.producers.get(&producer)?.last_end
     }
 
-    /// An attempt to write a marker was answered.
+    /// Records the outcome of an attempt to write a marker. An acknowledgement starts the producer's next
+    /// epoch.
     pub(super) fn record_outcome(&mut self, end: TransactionEnd, outcome: AppendOutcome) {
         let Some(producer) = self.producers.get_mut(&end.producer) else { return };
         if matches!(outcome, AppendOutcome::Acknowledged(_)) && producer.epoch == end.epoch {
@@ -67,12 +70,12 @@ impl Transactions {
         }
     }
 
-    /// Whether a marker of this end is known to be written.
+    /// Whether a marker for `end` has been acknowledged.
     pub(super) fn has_ended(&self, end: TransactionEnd) -> bool {
         self.producers.get(&end.producer).is_some_and(|producer| producer.epoch > end.epoch)
     }
 
-    /// What was decided of a transaction.
+    /// Returns whether a transaction was decided to commit; `None` if it is undecided.
     pub(super) fn decision(&self, producer: usize, epoch: i16) -> Option<bool> {
         self.decided.get(&(producer, epoch)).copied()
     }
