@@ -1,7 +1,9 @@
-//! The broken brokers: bugs that can be planted at run time, to prove that the simulator and the checker find them.
+//! Mutants are bugs that tests inject into the broker at run time, to prove that the simulator, the
+//! consistency checker and the directed tests detect them.
 //!
-//! Without the feature `is_injected`, which no release has, [`is_injected`] is the constant `false` and costs nothing. With it,
-//! one mutant can be chosen per thread. This crate holds names only, and whoever has the bug asks.
+//! This crate holds only their names. The faulty code is in the crate that it affects, behind a call to
+//! [`is_injected`]. Without the `is_injected` feature, which no release enables, that function is the
+//! constant `false` and costs nothing. With the feature, each thread can inject one mutant at a time.
 
 mod mutant;
 mod selection;

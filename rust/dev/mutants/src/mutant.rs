@@ -1,25 +1,28 @@
-//! The list. Each mutant says what it breaks and which rule of the checker should catch it.
+//! The list of mutants, with their command-line names.
+//!
+//! Each comment describes the injected bug and, after "Caught by", how a test detects it. Names in backticks
+//! there, such as `stale-read`, are rules of the consistency checker in `chronik-history`.
 
 macro_rules! mutants {
     ($($(#[$meta:meta])* $variant:ident = $name:literal,)*) => {
-        /// A planted bug.
+        /// A bug that a test can inject at run time.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Mutant {
             $($(#[$meta])* $variant,)*
         }
 
         impl Mutant {
-            /// Every mutant, in the order of the list.
+            /// Every mutant, in declaration order.
             pub const ALL: &[Mutant] = &[$(Mutant::$variant,)*];
 
-            /// Its name on the command line.
+            /// Returns the mutant's name on the command line.
             pub fn name(self) -> &'static str {
                 match self {
                     $(Mutant::$variant => $name,)*
                 }
             }
 
-            /// The mutant of that name.
+            /// Returns the mutant with the given command-line name.
             pub fn by_name(name: &str) -> Option<Mutant> {
                 Mutant::ALL.iter().copied().find(|mutant| mutant.name() == name)
             }
@@ -29,203 +32,233 @@ macro_rules! mutants {
 
 mutants! {
     // The read gate.
-    /// Followers answer without a barrier. Caught by: stale-read, false-empty.
+    /// Followers serve reads without passing the read gate. Caught by: `stale-read`, `false-empty`.
     FollowerUngated = "follower-ungated",
-    /// Leaders answer without a barrier; a deposed one does not know that it is. Caught by: stale-read.
+    /// Leaders serve reads without passing the read gate, even if they were deposed without knowing it.
+    /// Caught by: `stale-read`.
     LeaderUngated = "leader-ungated",
-    /// A sleeping group is taken for one in which nothing happened. Caught by: stale-read.
+    /// A hibernating replica skips the read gate, as if its group could not have changed. Caught by:
+    /// `stale-read`.
     HibernatingUngated = "sleeper-ungated",
-    /// The end of the log is told by ListOffsets without a barrier. Caught by: stale-read, end-went-back.
+    /// ListOffsets returns the end of the log without passing the read gate. Caught by: `stale-read`,
+    /// `end-went-back`.
     ListOffsetsUngated = "list-offsets-ungated",
-    /// Fetches with `read_committed` pass no barrier, as if an old last stable offset did no harm. Caught by:
-    /// stale-read, false-empty.
+    /// Fetches with `read_committed` skip the read gate, so they may see an outdated last stable offset.
+    /// Caught by: `stale-read`, `false-empty`.
     CommittedReadsUngated = "committed-reads-ungated",
-    /// "There is no such topic" is said without asking the metadata's leader. Caught by: meta-regress.
+    /// A node skips the read gate of the metadata group, so it may report an existing topic as unknown.
+    /// Caught by: `meta-regress`.
     MetadataUngated = "metadata-ungated",
-    /// The gate opens with the leader's answer, whether or not this replica has applied that far. Caught by:
-    /// stale-read.
+    /// The read gate opens on the ReadIndex response, even if this replica has not applied that index. Caught
+    /// by: `stale-read`.
     ApplyNotAwaited = "apply-not-awaited",
-    /// The gate waits for the answered index to be committed here, not applied. Caught by: false-empty.
+    /// The read gate opens if the read index is committed at this replica but not yet applied. Caught by:
+    /// `false-empty`.
     CommittedNotApplied = "committed-not-applied",
-    /// Leaders trust a lease of time instead of asking. Caught by: stale-read.
+    /// Leaders confirm reads with a time-based lease instead of a heartbeat quorum. Caught by: `stale-read`.
     LeaseReads = "lease-reads",
-    /// One read context serves all rounds of a leadership: an old answer confirms a new round. Caught by: stale-read.
+    /// A leader uses one read context for all rounds of its term, so an old heartbeat response confirms a new
+    /// round. Caught by: `stale-read`.
     ContextReused = "context-reused",
-    /// Rounds have numbers from a small circle that begins at zero in every incarnation of a process, and read contexts
-    /// do not name their owner: an answer to an earlier round or incarnation opens a gate. Caught by: stale-read.
+    /// Round ids cycle through four values and restart at zero in every incarnation, and read contexts do not
+    /// identify their node. A response to an earlier round or incarnation can then open the read gate. Caught
+    /// by: `stale-read`.
     RoundIdsRepeat = "round-ids-repeat",
-    /// Any answer of the leader settles the round in flight, also one to an earlier round. Caught by: stale-read.
+    /// Any ReadIndex response completes the round in flight, even a response to an earlier round. Caught by:
+    /// `stale-read`.
     ResponseMatchesAnyRound = "answer-to-any-round",
-    /// A reader joins the round in flight, whose index may be older than the reader. Caught by: stale-read.
+    /// A read joins the ReadIndex round in flight, whose index may predate the read. Caught by: `stale-read`.
     RoundInFlightJoined = "round-in-flight-joined",
-    /// A new leader lets readers pass before it has committed in its own term. Caught by: stale-read.
+    /// A new leader confirms reads before it has committed an entry in its own term. Caught by: `stale-read`.
     OwnTermNotAwaited = "own-term-not-awaited",
-    /// A gate that did not open in time is answered with success and nothing. Caught by: false-empty, stale-read.
+    /// A fetch whose read gate times out gets an empty success response instead of an error. Caught by:
+    /// `false-empty`, `stale-read`.
     EmptyOnTimeout = "empty-on-timeout",
-    /// A position beyond what this replica has applied is called out of range. Caught by: wrong-code.
+    /// A fetch offset beyond this replica's high watermark is rejected as out of range before the read gate.
+    /// Caught by: `wrong-code`.
     OutOfRangeWhenBehind = "out-of-range-when-behind",
-    /// Once one partition has records the others are answered without waiting for their gates. Caught by: false-empty.
+    /// Once one partition of a fetch has a result, the others are read without waiting for their read gates.
+    /// Caught by: `false-empty`.
     PendingGateSkipped = "pending-gate-answered",
-    /// The high watermark covers entries that are not committed. Caught by: phantom, end-went-back.
+    /// The high watermark includes uncommitted entries. Caught by: `phantom`, `end-went-back`.
     UncommittedVisible = "uncommitted-visible",
 
     // Acknowledgements.
-    /// `acks=all` is answered when the leader alone has persisted the batch. Caught by: lost-write.
+    /// A produce with `acks=all` is acknowledged when only the leader has persisted the batch. Caught by:
+    /// `lost-write`.
     AckBeforeQuorum = "ack-before-quorum",
-    /// A proposal is matched to what was committed by its index alone: a deposed leader acknowledges a batch in whose
-    /// place another one was committed. Caught by: lost-write, inconsistent-offset.
+    /// A proposal is matched to a committed entry by index without comparing terms, so a deposed leader
+    /// acknowledges a batch that another entry replaced. Caught by: `lost-write`, `inconsistent-offset`.
     ProposalMatchedByIndex = "fate-by-index",
-    /// A leader that is deposed calls its open proposals failed for sure. Caught by: wrong-code.
+    /// A deposed leader reports its in-flight proposals as definitely failed, although they may still commit.
+    /// Caught by: `wrong-code`.
     InFlightReportedFailed = "open-fate-called-failed",
-    /// The repetition of a batch in flight is acknowledged before the batch is. Caught by: lost-write.
+    /// A duplicate of an in-flight batch is acknowledged before the original is. Caught by: `lost-write`.
     DuplicateAckedEarly = "repetition-acked-early",
 
     // Persistence.
-    /// A follower acknowledges entries before they are synced. Caught by: lost-write.
+    /// A follower acknowledges entries before they are synced. Caught by: `lost-write`.
     AckBeforeSync = "ack-before-sync",
-    /// A vote leaves before it is synced. Caught by: two leaders in one term.
+    /// A vote is sent before it is synced. Caught by: two leaders in one term.
     VoteBeforeSync = "vote-before-sync",
-    /// The term is written down without the vote. Caught by: two leaders in one term.
+    /// The term is persisted without the vote. Caught by: two leaders in one term.
     VoteForgotten = "vote-forgotten",
-    /// Raft is told that entries are persisted when they are merely written. Caught by: lost-write.
+    /// Entries are reported to Raft as persisted when they are written but not synced. Caught by:
+    /// `lost-write`.
     WrittenCountsAsPersisted = "written-counts-as-persisted",
-    /// The name of a new segment is not synced: a power cut takes the file with all that was synced into it. Caught by:
-    /// lost-write, refused recovery.
+    /// The directory is not synced after a segment is created, so a power cut loses the file and the entries
+    /// synced to it. Caught by: `lost-write`, or a failed recovery.
     SegmentNamesNotSynced = "segment-names-not-synced",
-    /// Recovery cuts the log before any damage, also before entries that were synced. Caught by: lost-write.
+    /// Recovery truncates the log at any corruption, even if that removes synced entries. Caught by:
+    /// `lost-write`.
     CorruptionTruncated = "damage-truncated",
-    /// Recovery takes the whole log for committed. Caught by: phantom, inconsistent-offset.
+    /// Recovery treats the whole log as committed. Caught by: `phantom`, `inconsistent-offset`.
     TailAssumedCommitted = "tail-taken-for-committed",
-    /// Records read from a file are not compared with their checksum. Caught by: garbage.
+    /// Entries read from a file are not verified against their checksum. Caught by: `garbage`.
     PayloadsUnverified = "payloads-unverified",
-    /// The index file of a segment is believed whatever the segment holds by now. Caught by: entries that are not
-    /// found.
+    /// A segment's index file is used without checking that it still matches the segment. Caught by: entries
+    /// that cannot be found.
     IndexFileUnverified = "index-file-believed",
-    /// The files of dropped segments go before it is durable that the log begins behind them. Caught by: a power cut in
-    /// between, after which the log does not open.
+    /// The files of dropped segments are deleted before the new start of the log is durable. Caught by: a log
+    /// that fails to open after a power cut between the two steps.
     SegmentsDeletedEarly = "segments-go-first",
-    /// The index file of a segment does not say which terms begin there: a log that is opened from it knows them no
-    /// more. Caught by: a replica that finds damage on a sound disk.
+    /// A segment's index file omits the terms that begin in the segment, so a log opened from it loses them.
+    /// Caught by: a replica that reports corruption on a healthy disk.
     IndexFileForgetsTerms = "index-file-forgets-terms",
-    /// Entries that a slow disk does not have at hand are taken for damaged. Caught by: a replica that stops on a sound
-    /// disk.
+    /// A non-blocking read of entries that are not cached is treated as corruption. Caught by: a replica that
+    /// stops on a healthy disk.
     SlowReadIsCorruption = "slow-read-is-damage",
-    /// Each log bounds its recent entries, and nobody their sum. Caught by: a node above its budget.
+    /// Each log limits its cache of recent entries, but the total over all logs is not limited. Caught by: a
+    /// node that exceeds its memory budget.
     TailsUnbounded = "tails-unbounded",
-    /// What only a missing descriptor prevented stops a replica for good. Caught by: a replica that stops on a sound
-    /// disk.
+    /// A transient error, such as running out of file descriptors, stops a replica permanently. Caught by: a
+    /// replica that stops on a healthy disk.
     TransientErrorStops = "passing-error-stops",
-    /// A log whose directory cannot be listed for want of a descriptor is taken for a new one. Caught by: a replica
-    /// that has forgotten what it promised, or that stops on a sound disk.
+    /// A log whose directory cannot be listed because of a transient error is treated as new. Caught by: a
+    /// replica that loses its vote or acknowledged entries, or that stops on a healthy disk.
     UnlistedLogIsEmpty = "unlisted-log-is-empty",
-    /// A truncation leaves the entries cached in memory. Caught by: inconsistent-offset, replica-divergence.
+    /// A truncation leaves the removed entries in the in-memory cache. Caught by: `inconsistent-offset`,
+    /// `replica-divergence`.
     CacheNotTruncated = "cache-not-truncated",
-    /// A truncation leaves the starts of the cut terms in the table. Caught by: a stopped replica, stale epochs.
+    /// A truncation leaves the removed terms in the term table. Caught by: a stopped replica, or stale leader
+    /// epochs.
     TermsNotTruncated = "terms-not-truncated",
 
     // Membership.
-    /// A node whose disk was wiped is a member as before: it votes, campaigns and acknowledges. Caught by: lost-write,
-    /// a stopped replica.
+    /// A node whose disk was wiped still votes, campaigns and acknowledges entries. Caught by: `lost-write`,
+    /// or a stopped replica.
     WipedDiskVotes = "wiped-disk-votes",
-    /// A node whose disk was restored from an older copy votes before it has caught up. Caught by: lost-write.
+    /// A node whose disk was restored from an older copy votes before it has caught up. Caught by:
+    /// `lost-write`.
     RestoredDiskVotes = "restored-disk-votes",
-    /// Followers accept a leader whose committed log differs from theirs. Caught by: replica-divergence.
+    /// Followers accept a leader whose committed log differs from theirs. Caught by: `replica-divergence`.
     DivergenceIgnored = "divergence-ignored",
-    /// A removed member keeps its vote in the eyes of raft. Caught by: a replica that takes part after it left.
+    /// A member's removal is not applied to the Raft configuration, so it remains a voter. Caught by: a
+    /// replica that still participates after its removal.
     RemovedKeepsVote = "removed-keeps-vote",
-    /// A new member counts towards quorums before it holds the log. Caught by: lost-write.
+    /// A new member is added as a voter instead of a learner, so it counts toward quorums before it has the
+    /// log. Caught by: `lost-write`.
     JoiningMemberVotes = "joining-counts",
-    /// Which changes of members are committed is forgotten in a crash. Caught by: two leaders, lost-write.
+    /// The commit index is not synced with a membership change, so a replica can restart with an outdated
+    /// membership. Caught by: two leaders, `lost-write`.
     MembersForgotten = "members-forgotten",
-    /// A leader removes a voter although the remaining ones have no live majority. Caught by: a group that stops
-    /// accepting writes.
+    /// A leader removes a voter although the remaining voters have no live majority. Caught by: a group that
+    /// stops accepting writes.
     RemovalIgnoresMajority = "removal-ignores-majority",
-    /// A leader changes the members of its group when it proposes to. Caught by: lost-write, two leaders.
+    /// A leader applies a membership change when it proposes it, before it is committed. Caught by:
+    /// `lost-write`, two leaders.
     MembersBeforeCommit = "members-before-commit",
 
-    // State that replicas share.
-    /// A new leader counts offsets from what it has applied, not from the end of its log. Caught by: a stopped
-    /// replica, lost-write.
+    // Replicated state.
+    /// A new leader assigns offsets from its high watermark instead of the end of its log. Caught by: a
+    /// stopped replica, `lost-write`.
     OffsetsFromApplied = "offsets-from-applied",
-    /// Producers are missing in snapshots. Caught by: duplicate.
+    /// Snapshots omit the producer state. Caught by: `duplicate`.
     ProducersNotSaved = "producers-not-saved",
-    /// A restart takes what was committed for applied, and so does not learn the producers from it again. Caught by:
-    /// duplicate.
+    /// A restarted replica treats committed entries as applied, so it does not rebuild the producer state
+    /// from them. Caught by: `duplicate`.
     ProducersNotReplayed = "producers-not-replayed",
-    /// A sequence number is judged by applied batches alone, those in flight are not looked at. Caught by: duplicate,
-    /// wrong-code.
+    /// Sequence numbers are validated only against applied batches, ignoring those in flight. Caught by:
+    /// `duplicate`, `wrong-code`.
     SequenceIgnoresInFlight = "sequence-one-level",
-    /// A replica of the metadata skips a command that it cannot decode.
+    /// A metadata replica skips a command that it cannot decode.
     UnknownCommandSkipped = "unknown-command-skipped",
-    /// A node writes the formats of a new level before every node has stored that it requires the level.
+    /// A node activates a new cluster level, and writes its formats, before every node's disk requires that
+    /// level.
     LevelActiveBeforeAllRequireIt = "level-active-before-all-require-it",
-    /// A produce overtakes the one before it on its connection while that waits for its topic to be known. Caught by: a
-    /// batch in order that is refused.
+    /// A Produce request overtakes an earlier one on the same connection that is waiting for its topic's
+    /// metadata. Caught by: the rejection of a batch that was sent in order.
     ProducesOvertake = "produces-overtake",
-    /// The leader moves its log start by itself instead of by an entry. Caught by: end-went-back, replica-divergence.
+    /// The leader advances its log start offset locally instead of through a Raft entry. Caught by:
+    /// `end-went-back`, `replica-divergence`.
     LogStartMovedAlone = "log-start-moved-alone",
 
     // Transactions.
-    /// Committed records and open ones look alike: the last stable offset is the high watermark. Caught by: G1a,
-    /// precommitted.
+    /// The last stable offset equals the high watermark, so records of open transactions appear committed.
+    /// Caught by: `g1a`, `precommitted`.
     OpenTransactionsVisible = "open-transactions-visible",
-    /// A new leader does not know the transactions that were aborted before. Caught by: G1a.
+    /// A new leader loses the list of aborted transactions. Caught by: `g1a`.
     AbortedListLost = "aborted-list-lost",
-    /// A marker that was written already is written again: it may end the producer's next transaction. Caught by:
-    /// torn-txn.
+    /// A duplicate transaction marker is appended, and may end the producer's next transaction. Caught by:
+    /// `torn-txn`.
     MarkerRepeated = "marker-repeated",
-    /// A batch that comes after its transaction has ended opens another, which nobody ends. Caught by: a last stable
-    /// offset that stands still.
+    /// A batch that arrives after its transaction has ended opens a new transaction, which never ends. Caught
+    /// by: a last stable offset that stops advancing.
     LateBatchOpens = "late-batch-opens",
-    /// Open transactions are missing in snapshots. Caught by: G1a, precommitted.
+    /// Snapshots omit open transactions. Caught by: `g1a`, `precommitted`.
     OpenTransactionsNotSaved = "open-transactions-not-saved",
 
     // Coordinators.
-    /// A coordinator answers before its records are committed. Caught by: offset-regress.
+    /// A coordinator responds before its records are committed. Caught by: `offset-regress`.
     CoordinatorRespondsEarly = "commit-answered-early",
-    /// A coordinator says what it knows without showing that it still leads. Caught by: offset-regress.
+    /// A coordinator responds to a read-only request without confirming its leadership through the read gate.
+    /// Caught by: `offset-regress`.
     CoordinatorUngated = "coordinator-ungated",
-    /// Members commit whatever their generation or epoch. Caught by: fencing, and by its scenario sooner.
+    /// Offset commits are accepted regardless of the member's generation or epoch. Caught by: `fencing`, and
+    /// sooner by its directed test.
     OldGenerationCommits = "old-generation-commits",
-    /// Members that are silent stay in their groups. Caught by: partitions that nobody reads.
+    /// Session timeouts are ignored, so unresponsive members stay in their groups. Caught by: partitions that
+    /// no member reads.
     SessionsNeverEnd = "sessions-never-end",
-    /// Offsets are told to those who ask for stable ones, though an open transaction may replace them. Caught by:
-    /// records that are copied twice.
+    /// OffsetFetch with `require_stable` returns offsets that an open transaction may still replace. Caught
+    /// by: records that an exactly-once copy writes twice.
     UnstableOffsetsReturned = "unstable-offsets-told",
-    /// The offsets of an aborted transaction count. Caught by: offset-regress, records that are not copied.
+    /// The offsets of an aborted transaction are committed. Caught by: `offset-regress`, or records that an
+    /// exactly-once copy skips.
     AbortedOffsetsKept = "aborted-offsets-kept",
-    /// Committed offsets are missing in snapshots. Caught by: offset-regress.
+    /// Snapshots omit committed offsets. Caught by: `offset-regress`.
     GroupSnapshotsForgetOffsets = "group-snapshots-forget-offsets",
-    /// A producer that was replaced ends the transaction of its successor. Caught by: zombie.
+    /// A fenced producer can end the transaction of its successor. Caught by: `zombie`.
     ZombieEndsTransaction = "zombie-ends-transaction",
-    /// Markers are written before the decision is committed. Caught by: markers of a decision that its successor does
-    /// not know.
+    /// Transaction markers are written before the decision to commit or abort is replicated. Caught by:
+    /// markers for a decision that the next coordinator does not know.
     MarkersBeforeDecision = "markers-before-decision",
 
     // Compaction.
-    /// A compaction drops tombstones that nobody had time to read. Caught by: a reader from the beginning that keeps a
-    /// key which was deleted; replicas that differ above the plan's bound.
+    /// Compaction drops tombstones before their retention has expired. Caught by: a consumer that reads from
+    /// the beginning and misses a deletion, or replicas that differ above the bound of the compaction plan.
     TombstoneDroppedEarly = "tombstone-dropped-early",
-    /// A compaction drops the newest value of a key with the old ones. Caught by: a key that is lost.
+    /// Compaction drops the newest value of a key along with the older ones. Caught by: a lost key.
     NewestValueDropped = "newest-value-dropped",
-    /// The files of a compacted prefix go before the manifest that names their successors has its name. Caught by: a
-    /// crash in between, after which the log does not open.
+    /// Compaction deletes the old files before it renames the new manifest into place. Caught by: a log that
+    /// fails to open after a crash between the two steps.
     OldFilesDeletedEarly = "old-files-go-first",
-    /// Readers are told of aborted transactions whose markers are compacted away. Caught by: the producer's next
-    /// transaction, which they skip.
+    /// Fetch responses list aborted transactions whose markers compaction has removed. Caught by: a consumer
+    /// that skips the producer's next transaction.
     CompactedAbortsReported = "compacted-aborts-told",
 
     // Limits.
-    /// Chunks of a snapshot are joined in the order of their arrival. Caught by: a follower that never catches up
-    /// over a link that duplicates messages.
+    /// Snapshot chunks are concatenated in arrival order, ignoring their positions. Caught by: a follower
+    /// that never catches up over a link that duplicates messages.
     SnapshotChunksUnordered = "snapshot-chunks-unordered",
-    /// Coordinators accept writes whatever the size of their state. Caught by: a commit beyond the limit.
+    /// Coordinators accept writes regardless of the size of their state. Caught by: a commit beyond the
+    /// limit.
     StateUnbounded = "state-unbounded",
-    /// A move of the log start displaces a proposed compaction, which then counts as in flight permanently. Caught by:
-    /// a topic with `retention.bytes` that is no longer compacted.
+    /// A change of the log start offset displaces a proposed compaction, which then counts as in flight
+    /// permanently. Caught by: a topic with `retention.bytes` that is no longer compacted.
     CompactionDisplaced = "compaction-displaced",
-    /// A transaction marker that compaction has emptied is served as a control batch. Caught by: a reader that looks
-    /// for its record.
+    /// A transaction marker that compaction has emptied is served as a control batch. Caught by: a consumer
+    /// that expects the batch to contain a control record.
     EmptyMarkerServed = "empty-marker-served",
 
     // Liveness.
@@ -235,35 +268,38 @@ mutants! {
     /// A leader whose disk is full keeps its leadership. Caught by: rejected writes while a majority has space.
     FullDiskKeepsLeadership = "full-disk-keeps-leadership",
 
-    // Rights.
-    /// A request that is refused is answered so and carried out all the same. Caught by: a refused record in the log.
+    // Authorization.
+    /// A request that fails authorization gets an error response but is executed anyway. Caught by: a
+    /// rejected record in the log.
     RejectedRequestServed = "refused-request-served",
-    /// A node that starts judges clients before it knows the cluster's users and rights. Caught by: a user that is
-    /// refused though nothing about it has changed.
+    /// A starting node authenticates and authorizes clients before it has the cluster's current users and
+    /// ACLs. Caught by: a rejected user whose credentials and ACLs have not changed.
     AuthorizedBeforeCatchingUp = "judged-before-catching-up",
 
-    // Silent peers.
-    /// A peer counts as alive until somebody says that it is gone. Caught by: a node that fell silent and is not given
-    /// up.
+    // Failure detection.
+    /// Peers never time out, so a peer counts as alive until it is explicitly reported as gone. Caught by: an
+    /// unresponsive node that is never marked as down.
     UnresponsivePeerAlive = "silent-peer-alive",
 
     // Missing files.
-    /// A replica whose directory was deleted is created again, empty and with its vote. Caught by: lost-write.
+    /// A replica whose directory was deleted is recreated empty and keeps its vote. Caught by: `lost-write`.
     MissingReplicaIsNew = "missing-replica-is-new",
-    /// A sync does not record a new last segment, so the log opens without it. Caught by: lost-write.
+    /// A sync does not record a new last segment, so the log opens even if that file is missing. Caught by:
+    /// `lost-write`.
     LastSegmentUnrecorded = "last-segment-unrecorded",
-    /// A compacted log opens without its manifest, and deletes the compacted files. Caught by: lost-write.
+    /// A compacted log opens without its manifest, and deletes the compacted files. Caught by: `lost-write`.
     MissingManifestIgnored = "missing-manifest-ignored",
 
-    // Names.
-    /// A topic that is created again gets the id of its predecessor, and with it files, gate and sessions. Caught by:
-    /// garbage, inconsistent-offset.
+    // Topic ids.
+    /// A recreated topic gets the id of the deleted one, and so inherits its files, read gate and fetch
+    /// sessions. Caught by: `garbage`, `inconsistent-offset`.
     TopicIdReused = "topic-id-reused",
 }
 
 impl Mutant {
-    /// Whether chance meets it too seldom for a search: a directed scenario kills it, and schedules need not. Such a
-    /// scenario is named in a test `the_scenarios_above_kill_their_bugs` of the crate that has the bug.
+    /// Whether random simulator schedules trigger this mutant too rarely, so that a directed test must detect
+    /// it instead. The crate that contains the mutant names that test in
+    /// `the_scenarios_above_kill_their_bugs`.
     pub fn needs_directed_test(self) -> bool {
         matches!(
             self,

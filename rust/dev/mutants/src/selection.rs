@@ -1,4 +1,4 @@
-//! Which mutant is planted in this thread.
+//! Tracks which mutant is injected in the current thread.
 
 use crate::Mutant;
 
@@ -10,26 +10,26 @@ thread_local! {
     static INJECTED: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
 }
 
-/// Whether `mutant` is the bug planted in this thread.
+/// Returns false, because mutants are not compiled in.
 #[cfg(not(feature = "planted"))]
 #[inline(always)]
 pub const fn is_injected(_: Mutant) -> bool {
     false
 }
 
-/// Whether `mutant` is the bug planted in this thread.
+/// Whether `mutant` is injected in the current thread.
 #[cfg(feature = "planted")]
 pub fn is_injected(mutant: Mutant) -> bool {
     INJECTED.get() == Some(mutant)
 }
 
-/// The bug is there until this is dropped.
+/// Keeps a mutant injected. Dropping the guard restores the previous mutant, if any.
 #[cfg(feature = "planted")]
 #[must_use = "the mutant is removed when this guard is dropped"]
 #[derive(Debug)]
 pub struct InjectionGuard(Option<Mutant>);
 
-/// Plants a bug in this thread.
+/// Injects `mutant` in the current thread until the returned guard is dropped.
 #[cfg(feature = "planted")]
 pub fn inject(mutant: Mutant) -> InjectionGuard {
     InjectionGuard(INJECTED.replace(Some(mutant)))

@@ -1,4 +1,4 @@
-//! A bug that schedules need not meet has a directed scenario that must notice it.
+//! Checks that every mutant that simulator schedules are not required to detect is named in a directed test.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeSet;
@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use chronik_mutants::Mutant;
 
-/// The tests that plant bugs under directed scenarios; `make mutants` runs those of this name.
+/// The signature of the tests that run directed scenarios with a mutant injected. `make mutants` selects them
+/// by this name.
 const KILL_TEST_SIGNATURE: &str = "fn the_scenarios_above_kill_their_bugs()";
 
 fn collect_rust_files(folder: &Path, found: &mut Vec<PathBuf>) {
@@ -20,7 +21,7 @@ fn collect_rust_files(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The variants that a killing test of this file names.
+/// Returns the names of the `Mutant` variants that a source file mentions after `KILL_TEST_SIGNATURE`.
 fn killed_mutants(text: &str) -> impl Iterator<Item = &str> {
     let kill_test = text.split_once(KILL_TEST_SIGNATURE).map_or("", |(_, kill_test)| kill_test);
     kill_test.split("Mutant::").skip(1).map(|rest| {
@@ -34,7 +35,8 @@ fn every_mutant_that_needs_a_directed_test_has_one() {
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     for entry in std::fs::read_dir(crates).unwrap() {
         let entry = entry.unwrap();
-        // Only shipped crates have planted bugs, and this file quotes the name of the killing tests.
+        // Search only the shipped crates: they contain all mutants, and this file itself contains the
+        // signature.
         if entry.file_name().to_string_lossy().starts_with("chronik-") {
             collect_rust_files(&entry.path(), &mut files);
         }
