@@ -1,4 +1,4 @@
-"""Fixtures every test may use. The clusters come from chronik's own pytest plugin."""
+"""Fixtures that are available to all tests. The cluster fixtures come from chronik's own pytest plugin."""
 
 from __future__ import annotations
 
@@ -16,20 +16,21 @@ pytest_plugins = ["pytester", "tests.support.leaks", "tests.support.skips"]
 
 @pytest.fixture
 def topic(chronik_cluster: chronik.Cluster, chronik_topic: str) -> str:
-    """A topic of one partition on three nodes."""
+    """A topic with one partition and three replicas."""
     chronik_cluster.create_topic(chronik_topic, partitions=1, replication_factor=3)
     return chronik_topic
 
 
 @pytest.fixture
 def replicas(chronik_cluster: chronik.Cluster, topic: str) -> Generator[Replicas]:
-    """A raw connection to every replica of the topic, to be closed after the test."""
+    """A raw connection to every replica of the topic. The connections are closed after the test."""
     with Replicas(chronik_cluster, topic) as opened:
         yield opened
 
 
 @pytest.fixture
 def processes(tmp_path):
+    """Three running `chronik-server` processes on free ports."""
     started = ServerProcesses(tmp_path, dict(zip(EXAMPLE_PORTS, free_ports(len(EXAMPLE_PORTS)), strict=True)))
     try:
         started.wait_for_all_brokers()

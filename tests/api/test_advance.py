@@ -141,7 +141,7 @@ def test_retention_and_compaction_have_run_on_every_replica(shards):
 
 
 def test_concurrent_writes_do_not_keep_advance_from_returning(cluster):
-    """They carry the real time, so each of them is already past its retention."""
+    """The records have real-time timestamps, so on the advanced clock each is already past its retention."""
     is_writing, has_advanced = threading.Event(), threading.Event()
 
     def keep_writing():

@@ -1,4 +1,4 @@
-"""The asynchronous twin: the same names as coroutines, and a loop that stays free."""
+"""`AsyncCluster` offers the methods of `Cluster` as coroutines, and they do not block the event loop."""
 
 from __future__ import annotations
 
@@ -35,7 +35,8 @@ def test_async_classes_have_the_same_public_names_as_the_blocking_classes():
             if isinstance(inspect.getattr_static(blocking_class, name), property):
                 assert isinstance(inspect.getattr_static(async_class, name), property)
             elif isinstance(inspect.getattr_static(blocking_class, name), classmethod):
-                # Another constructor: what it returns goes into `async with`.
+                # A class method is an alternative constructor. Its result is used in `async with`, so it is not a
+                # coroutine.
                 assert isinstance(inspect.getattr_static(async_class, name), classmethod)
             else:
                 assert inspect.iscoroutinefunction(inspect.getattr_static(async_class, name))
@@ -128,7 +129,7 @@ def test_async_cluster_records_a_history():
 
 
 def test_waiting_calls_do_not_delay_other_calls():
-    """More of them than the thread pool of a loop has threads."""
+    """The test starts more waiting calls than the event loop's default thread pool has threads."""
 
     async def main() -> None:
         async with chronik.AsyncCluster(3) as cluster:
@@ -139,8 +140,8 @@ def test_waiting_calls_do_not_delay_other_calls():
             waiting += [asyncio.create_task(cluster.wait_for_group("nobody", "t", timeout=HOUR)) for _ in range(20)]
             interception = await cluster.intercept(api="Produce")
             waiting += [asyncio.create_task(interception.wait(timeout=HOUR)) for _ in range(20)]
-            # Whatever else the program does on threads is not delayed either.
-            # A call that queued for a thread could only return after one of the waiting calls had ended.
+            # The application's own work in the default thread pool is not delayed either. A call that had to queue for
+            # a thread could only return after one of the waiting calls had ended.
             for call in (cluster.stats, lambda: asyncio.to_thread(time.sleep, 0)):
                 await asyncio.sleep(0.05)
                 await call()
@@ -156,7 +157,7 @@ def test_waiting_calls_do_not_delay_other_calls():
 
 
 def test_cancellation_at_any_moment_leaks_no_ports_files_or_threads(tmp_path: Path):
-    """While it starts, in the block and while it stops: when the task has ended, its ports and files are free."""
+    """Cancels the task during the start, the block or the stop. When it ends, the ports and files must be free."""
     ports = free_ports(2)
     threads = system_threads()
 

@@ -30,7 +30,7 @@ def write(cluster, records):
 
 
 def stored_records(node):
-    """The records of one replica. A fetch may stop at the end of a file, so this reads on to the high watermark."""
+    """Returns the records of one replica. A fetch may stop at the end of a segment, so this fetches repeatedly."""
     records = []
     while more := fetch_at(node, "prices", records[-1].offset + 1 if records else 0, wait_ms=0).records:
         records += more

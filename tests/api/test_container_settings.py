@@ -1,4 +1,4 @@
-"""Settings that were written for a Kafka container or for a single broker."""
+"""chronik accepts settings that were written for a Kafka container or for a single broker."""
 
 from __future__ import annotations
 

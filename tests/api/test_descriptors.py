@@ -1,6 +1,6 @@
-"""A process that may open few files, as every process on macOS at first: the limit is raised before it is felt.
+"""Behaviour under a low limit on open files, such as the default of 256 on macOS.
 
-Where it cannot be, idle partitions close theirs.
+chronik raises the soft limit at startup. If the hard limit is low too, idle partitions close their files.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def test_server_raises_the_soft_limit_to_the_hard_limit(tmp_path):
     command = with_low_file_limit(server_binary, "--data-dir", tmp_path, "--kafka-port", port)
     with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
         try:
-            # Until the server listens the limit may still be the shell's, from before or after `ulimit`.
+            # Until the server listens, the process may still have the shell's limit from before or after `ulimit`.
             wait_for(lambda: is_listening(port))
             assert open_files_limit(server.pid) in {HARD_LIMIT, -1}
         finally:

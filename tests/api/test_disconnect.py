@@ -1,4 +1,4 @@
-"""``disconnect`` and ``unreachable``, observed on single connections."""
+"""The faults ``disconnect`` and ``unreachable``, as individual client connections observe them."""
 
 from __future__ import annotations
 
@@ -120,7 +120,7 @@ def test_a_misspelt_client_id_is_an_error(cluster):
     with pytest.raises(chronik.NotFoundError, match=r"had no effect: .* known client ids: 'billing'"), outage:
         pass
     assert not outage.is_active
-    # The error of the block itself is not masked.
+    # An exception raised inside the block is not masked by the error about the unknown client id.
     with pytest.raises(KeyError), cluster.unreachable("shop"):
         raise KeyError
     cluster.disconnect("billing")
@@ -147,7 +147,8 @@ def test_the_timeline_shows_the_outage_and_the_failed_attempt(cluster):
     ("fault", "is_reused"),
     [
         (lambda cluster: cluster.intercept(error="NETWORK_EXCEPTION"), True),
-        # The clients that these faults disconnected can return during the next test.
+        # Clients that the following faults disconnected could reconnect during the next test, so the cluster is not
+        # reused.
         (lambda cluster: cluster.intercept(drop_response=True), False),
         (lambda cluster: cluster.unreachable(), False),
         (lambda cluster: cluster.disconnect(), False),

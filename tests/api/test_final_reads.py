@@ -1,4 +1,4 @@
-"""The last phase of a recording accuses a node that shows no more, and not one whose log takes long to read."""
+"""The final reads of a history recording time out on a node that makes no progress, but not on a slow node."""
 
 from __future__ import annotations
 

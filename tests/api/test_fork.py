@@ -1,4 +1,7 @@
-"""Children of a process with a cluster: they keep nothing of it, can read its addresses, and cannot hurt it."""
+"""Child processes of a process that runs a cluster.
+
+A child keeps none of the cluster's ports or files open. It can read the cluster's addresses but cannot control it.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,8 @@ from chronik.testing import Connection, wait_for
 from tests.support.interpreter import run_python
 from tests.support.ports import free_ports, is_free
 
-# A cluster with everything that a child could keep: listeners, a port held for a node that is down, connections, files.
+# Starts a cluster with every kind of descriptor that a child could inherit: listeners, the reserved port of a stopped
+# node, connections and files.
 PARENT_SCRIPT = """
 import os, signal, sys, warnings
 warnings.simplefilter("ignore", DeprecationWarning)
@@ -92,7 +96,7 @@ child = process.pid
 
 
 def test_child_can_read_addresses_but_control_calls_raise_fork_error():
-    """Also when another thread of the parent was in the middle of a call."""
+    """The fork happens while another thread of the parent is inside a cluster call."""
     done = run_python(
         """
         import os, threading, warnings
@@ -145,7 +149,7 @@ def test_child_can_read_addresses_but_control_calls_raise_fork_error():
 
 
 def test_child_can_start_a_cluster_while_parent_threads_start_and_stop_others():
-    """Many forks under load: a lock that another thread held would stop the child for ever."""
+    """Forks repeatedly under load. A lock that another thread held during the fork would deadlock the child."""
     done = run_python(
         """
         import os, threading, warnings
@@ -197,7 +201,7 @@ def test_subprocess_inherits_no_file_descriptor_of_the_cluster(tmp_path: Path):
 
 
 def test_cluster_fixture_works_in_a_forked_test(pytester: pytest.Pytester):
-    """As pytest-forked does, in the middle of a run that has clusters already."""
+    """Forks as pytest-forked does, in the middle of a run that has already started clusters."""
     pytester.makepyfile(
         """
         import os

@@ -24,7 +24,7 @@ def cluster():
 
 
 def member_ids(cluster, library):
-    """The member id of each client id in the group "billing"."""
+    """Returns the member id of each client id in the group "billing"."""
     api, version = ("ConsumerGroupDescribe", 0) if library.endswith("848") else ("DescribeGroups", 4)
     field = "group_ids" if library.endswith("848") else "groups"
     with Connection(cluster.coordinator("billing").bootstrap_servers) as connection:

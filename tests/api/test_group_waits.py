@@ -1,4 +1,4 @@
-"""Waiting for consumer groups: until they are ready, until they have read everything."""
+"""`wait_for_members` waits until a group has its members, and `wait_for_group` until it has consumed all records."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ READERS = [read_with_kafka_python, read_with_confluent, read_with_kip_848, read_
 
 @contextmanager
 def background_consumer(read: Reader, servers: str) -> Iterator[list[bytes]]:
-    """A consumer on a thread, and what it has read."""
+    """Runs a consumer on a thread until the block ends. Yields the list of the values that it has read."""
     is_stopping, seen = threading.Event(), []
     thread = threading.Thread(target=read, args=(servers, is_stopping, seen))
     thread.start()
@@ -131,7 +131,7 @@ def test_transaction_markers_do_not_count_as_unread_records(
 
 @pytest.fixture
 def committer(chronik_cluster: chronik.Cluster, orders: str) -> Generator[KafkaConsumer]:
-    """A consumer outside the protocol of groups, which commits what a test tells it."""
+    """A consumer that never joins the group. Tests use it to commit chosen offsets."""
     consumer = KafkaConsumer(group_id="billing", bootstrap_servers=chronik_cluster.bootstrap_servers)
     yield consumer
     consumer.close()
@@ -171,7 +171,8 @@ def test_timeout_names_the_missing_members_topic_or_assignment(chronik_cluster: 
 
 
 def test_subscription_that_omits_fields_of_its_version_is_decoded():
-    # As Faust writes them: version 4, one topic, no user data, and nothing that versions 1 to 3 added.
+    # Faust sends this subscription: version 4, one topic, no user data, and none of the fields added in versions 1 to
+    # 3.
     subscription = b"\0\4" + b"\0\0\0\1" + b"\0\6orders" + b"\xff\xff\xff\xff"
     membership = _chronik.decode_membership(subscription, b"")
     assert (membership.subscription, membership.assignment) == (["orders"], [])

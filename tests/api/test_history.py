@@ -1,4 +1,4 @@
-"""`Cluster.history` and the checker: clean where the promises hold, accusing where the read gate is off."""
+"""`Cluster.history` and the consistency checker, which finds anomalies only when the read gate is disabled."""
 
 from __future__ import annotations
 
@@ -64,12 +64,12 @@ def test_history_under_faults_has_no_anomalies_and_heals_the_cluster(chronik_clu
     assert verdict
     assert verdict.events == len(history)
     assert all(node.is_running for node in cluster.nodes)
-    # Every node was read to the end after the last fault, ...
+    # After the last fault, the recording read every node up to the same end offset.
     final = [event for event in events(history, tmp_path) if event["client"].startswith("final-")]
     ends = {event["node"]: event["result"]["next"] for event in final if event["op"] == "fetch"}
     assert len(ends) == 3
     assert len(set(ends.values())) == 1
-    # ... and nobody is left behind.
+    # No client thread is still running.
     assert [thread.name for thread in threading.enumerate() if "history" in thread.name] == []
 
 

@@ -1,4 +1,4 @@
-"""`Cluster(topics=...)`."""
+"""`Cluster(topics=...)` creates topics when the cluster starts and after each reset."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.support.cli import run
 
 
 def layout(cluster: chronik.Cluster) -> dict[str, tuple[int, int]]:
-    """The partition count and the replication factor of each topic."""
+    """Returns the partition count and the replication factor of each topic."""
     with Connection(cluster.bootstrap_servers) as connection:
         topics = connection.metadata().topics
     return {topic.name: (len(topic.partitions), len(topic.partitions[0].replicas)) for topic in topics}

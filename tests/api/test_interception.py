@@ -1,4 +1,4 @@
-"""Requests that a test counts, delays or refuses: seen by a client, and nothing of them done by the brokers."""
+"""`intercept` with real clients: requests are counted, delayed or rejected, and a rejected request has no effect."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def create_producer(cluster: chronik.Cluster, **options: object) -> KafkaProduce
 
 
 def test_rejected_produce_is_retried_and_stored_once(chronik_cluster: chronik.Cluster, chronik_topic: str) -> None:
-    """The client retries what it was told to retry, the proof that it met the error."""
+    """The client's retries prove that it received the retriable error."""
     appended = chronik_cluster.stats()["batches_appended"]
     with chronik_cluster.intercept(
         api="Produce", topic=chronik_topic, error="NOT_LEADER_OR_FOLLOWER", times=2
@@ -60,7 +60,7 @@ def test_delay_applies_only_to_the_selected_node(chronik_cluster: chronik.Cluste
         future = sender.send(chronik_topic, b"second", partition=0)
         delayed.wait(timeout=10)
         assert future.get(timeout=10).offset == 1
-        # The client's own clock: no sooner than the delay.
+        # Measured at the client, the response takes at least as long as the delay.
         assert time.monotonic() - began >= 0.25
         assert (delayed.count, at_follower.count) == (1, 0)
     sender.close()

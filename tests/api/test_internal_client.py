@@ -1,4 +1,4 @@
-"""The test's own calls reach the nodes without a socket, and the faults of clients do not apply to them."""
+"""The internal client behind methods such as `Cluster.produce` uses no socket and is exempt from client faults."""
 
 from __future__ import annotations
 

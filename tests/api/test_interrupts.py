@@ -1,4 +1,4 @@
-"""Ctrl-C: every call hears it at once, and leaves a cluster that works or none."""
+"""Ctrl-C interrupts every blocking call promptly, and leaves the cluster either usable or fully stopped."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ HOUR = 3600
 
 @pytest.fixture(autouse=True)
 def ctrl_c_raises() -> Iterator[None]:
-    """A shell that starts jobs in the background has them ignore the signal."""
+    """Installs Python's SIGINT handler, because a shell starts background jobs with SIGINT ignored."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     yield
     signal.signal(signal.SIGINT, before)
 
 
 def call_and_interrupt(call: Callable[[], object], after: float) -> None:
-    """Sends SIGINT after that many seconds, and expects KeyboardInterrupt during or after the call."""
+    """Sends SIGINT after `after` seconds, and expects KeyboardInterrupt during or after the call."""
     timer = threading.Timer(after, os.kill, (os.getpid(), signal.SIGINT))
     with pytest.raises(KeyboardInterrupt):
         timer.start()
@@ -37,7 +37,7 @@ def call_and_interrupt(call: Callable[[], object], after: float) -> None:
         timer.join()
 
 
-# None of these calls can complete while two of three nodes are frozen. The first group has built-in timeouts.
+# None of these calls can complete while two of three nodes are frozen. The calls in `CHANGES` have built-in timeouts.
 CHANGES: dict[str, Callable[[chronik.Cluster], object]] = {
     "create_topic": lambda cluster: cluster.create_topic("never"),
     "delete_topic": lambda cluster: cluster.delete_topic("orders"),
@@ -79,7 +79,7 @@ def test_ctrl_c_interrupts_a_blocking_call_and_leaves_the_cluster_usable(name: s
         else:
             call_and_interrupt(lambda: WAITS[name](cluster), after=0.1)
         for stopped in cluster.nodes[1:3]:
-            # What was interrupted goes on, and one of them may leave.
+            # The interrupted operation continues in the background, so `remove_node` may have removed this node.
             with suppress(chronik.NotFoundError):
                 stopped.thaw()
         cluster.wait_for(lambda: cluster.create_topic("after") is None, 30)
@@ -88,7 +88,7 @@ def test_ctrl_c_interrupts_a_blocking_call_and_leaves_the_cluster_usable(name: s
 
 
 def test_ctrl_c_at_any_moment_of_a_start_or_stop_leaves_no_cluster(tmp_path: Path):
-    """The same ports and files are there for the next one at once."""
+    """The next cluster can immediately use the same ports and data directory."""
     ports, threads = free_ports(2), system_threads()
     for step in range(24):
         cluster = chronik.Cluster(2, ports=ports, data_dir=tmp_path, transport="tcp")
@@ -110,7 +110,7 @@ def test_interrupted_node_operation_is_never_left_half_done():
         for step in range(8):
             node = cluster.node(1)
             call_and_interrupt(node.kill if node.is_running else node.restart, after=0.002 * step)
-            # Either it had not begun, or it is over.
+            # The interrupted operation has either not started or completed.
             if not node.is_running:
                 node.restart()
             assert node.is_running
@@ -120,7 +120,7 @@ def test_interrupted_node_operation_is_never_left_half_done():
 
 
 def broker_ids(cluster: chronik.Cluster) -> set[int]:
-    """What a client is told."""
+    """Returns the broker ids in a Metadata response."""
     with Connection(cluster.bootstrap_servers) as client:
         return {broker.node_id for broker in client.metadata().brokers}
 
@@ -130,7 +130,7 @@ def test_interrupted_remove_node_completes_and_updates_the_node_list():
         cluster.create_topic("t", partitions=8, replication_factor=3)
         frozen = cluster.node(3)
         frozen.freeze()
-        # The replicas of node 4 cannot all move while node 3 stands still.
+        # The replicas of node 4 cannot all be reassigned while node 3 is frozen.
         call_and_interrupt(lambda: cluster.remove_node(4), after=0.1)
         assert cluster.stats()
         frozen.thaw()

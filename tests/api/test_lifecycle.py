@@ -1,4 +1,4 @@
-"""Starting, stopping, leaving nothing behind: threads, ports, descriptors, memory, forks, interpreter exit."""
+"""Starting and stopping clusters: leaks of threads, ports, descriptors and memory, forks, and interpreter exit."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ CLUSTERS = 200
 
 @pytest.mark.skipif(not Path("/proc/self/task").is_dir(), reason="counts threads and descriptors in /proc")
 def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
-    """In a process of its own: the counts are the process's."""
+    """Runs in a separate process, because the counts cover the whole process."""
     done = run_python(
         f"""
         import gc
@@ -155,7 +155,7 @@ def test_starting_a_running_cluster_or_using_a_stopped_cluster_raises():
 
 
 def test_the_other_threads_run_while_a_call_waits(chronik_cluster: chronik.Cluster, chronik_topic: str):
-    """Calls release the interpreter: a call that waits for a leader in vain lets this thread count."""
+    """Cluster calls release the GIL, so this thread can count while another thread waits for a leader."""
     chronik_cluster.create_topic(chronik_topic)
     for node in chronik_cluster.nodes[:2]:
         node.freeze()
@@ -216,7 +216,8 @@ def test_use_after_fork_raises_in_the_child_and_does_not_affect_the_parent():
     assert (done.returncode, done.stderr) == (0, "")
 
 
-# Each with its exit code. What runs on daemon threads never ends by itself.
+# Code that runs just before the interpreter exits, with the expected exit code. The calls on daemon threads are still
+# running at that point.
 EXIT_SCENARIOS = {
     "exit": ("raise SystemExit(3)", 3),
     "daemon threads": (
@@ -280,7 +281,7 @@ def test_process_exits_promptly_and_silently_with_a_running_cluster(scenario: st
 
 
 def test_garbage_collected_cluster_warns_and_frees_its_ports_without_blocking():
-    """In a process of its own, where no other cluster keeps the log thread."""
+    """Runs in a separate process, where no other cluster keeps the logging thread alive."""
     done = run_python(
         """
         import gc, socket, sys, threading, warnings

@@ -1,4 +1,4 @@
-"""Wrong arguments: ValueError or TypeError that names the argument, the value and what is allowed."""
+"""An invalid argument raises a ValueError or TypeError that names the argument, its value and the accepted values."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 import chronik
 
-# The options, the class, and what the text must name.
+# Each case has the options, the exception class, and the strings that the message must contain.
 INVALID_OPTIONS = [
     ({"nodes": 0}, ValueError, ["nodes", "0", "1 to"]),
     ({"nodes": -3}, ValueError, ["nodes", "-3"]),

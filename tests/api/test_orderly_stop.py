@@ -35,7 +35,7 @@ def test_the_node_transfers_its_leaderships_before_it_stops():
         leader, [follower] = cluster.leader("orders"), cluster.followers("orders")
         before = follower.stats()["elections_won"]
         leader.stop()
-        # Of two replicas, the follower can win an election only while the other one still runs and votes for it.
+        # With two replicas, the follower can win an election only while the old leader still runs and votes for it.
         wait_for(lambda: follower.stats()["elections_won"] > before, SECONDS)
 
 

@@ -1,4 +1,4 @@
-"""``wait_for`` awaits or rejects an asynchronous predicate. It never takes one as true."""
+"""``wait_for`` awaits or rejects an asynchronous predicate. It never treats a coroutine object as true."""
 
 from __future__ import annotations
 

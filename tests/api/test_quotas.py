@@ -12,7 +12,7 @@ from tests.support.applications import LIBRARIES, produce
 from tests.support.group_requests import faults
 
 RATE = 10_000
-# The burst of ten seconds, and half a second more.
+# A record that exceeds the burst allowance, ten seconds at `RATE`, by half a second.
 OVER_THE_BURST = b"x" * (10 * RATE + RATE // 2)
 
 

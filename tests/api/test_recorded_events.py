@@ -1,4 +1,4 @@
-"""What a cluster records for its timeline; web/test_timeline_page.py checks the page that is made of it."""
+"""The events that a cluster records for its timeline. web/test_timeline_page.py tests the page that shows them."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ HOUR = 3600
 
 @pytest.fixture(params=["in-process", "external"])
 def cluster(request: pytest.FixtureRequest, chronik_cluster: chronik.Cluster) -> Any:
-    """The cluster itself, and the same cluster as ``--chronik-bootstrap`` sees it."""
+    """The in-process cluster, or the same cluster accessed by its address as with ``--chronik-bootstrap``."""
     return chronik_cluster if request.param == "in-process" else ExternalCluster(chronik_cluster.bootstrap_servers)
 
 
@@ -232,7 +232,7 @@ def test_records_returns_each_record_exactly_once_right_after_a_failover(chronik
     cluster.create_topic("dlq")
     cluster.create_topic("orders")
     for first_call in ("records", "produce"):
-        # The controller as well, because it is the node that the test's own requests prefer.
+        # The failed node is also the controller, because the internal client prefers that node.
         victim = cluster.controller()
         cluster.transfer_leader("orders", 0, victim)
         cluster.transfer_leader("dlq", 0, victim)
@@ -290,7 +290,7 @@ def test_without_a_majority_a_read_fails_instead_of_returning_nothing(chronik_cl
 
 
 def test_topic_creation_and_appends_wake_wait_for_records(chronik_cluster, monkeypatch):
-    # A wait that depended on polling would now take five minutes per record.
+    # With this setting, a wait that relied on polling would take five minutes per record.
     monkeypatch.setattr(record_waits, "_LONG_POLL_SECONDS", 300)
     monkeypatch.setattr(limits, "BACKOFF_SECONDS_MIN", 0.001)
     seen: list[str | None] = []

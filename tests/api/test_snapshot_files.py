@@ -1,4 +1,7 @@
-"""A cluster to take along: `snapshot.save(path)` and `Cluster.open(path)`. test_stored_data.py opens old files."""
+"""Snapshot files: `snapshot.save(path)` and `Cluster.open(path)`.
+
+server/test_stored_data.py opens the files of earlier releases.
+"""
 
 from __future__ import annotations
 
@@ -114,7 +117,10 @@ def test_opened_cluster_applies_explicit_retention_but_not_the_default(saved):
 
 
 def age_snapshot_file(path, seconds):
-    """Makes a file open as it will so much later: the opened cluster's clock starts at the saved time."""
+    """Simulates opening the file `seconds` later by advancing its saved time.
+
+    The clock of a cluster that is opened from the file starts at the saved time.
+    """
     content = bytearray(zstandard.decompress(path.read_bytes().removeprefix(FILE_HEADER)))
     content[9:17] = (int.from_bytes(content[9:17], "big") + seconds * 1000).to_bytes(8, "big")
     path.write_bytes(FILE_HEADER + zstandard.compress(bytes(content)))
@@ -220,7 +226,7 @@ def test_replicas_larger_than_the_compression_window_are_stored_once(tmp_path):
 
 
 def test_a_declared_size_above_the_limit_is_rejected_before_decompression(tmp_path):
-    # Only the header of a Zstandard frame: magic number, flags, window, content size.
+    # The file holds only the header of a Zstandard frame: magic number, flags, window size and content size.
     (tmp_path / "file").write_bytes(FILE_HEADER + b"\x28\xb5\x2f\xfd\xc0\x00" + (5 << 30).to_bytes(8, "little"))
     with pytest.raises(chronik.InvalidValueError, match=r"hold 5368709120 bytes together, but the limit is 4 GiB"):
         chronik.Cluster.open(tmp_path / "file")
@@ -252,7 +258,7 @@ def test_corrupt_content_in_a_valid_frame_does_not_crash_the_reader(saved):
             content[:index],
             *(content[:index] + byte + content[index + 1 :] for byte in (b"\0", b"\x7f", b"\xff")),
         ):
-            # ext4 syncs a file that is written over.
+            # Delete the file first: ext4 flushes a file to disk when it is overwritten, which is slow.
             saved.unlink()
             saved.write_bytes(FILE_HEADER + zstandard.compress(corrupted))
             try:

@@ -1,4 +1,4 @@
-"""The state of a whole cluster, taken and put back."""
+"""`snapshot`, `restore` and `reset`, which capture and replace the state of a whole cluster."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.readers import read_all_values
 
 @pytest.fixture
 def cluster(chronik_cluster_factory: Callable[..., chronik.Cluster]) -> chronik.Cluster:
-    """A cluster whose state a test may exchange."""
+    """A dedicated cluster, because these tests replace its state."""
     return chronik_cluster_factory(3)
 
 
@@ -95,7 +95,7 @@ def test_restore_discards_the_messages_on_delayed_links(cluster: chronik.Cluster
     cluster.delay(leader, follower, 600_000)
     with Connection(leader.bootstrap_servers) as connection:
         assert connection.produce("t", [b"discarded"]).error_code == 0
-    # A link keeps its order, so a delayed message that survived the restore would block it for ten minutes.
+    # A link delivers in order, so a delayed message that survived the restore would block the link for ten minutes.
     cluster.delay(leader, follower, 0)
     cluster.restore(snapshot)
     third.crash()

@@ -1,4 +1,4 @@
-"""`chronik.testcontainers.KafkaContainer`."""
+"""`chronik.testcontainers.KafkaContainer` as a replacement for the Testcontainers class of the same name."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Mistakes in calls are found by type checkers, and at run time get an error with a suggestion."""
+"""Type checkers detect invalid calls, and at run time such calls raise an error with a suggestion."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Administration with the admin clients people use: what they ask for happens, and shows at every node."""
+"""Admin operations through kafka-python and confluent-kafka, and their effects as clients see them."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ TIMEOUT_SECONDS = 60
 
 
 class KafkaPython:
-    """A producer and an optional consumer of the topic "orders". The other clients have the same methods."""
+    """A producer and an optional consumer of the topic "orders". The other client classes have the same methods."""
 
     def __init__(self, cluster, client_id, *, idempotence=False):
         self.options = {"bootstrap_servers": cluster.bootstrap_servers, "client_id": client_id, "retry_backoff_ms": 10}

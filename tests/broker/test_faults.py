@@ -1,4 +1,7 @@
-"""What faults may cost: nothing acknowledged, nothing twice, no disorder (P1, P5, P6), and no lasting outage (P10)."""
+"""Faults never lose, duplicate or reorder acknowledged records, and the cluster recovers from them.
+
+These tests cover the guarantees P1, P5, P6 and P10 in docs/guarantees.md.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ def produce_during_faults(cluster: chronik.Cluster, topic: str, inject_fault: Ca
 
 
 def assert_all_replicas_hold(cluster: chronik.Cluster, topic: str, expected: list[bytes]) -> None:
-    """Every replica holds exactly these values, in this order, at offsets without a gap."""
+    """Asserts that every replica holds exactly the expected values, in order and at consecutive offsets."""
     for node in [cluster.leader(topic), *cluster.followers(topic)]:
         with Connection(node.bootstrap_servers, timeout=20) as connection:
             values: list[bytes | None] = []
@@ -155,14 +158,14 @@ def test_duplicate_batch_is_acknowledged_with_its_original_offset(chronik_cluste
     assert connection.produce(topic, batch=batch(5, b"gap")).error_code == 45
     assert connection.fetch(topic).values == [b"a", b"b"]
 
-    # The new leader knows the producer from its own log.
+    # The new leader rebuilds the producer state from its own log, so it also detects the duplicate.
     chronik_cluster.transfer_leader(topic, 0, replicas.followers[0])
     after = replicas.at(replicas.followers[0]).produce(topic, batch=batch(1, b"b"))
     assert (after.error_code, after.base_offset) == (0, 1)
 
 
 def test_a_new_leader_accepts_writes_after_a_leaders_death(chronik_cluster, topic):
-    """`make bench` measures how long the failover takes."""
+    """This test sets no tight time limit. `make bench` measures how long the failover takes."""
     for _ in range(ROUNDS):
         leader = chronik_cluster.leader(topic)
         leader.kill()
@@ -242,7 +245,7 @@ def test_produce_and_fetch_return_errors_instead_of_hanging_without_a_majority(c
     leader, followers = chronik_cluster.leader(topic), chronik_cluster.followers(topic)
     for follower in followers:
         follower.kill()
-    # The nodes stay down, so a request that waited for a majority would exceed the timeout of the connection.
+    # The followers stay down, so a request that kept waiting for a majority would exceed the connection's timeout.
     with Connection(leader.bootstrap_servers, timeout=20) as connection:
         assert connection.produce(topic, [b"lost"], timeout_ms=500).error_code in {5, 6, 7, 19}
         assert connection.fetch(topic, max_wait_ms=250).error_code in {5, 6, 78}

@@ -1,7 +1,7 @@
-"""The scenario chronik exists for, line by line, with the clients people have.
+"""Follower reads from end to end, with the common Python clients.
 
-Three of three nodes up; the admin client creates a topic; the producer sends; a consumer reads it from a follower, and
-the follower's counters prove it.
+In the main scenario, three nodes run, an admin client creates a topic, a producer writes to it, and a consumer reads
+it from a follower. The nodes' counters show which replica served the fetches.
 """
 
 from __future__ import annotations
@@ -121,7 +121,7 @@ def test_a_raw_fetch_at_each_follower_returns_records_and_watermarks(chronik_clu
 
 
 def test_consumer_that_only_bootstraps_from_a_follower_reads_from_the_leader(chronik_cluster, topic):
-    """The control: without rack and pinned address nothing proves a follower read, and none happens."""
+    """Control test: without a rack or a pinned address, the consumer follows the metadata to the leader."""
     produce(chronik_cluster, topic)
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     deltas = CounterDeltas(chronik_cluster.nodes)

@@ -1,4 +1,4 @@
-"""Groups: members share partitions, and what they commit outlives any one node."""
+"""Consumer groups: members share partitions, and committed offsets survive the loss of any one node."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TIMEOUT_SECONDS = 20.0
 
 @pytest.fixture
 def cluster(chronik_cluster_factory: Callable[..., chronik.Cluster]) -> chronik.Cluster:
-    """A cluster whose nodes a test may kill."""
+    """A dedicated cluster, so that a test may kill its nodes."""
     return chronik_cluster_factory(3)
 
 
@@ -49,18 +49,21 @@ def group_member(cluster: chronik.Cluster, *topics: str, **options: Any) -> Iter
 
 
 def poll_once(consumer: KafkaConsumer) -> list[bytes]:
-    """One poll, long enough to join in: kafka-python 3.0.12 loses a join that ends between two polls."""
+    """Polls once, long enough for a join: kafka-python 3.0.12 loses a join that completes between two polls."""
     return [record.value for records in consumer.poll(timeout_ms=1_000).values() for record in records]
 
 
 def poll_concurrently(consumers: list[KafkaConsumer]) -> list[bytes]:
-    """One poll of each at the same time: polled in turn, each can lose its join while the other polls, for ever."""
+    """Polls all consumers concurrently.
+
+    If they were polled in turn, each could lose its join while another is polled, and the rebalance would never end.
+    """
     with ThreadPoolExecutor(len(consumers)) as threads:
         return [value for values in threads.map(poll_once, consumers) for value in values]
 
 
 def poll_until(consumers: list[KafkaConsumer], count: int) -> list[bytes]:
-    """Polls until ``count`` records came."""
+    """Polls until at least ``count`` records have arrived, and returns their values."""
     values: list[bytes] = []
 
     def has_enough_records() -> bool:
@@ -123,7 +126,7 @@ def test_committed_offsets_are_equal_on_all_nodes_and_survive_coordinator_failur
 
 
 def test_recreated_topic_does_not_inherit_committed_offsets(cluster: chronik.Cluster) -> None:
-    """At once, by name: offsets of deleted topics are cleared away later, and a quick suite falls into that while."""
+    """The offsets of a deleted topic are removed later, so a fast test suite can recreate the topic before that."""
     for incarnation in range(3):
         cluster.create_topic("orders")
         values = [b"%d-%d" % (incarnation, number) for number in range(5 * (incarnation + 1))]
@@ -140,7 +143,8 @@ def test_session_expires_when_the_clock_is_advanced(cluster: chronik.Cluster) ->
     cluster.create_topic("t", partitions=2, replication_factor=3)
     with group_member(cluster, "t", session_timeout_ms=60_000, heartbeat_interval_ms=10_000) as first:
         wait_for(lambda: poll_once(first) == [] and len(first.assignment()) == 2, timeout=TIMEOUT_SECONDS)
-        # It does not poll any more, and its heartbeat is seconds away: only the clock can take its partitions.
+        # The first consumer has stopped polling and its next heartbeat is seconds away, so it loses its partitions only
+        # if advancing the clock expires its session.
         with group_member(cluster, "t", session_timeout_ms=600_000) as second:
             cluster.advance(61)
             wait_for(lambda: poll_once(second) == [] and len(second.assignment()) == 2, timeout=TIMEOUT_SECONDS)

@@ -1,4 +1,7 @@
-"""Kafka Streams with its own group protocol (KIP-1071): processes come, leave and die, and every order counts once."""
+"""Kafka Streams with the streams group protocol (KIP-1071).
+
+Each order is counted exactly once while application instances join, shut down and are killed.
+"""
 
 from __future__ import annotations
 
@@ -17,12 +20,12 @@ from tests.clients.builds import ToolMissingError, streams
 
 CUSTOMERS = 10
 ORDERS = 100
-# Two threads of each process.
+# The number of stream threads in each instance. Each thread is a group member.
 THREADS = 2
 
 pytestmark = [
     pytest.mark.extended(reason="needs a JDK and Maven"),
-    pytest.mark.timeout(900),  # the test may make the program
+    pytest.mark.timeout(900),  # the test may have to build the application
 ]
 
 
@@ -87,7 +90,7 @@ def test_orders_are_counted_exactly_once_while_instances_join_stop_and_crash(chr
             order_and_count(30)
             second.kill()
             second.wait(60)
-    # Longer than its session.
+    # Expire the session of the killed instance.
     chronik_cluster.advance(60)
     with run_shop_instance("third"):
         order_and_count(40)

@@ -1,4 +1,4 @@
-"""`Cluster(kafka_version=...)`: what clients are offered, what they are denied, and that they still work."""
+"""`Cluster(kafka_version=...)`: the API versions that are advertised and rejected, and clients negotiating them."""
 
 from __future__ import annotations
 

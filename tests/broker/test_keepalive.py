@@ -1,4 +1,4 @@
-"""A client or a peer that vanishes without a word leaves no connection behind: the kernel asks for it."""
+"""Client and peer connections use TCP keepalive, so the kernel closes them if the other end disappears."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.skipif(not SOCKETS.exists(), reason="only Linux shows t
 
 
 def has_keepalive_timer(port: int) -> bool:
-    """Whether a connection that was accepted at the port has the timer running."""
+    """Whether an established connection with this local port has its keepalive timer running."""
     sockets = (line.split() for line in SOCKETS.read_text().splitlines()[1:])
     return any(
         local.endswith(f":{port:04X}") and state == ESTABLISHED and timer.startswith(KEEPALIVE_TIMER)

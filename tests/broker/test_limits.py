@@ -1,4 +1,4 @@
-"""What is accepted can be reopened and replicated; docs/limits.md has the limits."""
+"""Any state that the broker accepts can be replicated and reloaded after a restart. docs/limits.md lists the limits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Bytes no client should send: an error or a closed connection, bounded memory, and neighbours unharmed (P11)."""
+"""Malformed requests get an error or a closed connection, use bounded memory and do not affect other clients.
+
+These tests cover the guarantee P11 in docs/guarantees.md.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.replicas import Replicas
 
 IDLE_CONNECTIONS = 2000
-# What hostile input may cost at most; a single trusted length would cost gigabytes.
+# The maximum growth of resident memory. Trusting a single length field in these requests would allocate gigabytes.
 GROWTH_KIB_MAX = 64 * 1024
 
 
@@ -28,7 +31,8 @@ def frame(key: int, version: int, body: bytes, *, client_id: bytes | None = b"x"
     return struct.pack(">i", len(header) + len(body)) + header + body
 
 
-# The seven bytes that abort a decoder which trusts lengths: Metadata v9 with an array of 2^32 - 2 topics.
+# The body of a Metadata v9 request that claims 2^32 - 2 topics. These seven bytes abort a decoder that allocates memory
+# according to an unchecked length.
 METADATA_BOMB = b"\xff\xff\xff\xff\x0f\x00\x00"
 
 MALFORMED_REQUESTS = {
@@ -66,7 +70,7 @@ MALFORMED_REQUESTS = {
 
 @pytest.fixture
 def other_clients(replicas: Replicas) -> Generator[Replicas]:
-    """Clients that were there before, whose work must go on."""
+    """Connections that are opened before the test and must still be able to produce and fetch after it."""
     assert replicas.at(replicas.leader).produce(replicas.topic, [b"before"]).error_code == 0
     yield replicas
     written = replicas.at(replicas.leader).produce(replicas.topic, [b"after"])
@@ -85,7 +89,10 @@ def resident_kib() -> int:
 
 
 def send_and_await_response_or_close(data: bytes, address: str) -> bytes:
-    """Sends and waits for an answer or the end; the socket's timeout would mean neither came."""
+    """Sends the data and returns the start of the response, or no bytes if the broker closes the connection.
+
+    If the broker does neither, the socket's timeout fails the test.
+    """
     with socket.create_connection(parse_address(address), timeout=15) as client:
         client.sendall(data)
         try:
@@ -130,7 +137,7 @@ def test_random_bodies_for_every_api_get_a_response_or_a_closed_connection(chron
                 body = random_bytes.randbytes(random_bytes.randrange(40))
                 with socket.create_connection(parse_address(address), timeout=10) as client:
                     client.sendall(frame(key, version, body))
-                    # Half-closed: whatever the node still waits for will not come.
+                    # Half-close the socket, so that the broker does not wait for more bytes.
                     client.shutdown(socket.SHUT_WR)
                     try:
                         while client.recv(65536):
@@ -165,7 +172,7 @@ def test_batch_above_the_size_limit_is_rejected(chronik_cluster, topic, replicas
 
 def test_two_thousand_idle_connections_do_not_affect_other_clients(chronik_cluster: chronik.Cluster, other_clients):
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    # Both ends are in this process.
+    # Both ends of each connection are in this process, so each needs two file descriptors.
     needed = 2 * IDLE_CONNECTIONS + 500
     if hard != resource.RLIM_INFINITY and hard < needed:
         pytest.skip(f"needs {needed} descriptors, the hard limit is {hard}")
@@ -176,7 +183,7 @@ def test_two_thousand_idle_connections_do_not_affect_other_clients(chronik_clust
     open_before = chronik_cluster.nodes[0].stats()["connections_open"]
     try:
         for number in range(IDLE_CONNECTIONS):
-            # Loopback addresses of their own: one client may not take all connections.
+            # Use several loopback source addresses, because one address may not take all of the broker's connections.
             clients.append(socket.create_connection(address, source_address=(f"127.0.1.{1 + number % 4}", 0)))
         wait_for(lambda: chronik_cluster.nodes[0].stats()["connections_open"] >= open_before + IDLE_CONNECTIONS, 20)
         with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:

@@ -1,4 +1,4 @@
-"""Nodes that come and go while clients work, and a lost disk that gets its vote back."""
+"""Adding and removing nodes while clients run, and readmitting a node that lost its disk."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ TOPIC = "t"
 def test_adding_and_removing_nodes_causes_no_producer_errors():
     with chronik.Cluster(3) as cluster:
         cluster.create_topic(TOPIC, partitions=1, replication_factor=3)
-        # The first node stays, so that the producer can find the others by it.
+        # The first node is never removed, so the producer can always bootstrap from it.
         first = cluster.nodes[0]
         with BackgroundProducer(first.bootstrap_servers, TOPIC) as sends:
             cluster.wait_for(lambda: len(sends.acknowledged()) >= 50, 30)

@@ -1,4 +1,7 @@
-"""chronik answers as Apache Kafka does, but for the differences that are listed; `make parity` asks Kafka itself."""
+"""chronik's responses match those recorded from Apache Kafka, except for the listed differences.
+
+`make parity` runs the comparison against a live Kafka broker.
+"""
 
 from __future__ import annotations
 

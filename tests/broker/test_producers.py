@@ -1,4 +1,4 @@
-"""Idempotent producers that outlive what they wrote to, as one producer for a whole test session does."""
+"""Idempotent and transactional producers that outlive their topic, as a session-scoped test fixture does."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def test_transactional_producer_keeps_working_after_its_topic_is_recreated(clust
 
 @pytest.mark.parametrize("rollback", ["reset", "restore"])
 def test_producer_ids_are_not_reused_after_reset_or_restore(cluster: chronik.Cluster, rollback: str) -> None:
-    """With one id for both, the second value of one would be taken for a repetition of the other's."""
+    """If both producers had the same id, the broker would drop a batch of one as a duplicate of the other's."""
     empty_snapshot = cluster.snapshot()
     cluster.create_topic("t")
     old = create_producer(cluster, **{"enable.idempotence": "true"})

@@ -1,7 +1,8 @@
 """Consumers that read from the follower in their rack (KIP-392), with each client's defaults, while nodes fail.
 
-There is no gap and no duplicate, and the consumer continues before its own timeouts expire: a dead or isolated follower
-leaves Metadata and is no longer the preferred read replica, which is what the least forgiving clients need.
+The consumer sees no gaps or duplicates, and it continues before its own timeouts expire. For that, the broker removes
+a dead or isolated follower from Metadata responses and stops naming it as the preferred read replica, because some
+clients do not otherwise leave it.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ import chronik
 from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.replicas import RETRIABLE, CounterDeltas
 
-# Shorter than the timers by which the clients would recover on their own; the first is a request timeout of 30 s.
+# Shorter than the timeouts after which the clients recover on their own. The shortest is the 30 s request timeout.
 PROGRESS_SECONDS = 25.0
 Poll = Callable[[], list[bytes]]
 
@@ -136,7 +137,7 @@ def test_a_consumer_with_a_rack_continues_after_a_fault(chronik_cluster, topic, 
 
 
 def test_consumer_leaves_a_frozen_follower_after_its_request_timeout(chronik_cluster, topic):
-    """Its sockets stay open, so only the client's own timeout tells it; ours is made short here."""
+    """A frozen node keeps its sockets open, so the client can only time out. The test shortens that timeout."""
     follower = chronik_cluster.followers(topic)[0]
     with kafka_python(chronik_cluster, follower.rack, topic, request_timeout_ms=1500, fetch_max_wait_ms=200) as poll:
         assert_consumer_continues(chronik_cluster, topic, poll, follower.freeze)
@@ -152,13 +153,16 @@ def test_restarted_follower_serves_rack_consumers_again(chronik_cluster, topic, 
         write(chronik_cluster, topic, [b"again"])
         values: list[bytes] = []
         wait_for(lambda: values.extend(poll()) or values == [b"again"], 10)
-        # The leader may have answered that one, before it heard from the follower again.
+        # The leader may have served that record itself, if it had not yet received a message from the follower.
         wait_for(lambda: values.extend(poll()) or deltas.of(follower, "fetches_served_as_follower") > 0, 10)
     assert values == [b"again"]
 
 
 def test_follower_redirects_rack_aware_client_to_leader_when_read_gate_fails(chronik_cluster, topic):
-    """Instead of an error, which would keep kafka-python there; the answer claims nothing about the end."""
+    """The follower redirects because kafka-python would keep retrying there after an error.
+
+    The response carries no watermarks, so it makes no claim about the end of the log.
+    """
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     write(chronik_cluster, topic, [b"a"])
     assert fetch_at(follower, topic, rack=follower.rack).values == [b"a"]

@@ -1,6 +1,7 @@
-"""P2, P3, P4: an acknowledged write is seen at once at every replica, or the replica says "not now".
+"""Every replica either returns an acknowledged write immediately or fails the read with a retriable error.
 
-Every test states what it counts, and the last part shows that the same checks fail with the read gate switched off.
+These tests cover the guarantees P2, P3 and P4 in docs/guarantees.md. The control tests near the end show that the same
+checks fail when the read gate is disabled.
 """
 
 from __future__ import annotations
@@ -18,7 +19,10 @@ FAULT_ROUNDS = 6
 
 
 def produce_and_read_at_every_replica(replicas: Replicas, history: History, loops: int) -> None:
-    """Produce, then at once Fetch and ListOffsets at each replica, one after the other; all of it recorded."""
+    """Produces a record, then sends Fetch and ListOffsets to each replica in turn; repeats this `loops` times.
+
+    All calls are recorded in `history`.
+    """
     writer = replicas.recorded_connection(replicas.leader, history)
     readers = [replicas.recorded_connection(node, history) for node in replicas.nodes]
     for number in range(loops):
@@ -111,7 +115,7 @@ def test_reads_are_linearizable_while_the_leader_is_isolated(chronik_cluster, to
 
 
 def test_reads_are_linearizable_while_the_leader_is_frozen(chronik_cluster, topic):
-    """The frozen leader wakes up with old reads in its queue and must not answer them from the past."""
+    """The leader thaws with old reads in its queue and must not serve them from its stale state."""
     with checked_history(chronik_cluster, topic) as history:
         for _ in range(FAULT_ROUNDS // 2):
             leader = chronik_cluster.leader(topic)
@@ -124,7 +128,7 @@ def test_reads_are_linearizable_while_the_leader_is_frozen(chronik_cluster, topi
 
 
 def test_thawed_leader_returns_no_stale_data_for_queued_fetches(chronik_cluster, topic):
-    """Reads sent while it sleeps, after others have acknowledged more: answered when it wakes, not from its past."""
+    """The fetches are sent while the old leader is frozen, after a new leader has acknowledged another record."""
     for _ in range(FAULT_ROUNDS):
         old = chronik_cluster.leader(topic)
         assert stale_responses_after_freeze(chronik_cluster, topic, old) == []
@@ -176,7 +180,7 @@ def test_isolated_deposed_leader_returns_a_retriable_error(chronik_cluster, topi
 
 
 def test_isolated_follower_returns_an_error_instead_of_an_empty_response(chronik_cluster, topic, replicas: Replicas):
-    """Cut from the leader only: it cannot pass the gate, so it must refuse."""
+    """The isolated follower cannot pass the read gate, so it must return a retriable error."""
     leader, follower = replicas.leader, replicas.followers[0]
     assert replicas.at(leader).produce(topic, [b"one"]).error_code == 0
     assert replicas.at(follower).fetch(topic).values == [b"one"]
@@ -209,9 +213,10 @@ def test_empty_fetch_at_the_log_end_returns_the_current_high_watermark(chronik_c
 
 
 def test_a_thousand_fetches_at_the_log_end_share_two_read_index_rounds(chronik_cluster, topic, replicas: Replicas):
-    """1,000 fetches at once cost two rounds beyond those in flight: the first starts one, all others share the next.
+    """1,000 concurrent fetches need two ReadIndex rounds, in addition to any round that is already in flight.
 
-    They really arrive at once, however slow this process is: a frozen node reads none of them until it thaws.
+    The first fetch starts a round, and all others share the next one. The fetches arrive together however slow this
+    process is, because the frozen node reads none of them until it thaws.
     """
     follower = replicas.followers[0]
     assert replicas.at(replicas.leader).produce(topic, [b"first"]).error_code == 0
@@ -250,7 +255,7 @@ def receive_fetch(connection: Connection, correlation: int) -> FetchResult:
     return fetch_results(connection.finish("Fetch", 11, correlation))[0]
 
 
-# The controls: each check above must fail where the feature is off.
+# Control tests: the checks above must fail when the feature is disabled.
 
 
 @pytest.mark.filterwarnings("ignore::chronik.ChronikWarning")

@@ -1,4 +1,4 @@
-"""Clients that log in, are who they say, and may do what they have the right to; each as its users would write it."""
+"""SASL authentication, TLS and ACLs of a test cluster, with clients configured as an application would."""
 
 import asyncio
 import contextlib
@@ -67,7 +67,7 @@ def test_every_client_authenticates_with_every_mechanism(cluster, client, mechan
 
 
 def connection_error(settings):
-    """What librdkafka says to a client that is not let in."""
+    """Returns the first error that librdkafka reports for a client whose TLS handshake or authentication fails."""
     errors = []
     producer = confluent_kafka.Producer(settings | {"error_cb": errors.append, "log_level": 0})
     deadline = time.monotonic() + TIMEOUT
@@ -163,7 +163,7 @@ def test_acls_are_enforced_and_their_removal_affects_running_clients():
     with chronik.Cluster(3, security="SASL_PLAINTEXT", users=USERS, acls=acls) as cluster:
         cluster.create_topic("orders")
         produce_with_confluent(cluster.client_config("alice"))
-        # Without the right to write anywhere it gets no producer id.
+        # Without the Write permission on any topic, the producer cannot get a producer id.
         with pytest.raises(kafka.errors.KafkaError, match="ClusterAuthorizationFailed"):
             produce_with_kafka_python(cluster.client_config("bob", "kafka-python"))
         consumer = confluent_kafka.Consumer(

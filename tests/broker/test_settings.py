@@ -1,4 +1,4 @@
-"""Broker settings that clients feel: who may connect, for how long, with what, and which addresses they are told."""
+"""Broker settings that affect clients: listeners, connection limits, size limits and the log cleaner's interval."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from chronik.errors import ChronikError
 from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.ports import free_ports
 
-# A request for ApiVersions, version 0.
+# An ApiVersions v0 request, including its length prefix.
 API_VERSIONS_REQUEST = b"\0\0\0\x0a" + b"\0\x12" + b"\0\0" + b"\0\0\0\x07" + b"\xff\xff"
 
 
@@ -27,7 +27,7 @@ def connect(cluster: chronik.Cluster) -> socket.socket:
 
 
 def is_served(client: socket.socket) -> bool:
-    """Whether a client is answered, and not sent away."""
+    """Whether the broker responds to a request instead of closing the connection."""
     try:
         client.sendall(API_VERSIONS_REQUEST)
         return client.recv(8) != b""
@@ -36,7 +36,7 @@ def is_served(client: socket.socket) -> bool:
 
 
 def find_consecutive_ports() -> int:
-    """The first of two free ports that follow each other."""
+    """Returns the first of two consecutive free ports."""
     first, second = free_ports(2)
     while second != first + 1:
         first, second = second, free_ports(1)[0]

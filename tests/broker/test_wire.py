@@ -1,4 +1,4 @@
-"""Mistakes on the wire that broke clients elsewhere: one test each."""
+"""Details of the Kafka wire protocol that break clients when a broker gets them wrong, with one test for each."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_pipelined_produces_keep_their_order(chronik_cluster, topic, replicas: R
 def test_produce_with_acks_0_gets_no_response(chronik_cluster, topic, replicas: Replicas):
     connection = replicas.at(replicas.leader)
     connection.produce(topic, [b"silent"], acks=0)
-    # The next answer on the connection is that of the next request: `receive` checks the correlation id.
+    # The next response must belong to the next request, which the client verifies by its correlation id.
     assert connection.metadata([topic]).topics[0].name == topic
     chronik_cluster.wait_for(lambda: connection.fetch(topic).values == [b"silent"])
 
@@ -52,7 +52,7 @@ def test_api_versions_request_with_unknown_version_gets_a_version_0_response(chr
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
         response = connection.finish("ApiVersions", 0, connection.send(API_VERSIONS, 99, b"anything"))
         assert response["error_code"] == 35
-        # The connection is still good.
+        # The connection remains usable after the error.
         (advertised,) = response["api_keys"]
         assert advertised in connection.ask("ApiVersions", 0)["api_keys"]
 
@@ -182,7 +182,6 @@ def test_every_node_knows_a_new_topic_and_its_leaders_when_creation_returns(chro
 
 
 def test_every_node_returns_the_same_coordinator_with_its_correct_address(chronik_cluster: chronik.Cluster):
-    """Every node names the same coordinator, with the address it has."""
     found = set()
     for node in chronik_cluster.nodes:
         with Connection(node.bootstrap_servers) as connection:
@@ -194,7 +193,7 @@ def test_every_node_returns_the_same_coordinator_with_its_correct_address(chroni
 
 
 def test_every_advertised_metadata_version_is_served(chronik_cluster: chronik.Cluster, topic: str):
-    """Version tables, headers and layouts agree, from the oldest form to the newest."""
+    """The advertised versions, the headers and the message layouts must agree from the oldest version to the newest."""
     with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:
         low, high = connection.api_versions()[3]
         for version in range(low, high + 1):
@@ -233,5 +232,5 @@ def test_connection_rejects_an_invalid_request_before_sending_it(
         with pytest.raises(error, match=re.escape(text)) as raised:
             connection.ask(api, version, **fields)
         assert isinstance(raised.value, chronik.ChronikError)
-        # Nothing was sent.
+        # The invalid request was not sent, so the connection is still usable.
         assert connection.ask("ApiVersions", 0)["error_code"] == 0

@@ -1,4 +1,4 @@
-"""``chronik cluster``: running one, and describing one with its troubles and its long work."""
+"""``chronik cluster`` runs a cluster, or describes its nodes, unhealthy partitions and background tasks."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_describe_shows_the_progress_of_a_reassignment(chronik_cluster, monkeypa
     move_to(target)
     wait_for(lambda: background_tasks() == [(target.id, "moving", "orders", "entries")], 30)
     assert any(line.startswith(f"{target.id} moving orders/0 [") for line in run(controller, "cluster").lines)
-    # As at a broker that knows only Kafka's fields.
+    # Simulate a broker without chronik's progress field. The command then estimates progress from replica sizes.
     monkeypatch.setattr(command, "read_storage", lambda *arguments: read_storage(*arguments)._replace(tasks=[]))
     wait_for(lambda: background_tasks() == [(target.id, "moving", "orders", "bytes")], 30)
 

@@ -1,4 +1,7 @@
-"""Files as people save them load right, or are refused with the line and the cause before anything is written."""
+"""``chronik produce`` loads files in common encodings and dialects.
+
+A malformed file is rejected with the line number and the cause before any record is written.
+"""
 
 from __future__ import annotations
 

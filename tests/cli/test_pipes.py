@@ -1,4 +1,4 @@
-"""Output that nobody reads any more, as in ``chronik demo | head -1``: the programs end, and quietly."""
+"""The commands exit without a traceback when their output pipe is closed, as in ``chronik demo | head -1``."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 SCRIPTS = Path(sys.executable).parent
-# What shells show for a program that could not go on for want of a reader.
+# 128 + SIGPIPE, the status that shells report for a process that was killed by a broken pipe.
 EXIT_BROKEN_PIPE = 141
 
-# With their exit codes, whichever of the outputs is closed.
+# Each command with its exit code, which must be the same whether stdout or stderr is closed.
 COMMANDS = {
     "chronik --help": 0,
     "chronik --no-such-option": 2,
@@ -26,7 +26,7 @@ COMMANDS = {
 
 @pytest.fixture
 def closed_pipe() -> Iterator[int]:
-    """A pipe that nobody reads."""
+    """The write end of a pipe whose read end is closed."""
     reader, writer = os.pipe()
     os.close(reader)
     yield writer
@@ -34,10 +34,10 @@ def closed_pipe() -> Iterator[int]:
 
 
 def run(line: str, *, stdout: int = subprocess.PIPE, stderr: int = subprocess.PIPE) -> tuple[int, str, str]:
-    """Exit code, output and errors of a command."""
+    """Runs a command and returns its exit code, stdout and stderr."""
     program, *arguments = line.split()
     command = [SCRIPTS / program, *arguments]
-    # Else Python notices with the first line that nobody reads, and not at its exit.
+    # Keep output buffered, so that Python encounters the broken pipe in its final flush instead of at the first line.
     environment = {**os.environ, "PYTHONUNBUFFERED": ""}
     done = subprocess.run(command, stdout=stdout, stderr=stderr, text=True, timeout=60, check=False, env=environment)
     return done.returncode, done.stdout or "", done.stderr or ""

@@ -1,4 +1,4 @@
-"""``chronik produce`` and ``chronik consume`` beside other clients, and while the cluster fails."""
+"""``chronik produce`` and ``chronik consume``: compatibility with other clients, and behaviour under faults."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_json_output_copies_records_to_another_topic_byte_for_byte(chronik_clust
         copies.append([(record.key, record.value, record.headers, record.timestamp_ms) for record in fetched.records])
     assert copies[0] == copies[1]
     assert ["none", "gzip", "snappy", "lz4", "zstd"][fetched.data[22] & 7] == compression
-    # Known by its first line, without an option.
+    # Without any option, `produce` recognizes the output of `consume --json` by its first line.
     run(cluster, "produce third", input=run(cluster, "consume new --json").output)
     assert run(cluster, "consume third").output == run(cluster, "consume old").output != b""
 

@@ -1,4 +1,4 @@
-"""`chronik run`."""
+"""`chronik run` starts a cluster, runs a command against it, and exits with the command's status."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Orders(unittest.TestCase):
         topics = producer.list_topics(timeout=60).topics
         self.assertEqual({{name: len(topics[name].partitions) for name in topics}}, {{"orders": 3, "bills": 2}})
 """
-# Reports the signals that it receives, until SIGTERM.
+# A script that prints the signals that it receives, and exits with status 7 on SIGTERM.
 SIGNAL_REPORTER = """
 import signal, sys
 numbers = {signal.SIGINT, signal.SIGHUP, signal.SIGTERM}

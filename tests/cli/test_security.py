@@ -1,4 +1,8 @@
-"""The commands at secured clusters. Each is a process: this one is logged in at its own clusters already."""
+"""The commands against clusters with SASL, TLS and ACLs.
+
+Commands that must authenticate run in a subprocess, because the test process already holds credentials for the
+clusters that it started.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +18,7 @@ WITH_SASL = pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": SE
 
 
 def run_with_properties(folder: Path, properties: dict[str, str], line: str = "topics create orders") -> str:
-    """All that a command prints, with these properties in a file as Windows saves it."""
+    """Runs a command and returns its stdout and stderr. The properties file has a BOM and CRLF, as on Windows."""
     lines = ["# of an application", "linger.ms : 5"]
     for name, value in properties.items():
         escaped = value if name == "sasl.password" else value.strip().replace("\\", "\\\\").replace("\n", " \\\n  ")

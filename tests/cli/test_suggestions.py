@@ -1,4 +1,4 @@
-"""Help for users who know Kafka's scripts or who mistype a name."""
+"""Suggestions for users who pass the options of Kafka's scripts or who mistype a name."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The commands in a terminal: widths, control characters, questions, progress, and the Tab key of three shells."""
+"""The commands in a terminal: width, control characters, confirmation prompts, progress bars and tab completion."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.support.cli import CHRONIK, ENVIRONMENT, command_arguments, run, run_
 
 pytestmark = pytest.mark.chronik(nodes=1)
 
-# Shells edit lines only in their controlling terminal.
+# Makes stdin the controlling terminal and then executes the command. Shells enable line editing only there.
 EXEC_WITH_CONTROLLING_TERMINAL = (
     "import fcntl, os, sys, termios; fcntl.ioctl(0, termios.TIOCSCTTY, 0); os.execvp(sys.argv[1], sys.argv[1:])"
 )
@@ -36,7 +36,7 @@ class Terminal:
         os.write(self._descriptor, text.encode())
 
     def read_until(self, text: str) -> str:
-        """What is shown from the last call up to this text."""
+        """Waits for `text` and returns the output since the previous call, up to and including `text`."""
 
         def is_shown() -> bool:
             with contextlib.suppress(OSError):

@@ -1,6 +1,6 @@
-"""Every client a chronik user may have, each through the same scenarios against three nodes.
+"""Runs the same scenarios with every supported Kafka client against a three-node cluster.
 
-A client is a small program in its own language (folders beside this file) that does one job and says what happened in
-lines of JSON. `program` holds what the jobs are, `scenarios` what must have happened, `builds` how a program is made;
-the test files say which scenarios a client can play.
+Each client is driven by a small program in its own language, in the subdirectories of this package. A program
+runs one job and reports events as JSON lines. `program` defines the jobs, `scenarios` checks the events, and
+`builds` builds the programs. Each test file selects the scenarios that its client supports.
 """

@@ -1,7 +1,8 @@
-"""How each client's program is made and called. `python -m tests.clients.builds` makes them all.
+"""The build steps and command line of each client program. `python -m tests.clients.builds` builds them.
 
-Programs in other languages are made under `target/clients`, once for each state of their sources, from versions that
-the files beside the sources pin. Where a language is not installed its client is skipped, and says what is missing.
+Programs in languages other than Python are built under `target/clients`, and rebuilt only when their sources or
+build steps change. Manifests next to the sources pin the dependency versions. If a toolchain is not installed,
+its clients are skipped with a message that names the missing tool.
 """
 
 from __future__ import annotations
@@ -23,12 +24,12 @@ BUILD_DIR = ROOT / "target" / "clients"
 
 
 class ToolMissingError(Exception):
-    """A language is not installed."""
+    """A tool that is needed to build or run a client program is not installed."""
 
 
 @dataclass(frozen=True)
 class Recipe:
-    """How one program is made and called."""
+    """How to build and run one client program. `language` is the name of its source directory."""
 
     command: tuple[str, ...]
     language: str = ""
@@ -37,7 +38,7 @@ class Recipe:
     environment: dict[str, str] = field(default_factory=dict)
 
     def build(self) -> list[str]:
-        """Makes the program unless it is there; how to call it."""
+        """Builds the program unless it is up to date, and returns the command that runs it."""
         for tool in self.tools:
             if shutil.which(tool) is None:
                 raise ToolMissingError(f"{tool} is not installed")
@@ -75,19 +76,19 @@ class Recipe:
 
 
 def python(script: str, **environment: str) -> Recipe:
-    """A program in Python."""
+    """Returns the recipe for a script in `python/`, which needs no build."""
     settings = [f"{name}={value}" for name, value in environment.items()]
     return Recipe(("env", *settings, sys.executable, str(HERE / "python" / script)))
 
 
 def old_kafka_python(version: str) -> Recipe:
-    """The program of kafka-python with the version that `make venv` puts into a folder of its own."""
+    """Returns the recipe for an older kafka-python, which `make venv` installs in a separate directory."""
     folder = ROOT / ".venv" / "clients" / f"kafka-python-{version}"
     return python("with_kafka_python.py", KAFKA_PYTHON=str(folder))
 
 
 def java(group_protocol: str = "classic") -> Recipe:
-    """The program of the Java client, tuned to start soon."""
+    """Returns the recipe for the Java client, with JVM options for a fast start."""
     folder = BUILD_DIR / "java"
     return Recipe(
         command=(
@@ -106,7 +107,7 @@ def java(group_protocol: str = "classic") -> Recipe:
 
 
 def streams(application: str = "Billing") -> Recipe:
-    """An application of Kafka Streams, in a jar beside those it needs."""
+    """Returns the recipe for a Kafka Streams application, built as a jar with its dependencies in `lib/`."""
     return Recipe(
         command=(
             *("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),
@@ -123,7 +124,7 @@ def streams(application: str = "Billing") -> Recipe:
 
 
 def go(name: str) -> Recipe:
-    """A program in Go."""
+    """Returns the recipe for one of the Go programs."""
     return Recipe(
         command=(str(BUILD_DIR / "go" / "bin" / name),),
         language="go",
@@ -133,7 +134,6 @@ def go(name: str) -> Recipe:
 
 
 def kafkajs() -> Recipe:
-    """The program of kafkajs."""
     return Recipe(
         command=("node", str(BUILD_DIR / "kafkajs" / "client.js")),
         language="kafkajs",
@@ -143,12 +143,12 @@ def kafkajs() -> Recipe:
 
 
 def has_openssl() -> bool:
-    """Whether programs can be compiled against OpenSSL, without which librdkafka has neither TLS nor SCRAM."""
+    """Whether OpenSSL's development files are installed. Without them, librdkafka has neither TLS nor SCRAM."""
     return shutil.which("pkg-config") is not None and subprocess.call(["pkg-config", "--exists", "openssl"]) == 0
 
 
 def rust(name: str) -> Recipe:
-    """A program in Rust."""
+    """Returns the recipe for one of the Rust programs."""
     folder = BUILD_DIR / "rust"
     features = ("--features", "openssl") if has_openssl() else ()
     return Recipe(
@@ -156,7 +156,7 @@ def rust(name: str) -> Recipe:
         language="rust",
         tools=("cargo", "make"),
         steps=(("cargo", "build", "--quiet", "--locked", *features),),
-        # librdkafka would take most of the time to be optimised.
+        # Optimising librdkafka would take most of the build time.
         environment={"CARGO_TARGET_DIR": str(folder / "target"), "CFLAGS": "-O0"},
     )
 
@@ -165,7 +165,7 @@ NON_PYTHON_RECIPES = (go("franz"), kafkajs(), java(), rust("with_rdkafka"))
 
 
 def main() -> None:
-    """Makes all programs at the same time; says which are skipped and why."""
+    """Builds the programs concurrently, and prints which are skipped and why."""
     with ThreadPoolExecutor() as pool:
         for recipe, skip_reason in zip(NON_PYTHON_RECIPES, pool.map(_try_build, NON_PYTHON_RECIPES), strict=True):
             if skip_reason:
@@ -173,6 +173,7 @@ def main() -> None:
 
 
 def _try_build(recipe: Recipe) -> str:
+    """Builds a program. Returns the reason if it is skipped, or an empty string."""
     try:
         recipe.build()
     except ToolMissingError as missing:

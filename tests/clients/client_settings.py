@@ -1,4 +1,4 @@
-"""The files from which a program takes the settings of a user, made of what `Cluster.client_config` gives."""
+"""Writes the files from which a client program reads a user's settings, based on `Cluster.client_config`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,10 @@ MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", TOKEN_MECHANISM)
 
 
 def write_json(file: Path, cluster: chronik.Cluster, user: str, **options: str) -> None:
-    """The settings of librdkafka, which other programs translate; `token` stands for the function that gives one."""
+    """Writes librdkafka settings as JSON, which each program translates for its own client.
+
+    The `oauth_cb` callback cannot be serialized, so the token that it returns is stored under `token`.
+    """
     settings = cluster.client_config(user, **options)
     if "oauth_cb" in settings:
         settings["token"], _ = settings.pop("oauth_cb")("")
@@ -20,14 +23,17 @@ def write_json(file: Path, cluster: chronik.Cluster, user: str, **options: str) 
 
 
 def write_properties(file: Path, cluster: chronik.Cluster, user: str, **options: str) -> None:
-    """The settings of the Java client as they are."""
+    """Writes the Java client's settings as a properties file."""
     settings = cluster.client_config(user, "java", **options)
-    # Properties are escaped as the strings of JSON are.
+    # A properties file uses the same escape sequences as a JSON string.
     file.write_text("".join(f"{name}={json.dumps(value)[1:-1]}\n" for name, value in settings.items()))
 
 
 def token_with_wrong_signature(cluster: chronik.Cluster, user: str) -> str:
-    """A token with the signature of another. Unlike one that has expired, only the cluster can tell."""
+    """Returns a token for the user that carries the signature of another token.
+
+    A client can detect an expired token itself, but only the cluster can detect a wrong signature.
+    """
     claims, _ = cluster.token(user).rsplit(".", 1)
     _, signature = cluster.token(f"not-{user}").rsplit(".", 1)
     return f"{claims}.{signature}"

@@ -1,30 +1,35 @@
-"""Runs a client's program and reads what it says.
+"""Runs a client program and collects the events that it reports.
 
-A program is called `PROGRAM JOB name=value ...` and writes one JSON object per line to its standard output. Every
-object has the field "event". A program ends with status 0 when its job is done; what it writes to the standard error
-appears when it fails. No program decides whether what it saw is right. The jobs, beside `bootstrap`:
+A program is called as `PROGRAM JOB name=value ...` and writes one JSON object per line to its standard output.
+Every object has the field "event". The program exits with status 0 when its job is done; if it fails, the test
+shows its standard error. Programs only report what they observe, and the scenarios check it.
+
+These are the jobs and their arguments. Every job also takes `bootstrap`.
 
 produce topic partitions values
-    Value i goes to partition i modulo partitions. Says `produced` (partition, offset) for each, in order.
+    Writes value i to partition i modulo `partitions`. Reports `produced` (partition, offset) for each, in order.
 read topic count [rack] [isolation]
-    Reads partition 0 from its start without a group. Says `record` (partition, offset, value).
+    Reads partition 0 from the beginning, without a group. Reports `record` (partition, offset, value).
 member topic group
-    Says `assigned` (partitions) whenever that changed, `record`, and `committed` once what was polled is committed.
-    Ends when its standard input does.
+    Consumes in a consumer group until standard input is closed. Reports `assigned` (partitions) whenever the
+    assignment changes, `record` for each record, and `committed` once the polled records are committed.
 share topic group [release]
-    A member of a share group. Says `record` (partition, offset, value, deliveries, accepted), and `committed` once what
-    was said of the polled records counts. Accepts all but the values that end as told, which it gives back the first
-    time. Says nothing of records whose partition went to another while it had them. Ends when its standard input does.
+    Consumes in a share group until standard input is closed. Reports `record` (partition, offset, value,
+    deliveries, accepted), and `committed` once the acknowledgements of the polled records are committed. Releases
+    a record on its first delivery if its value ends with `release`, and accepts it otherwise. Does not report
+    records whose partition moved to another leader before they were acknowledged.
 transact topic id
-    Three transactions of two records each: kept, dropped (aborted), last. Says `ended` (how) after each.
+    Runs three transactions of two records each: "kept", "dropped" (aborted) and "last". Reports `ended` (how)
+    after each.
 copy topic target group id count end
-    Transactions that hold records of the topic, written to the target, and the group's offsets; they all end in a
-    commit or all in an abort. Says `copied` (count) after each.
+    Copies `count` records from `topic` to `target` in transactions that also contain the group's offsets. `end`
+    is "commit" or "abort" and applies to every transaction. Reports `copied` (count) after each.
 admin topic
-    Says what was done to the topic, see `scenarios.Administers`.
+    Creates, alters and deletes the topic, and reports each step; see `scenarios.TopicAdmin`.
 login folder topics
-    For each topic in turn, with the settings in the folder's file of that name (see `logins`): writes the topic's name
-    to it and reads that, saying `produced` and `record`, or says `refused` (error) with the client's own words.
+    For each topic in turn, connects with the settings in the file of that name in `folder` (see
+    `client_settings`), writes the topic's name to the topic and reads it back. Reports `produced` and `record`,
+    or `refused` (error) with the client's error message.
 """
 
 from __future__ import annotations
@@ -45,7 +50,7 @@ JOB_SECONDS = 60.0
 
 
 class Program:
-    """One running program; stopped at the end of the block."""
+    """A running client program. It is killed when the `with` block ends."""
 
     def __init__(self, command: list[str], job: str, **arguments: object) -> None:
         self._name = f"{command[-1]} {job}"
@@ -78,7 +83,7 @@ class Program:
                 stream.close()
 
     def wait_for(self, condition: Callable[[], bool], seconds: float, description: str, *others: Program) -> None:
-        """Listens to this program and others until something holds of what they said."""
+        """Collects events from this program and from `others` until the condition is true."""
         deadline = time.monotonic() + seconds
         programs = [self, *others]
         while True:
@@ -92,7 +97,7 @@ class Program:
             time.sleep(0.005)
 
     def finish(self, seconds: float = JOB_SECONDS) -> list[Event]:
-        """Ends the program's input and waits until its job is done; what it said."""
+        """Closes the program's standard input, waits for it to exit successfully, and returns all its events."""
         if self._process.stdin is not None and not self._process.stdin.closed:
             self._process.stdin.close()
         try:
@@ -106,12 +111,12 @@ class Program:
         return self.events
 
     def events_named(self, event: str) -> list[Event]:
-        """The events of one name, of those taken so far."""
+        """Returns the events with this name among those collected so far."""
         return [reported for reported in self.events if reported["event"] == event]
 
     @property
     def partitions(self) -> list[int]:
-        """What is assigned to this member now."""
+        """The partitions that are currently assigned to this group member."""
         assigned = self.events_named("assigned")
         return sorted(assigned[-1]["partitions"]) if assigned else []
 
@@ -142,6 +147,6 @@ class Program:
 
 
 def run(command: list[str], job: str, **arguments: object) -> list[Event]:
-    """Runs a job to its end; what the program said."""
+    """Runs a job to completion and returns the program's events."""
     with Program(command, job, **arguments) as program:
         return program.finish()

@@ -1,7 +1,7 @@
-"""What a client does against three nodes, and what must be seen of it.
+"""The scenarios that each client runs against a three-node cluster, and their assertions.
 
-Each class is one ability; a client's test file puts those together that the client has, and says how its program is
-made.
+Each class covers one client feature. A client's test class inherits from the classes for the features that the
+client supports, and sets `recipe` to define how its program is built.
 """
 
 from __future__ import annotations
@@ -21,32 +21,33 @@ from .client_settings import MECHANISMS, TOKEN_MECHANISM, token_with_wrong_signa
 from .program import Event, Program, run
 
 JOIN_SECONDS = 30.0
-# As short as Kafka lets it be, and shorter than what is waited for records: a client may lose some with a partition
-# that is taken from it, and then nobody has them until their time is over.
+# The shortest record lock that Kafka allows by default. It must be shorter than JOIN_SECONDS: a client may drop
+# acquired records when it loses a partition, and they are redelivered only after their lock expires.
 RECORD_LOCK_MS = 15_000
 PARTITIONS = 4
-# In groups of KIP-848 the broker says how often members report, by default every five seconds.
+# With KIP-848 the broker sets the heartbeat interval, which is five seconds by default.
 FAST_HEARTBEATS = pytest.mark.chronik(
     config={"group.consumer.min.heartbeat.interval.ms": 100, "group.consumer.heartbeat.interval.ms": 200}
 )
 GROUP_TOPIC_OPTIONS = {"partitions": PARTITIONS, "replication_factor": 3}
-# A password with what JAAS and SCRAM give a meaning to.
+# Alice's password contains characters that are special in JAAS and SCRAM.
 USERS = {"alice": 'a "se\\cret", =;', "bob": "another"}
-# Each user has the topics and groups that begin with its name. All see every topic, so that it is the write that fails.
+# Each user may access the topics and groups whose names begin with the user's name. Every user may describe every
+# topic, so that authorization fails at the produce request and not at the metadata request.
 ACLS = [
     *(chronik.Acl(user, operation, topic=f"{user}-*") for user in USERS for operation in ("write", "read")),
     *(chronik.Acl(user, "read", group=f"{user}-*") for user in USERS),
     chronik.Acl("*", "describe", topic="*"),
 ]
-# Some clients try a wrong password at every node in turn.
+# Some clients try a wrong password on every node in turn, so keep the delay after each failure short.
 FAST_AUTHENTICATION_FAILURE = {"connection.failed.authentication.delay.ms": 10}
-# What clients call TOPIC_AUTHORIZATION_FAILED and SASL_AUTHENTICATION_FAILED.
+# Patterns for the clients' messages for TOPIC_AUTHORIZATION_FAILED and SASL_AUTHENTICATION_FAILED.
 AUTHORIZATION_ERROR = r"(?i)topic.?authorization|not authorized to access"
 AUTHENTICATION_ERROR = r"(?i)authentication.?(failed|error|exception)"
 
 
 class Client:
-    """What all scenarios need of a client."""
+    """Base class of all scenarios: builds the client's program and runs its jobs."""
 
     name: str
     version: str
@@ -61,27 +62,27 @@ class Client:
             pytest.skip(str(missing))
 
     def run(self, cluster: chronik.Cluster, job: str, **arguments: object) -> list[Event]:
-        """Runs a job to its end against the cluster; what the program said."""
+        """Runs a job to completion against the cluster and returns the program's events."""
         return run(self.command, job, **{"bootstrap": cluster.bootstrap_servers, **arguments})
 
     def start(self, cluster: chronik.Cluster, job: str, **arguments: object) -> Program:
-        """Starts a job that goes on until its input ends."""
+        """Starts a job that runs until its standard input is closed."""
         return Program(self.command, job, bootstrap=cluster.bootstrap_servers, **arguments)
 
     def produce(self, cluster: chronik.Cluster, topic: str, values: list[str], partitions: int = 1) -> list[Event]:
-        """Writes values round the partitions; each acknowledged by all in-sync replicas."""
+        """Writes the values to the partitions round-robin, with `acks=all`."""
         events = self.run(cluster, "produce", topic=topic, partitions=partitions, values=",".join(values))
         produced = [(event["event"], event["partition"]) for event in events]
         assert produced == [("produced", number % partitions) for number in range(len(values))]
         return events
 
     def read(self, cluster: chronik.Cluster, topic: str, count: int, **arguments: object) -> list[str]:
-        """The first values of partition 0, read without a group."""
+        """Returns the first `count` values of partition 0, read without a group."""
         return [record["value"] for record in self.run(cluster, "read", topic=topic, count=count, **arguments)]
 
 
 class ProduceConsume(Client):
-    """Writes with `acks=all` and reads back."""
+    """Produces records with `acks=all` and reads them back."""
 
     def test_produced_records_are_consumed_in_order(self, chronik_cluster, topic):
         values = [f"value-{number}" for number in range(10)]
@@ -91,7 +92,7 @@ class ProduceConsume(Client):
 
 
 class PinnedFollowerReads(Client):
-    """Reads at the follower whose pinned address it was given, for clients that know no racks."""
+    """Reads from a follower through its pinned address. This is for clients without rack support."""
 
     def test_follower_serves_reads_at_its_pinned_address(self, chronik_cluster, topic):
         self.produce(chronik_cluster, topic, ["a", "b"])
@@ -103,7 +104,7 @@ class PinnedFollowerReads(Client):
 
 
 class RackFollowerReads(Client):
-    """Follows its rack to a follower (KIP-392)."""
+    """Reads from the follower in the consumer's rack (KIP-392)."""
 
     def test_follower_in_the_consumers_rack_serves_reads(self, chronik_cluster, topic):
         self.produce(chronik_cluster, topic, ["a", "b"])
@@ -115,10 +116,10 @@ class RackFollowerReads(Client):
 
 
 class ConsumerGroups(Client):
-    """Reads in a group that grows, shrinks and comes back."""
+    """Consumes in a group that grows, shrinks, becomes empty and is joined again."""
 
     def test_group_consumes_every_record_once_across_rebalances(self, chronik_cluster, chronik_topic):
-        """Everything is committed before a member comes or goes, so nothing may be read twice."""
+        """All offsets are committed before a member joins or leaves, so no record may be consumed twice."""
         cluster, topic = chronik_cluster, chronik_topic
         cluster.create_topic(topic, **GROUP_TOPIC_OPTIONS)
         checker = ConsumerGroupChecker(self, cluster, topic)
@@ -146,7 +147,7 @@ class ConsumerGroups(Client):
 
 
 class ShareGroups(Client):
-    """Reads in a share group: several members of one partition, and every record with one of them at a time."""
+    """Consumes in a share group, where members share partitions and each record goes to one member at a time."""
 
     def test_members_share_records_and_released_records_are_redelivered(self, chronik_cluster, chronik_topic):
         cluster, topic = chronik_cluster, chronik_topic
@@ -193,7 +194,7 @@ class ShareGroups(Client):
 
 
 class Transactions(Client):
-    """Commits and aborts."""
+    """Commits and aborts transactions."""
 
     def test_an_aborted_transaction_is_invisible_to_committed_readers(self, chronik_cluster, topic):
         ended = self.run(chronik_cluster, "transact", topic=topic, id=f"{topic}-id")
@@ -206,7 +207,7 @@ class Transactions(Client):
 
 
 class ExactlyOnceCopy(Client):
-    """Reads, writes and commits its offsets in one transaction."""
+    """Copies a topic, and commits the copied records and the consumer's offsets in one transaction."""
 
     def test_copy_is_exactly_once_and_aborted_copy_has_no_effect(self, chronik_cluster, topic):
         cluster, target = chronik_cluster, f"{topic}-copy"
@@ -224,7 +225,10 @@ class ExactlyOnceCopy(Client):
 
 
 class TopicAdmin(Client):
-    """Creates, lists, alters and deletes a topic by the client's own means; its file names the steps it has."""
+    """Creates, lists, alters and deletes a topic with the client's admin API.
+
+    A client that supports only some of these operations overrides `steps`.
+    """
 
     steps: tuple[str, ...] = ("create", "list", "configs", "alter", "partitions", "delete")
 
@@ -243,12 +247,19 @@ class TopicAdmin(Client):
 
 
 class SecuredClient(Client):
-    """What scenarios with users need. One run of a program tries all their logins, since a JVM is slow to start."""
+    """Base class of the authentication scenarios.
+
+    One run of the program tries all settings of a scenario, because a JVM is slow to start.
+    """
 
     write_settings = staticmethod(write_json)
 
     def assert_access(self, cluster: chronik.Cluster, folder: Path, expected_errors: dict[str, str | None]) -> None:
-        """With its settings in the folder each topic is written and read, or refused in words that fit the pattern."""
+        """Runs the `login` job for each topic, with the settings in the file of the same name in `folder`.
+
+        `expected_errors` maps each topic to a pattern for the client's error message, or to None if the client must
+        be able to write and read the topic.
+        """
         for topic in expected_errors:
             cluster.create_topic(topic, partitions=1, replication_factor=3)
         events = iter(self.run(cluster, "login", folder=folder, topics=",".join(expected_errors)))
@@ -263,10 +274,11 @@ class SecuredClient(Client):
 
 
 class SaslAuth(SecuredClient):
-    """Logs in over TLS by every mechanism of SASL."""
+    """Authenticates over TLS with each SASL mechanism."""
 
     password_error = AUTHENTICATION_ERROR
-    # A token is refused by a challenge, and the error follows the answer to that (RFC 7628). Some clients give none.
+    # The broker rejects a token with a challenge, and sends the error only after the client has responded to it (RFC
+    # 7628). Some clients never respond and report a different error, so they override this pattern.
     token_error = AUTHENTICATION_ERROR
 
     @pytest.mark.chronik(security="SASL_SSL", users=USERS, acls=ACLS, config=FAST_AUTHENTICATION_FAILURE)
@@ -287,7 +299,7 @@ class SaslAuth(SecuredClient):
 
 
 class CertificateAuth(SecuredClient):
-    """Is the user that its certificate names."""
+    """Authenticates with a TLS client certificate, which names the user."""
 
     @pytest.mark.chronik(security="SSL", acls=ACLS)
     def test_client_certificate_applies_user_acls(self, chronik_cluster, tmp_path):
@@ -298,7 +310,7 @@ class CertificateAuth(SecuredClient):
 
 
 class ConsumerGroupChecker:
-    """Records written to a topic, and the check that a group read each of them exactly once."""
+    """Writes records to a topic and checks that a consumer group consumes each of them exactly once."""
 
     def __init__(self, client: Client, cluster: chronik.Cluster, topic: str) -> None:
         self._client, self._cluster, self._topic = client, cluster, topic
@@ -310,7 +322,7 @@ class ConsumerGroupChecker:
         self._written += values
 
     def wait_until_consumed(self, *members: Program) -> None:
-        """Waits until the members together have read and committed everything; nothing twice."""
+        """Waits until the members have consumed and committed all records, and asserts that none came twice."""
 
         def is_all_consumed() -> bool:
             return sum(len(member.values) for member in members) >= len(self._written) and all(
@@ -322,7 +334,7 @@ class ConsumerGroupChecker:
 
 
 class ShareGroupChecker:
-    """Records written to a topic, and the check that a share group accepted each of them exactly once."""
+    """Writes records to a topic and checks that a share group accepts each of them exactly once."""
 
     def __init__(self, client: Client, cluster: chronik.Cluster, topic: str, partitions: int = PARTITIONS) -> None:
         self._client, self._cluster, self._topic, self._partitions = client, cluster, topic, partitions
@@ -343,7 +355,7 @@ class ShareGroupChecker:
         self._written += values
 
     def wait_until_accepted(self, *members: Program) -> None:
-        """Waits until the members together have accepted everything, and it counts; nothing twice."""
+        """Waits until the members have accepted and committed all records, and asserts each was accepted once."""
 
         def accepted() -> list[str]:
             return [
@@ -359,11 +371,11 @@ class ShareGroupChecker:
         assert sorted(accepted()) == sorted(self._written)
 
     def released(self, *members: Program) -> list[Event]:
-        """What the members have said of records that they gave back."""
+        """Returns the `record` events for the records that the members released."""
         return [event for member in members for event in member.events_named("record") if not event["accepted"]]
 
     def assert_redelivered(self, *members: Program) -> None:
-        """Every record that was given back was given back at its first delivery, and accepted at a later one."""
+        """Asserts that each released record was released on its first delivery and accepted on a later one."""
         records = [event for member in members for event in member.events_named("record")]
         accepted = {event["value"]: event["deliveries"] for event in records if event["accepted"]}
         for event in self.released(*members):
@@ -372,7 +384,7 @@ class ShareGroupChecker:
 
 
 def is_evenly_assigned(first: Program, second: Program) -> bool:
-    """True when two members have two partitions each, all four together."""
+    """Whether the two members have two partitions each, and together all four."""
     assignments = (first.partitions, second.partitions)
     return all(len(assignment) == 2 for assignment in assignments) and sorted([*assignments[0], *assignments[1]]) == [
         0,
@@ -383,7 +395,7 @@ def is_evenly_assigned(first: Program, second: Program) -> bool:
 
 
 def assert_served_by_follower(deltas: CounterDeltas, leader: chronik.Node, follower: chronik.Node) -> None:
-    """The proof of a follower read: its counters rose, and the leader served no record to a consumer."""
+    """Asserts that the follower served fetches through the read gate, and that the leader served none."""
     assert deltas.of(follower, "fetches_served_as_follower") > 0
     assert deltas.of(follower, "read_gate_rounds") > 0
     assert deltas.of(leader, "fetches_served_as_leader") == 0

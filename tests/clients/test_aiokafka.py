@@ -1,4 +1,4 @@
-"""aiokafka."""
+"""The client scenarios with aiokafka."""
 
 from __future__ import annotations
 

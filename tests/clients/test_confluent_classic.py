@@ -1,4 +1,4 @@
-"""confluent-kafka with classic groups."""
+"""The client scenarios with confluent-kafka and the classic group protocol."""
 
 from __future__ import annotations
 

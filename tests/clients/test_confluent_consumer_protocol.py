@@ -1,4 +1,7 @@
-"""confluent-kafka with the groups of KIP-848; what does not depend on groups is in the file of the classic ones."""
+"""The client scenarios with confluent-kafka, for KIP-848 consumer groups and share groups.
+
+The scenarios that do not depend on the group protocol run in `test_confluent_classic.py`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""franz-go, a client in Go, whose groups speak KIP-848 where the broker does, with share groups."""
+"""The client scenarios with franz-go, a Go client that uses KIP-848 if the broker supports it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from .scenarios import (
 
 pytestmark = [
     pytest.mark.extended(reason="needs Go"),
-    pytest.mark.timeout(900),  # the first test may make the program
+    pytest.mark.timeout(900),  # the first test may have to build the program
 ]
 
 

@@ -1,4 +1,4 @@
-"""The Java client, with classic groups, with those of KIP-848 and with share groups."""
+"""The client scenarios with the Java client, for classic groups, KIP-848 groups and share groups."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from .scenarios import (
 
 pytestmark = [
     pytest.mark.extended(reason="needs a JDK and Maven"),
-    pytest.mark.timeout(900),  # the first test may make the program
+    pytest.mark.timeout(900),  # the first test may have to build the program
 ]
 
 

@@ -1,4 +1,4 @@
-"""kafka-python 3."""
+"""The client scenarios with kafka-python 3."""
 
 from __future__ import annotations
 
@@ -28,5 +28,5 @@ class TestKafkaPython(
 ):
     name, version = "kafka-python", "3.0.12"
     recipe = python("with_kafka_python.py")
-    # This version drops an answer that it reads together with the end of the connection.
+    # This version discards a response if it reads the response and the end of the connection together.
     password_error = token_error = f"{AUTHENTICATION_ERROR}|socket disconnected"

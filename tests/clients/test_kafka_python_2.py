@@ -1,4 +1,7 @@
-"""kafka-python 2.2, in a folder of its own: one environment holds one version."""
+"""The client scenarios with kafka-python 2.2.
+
+It is installed in a separate directory, because an environment can hold only one version of a package.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""kafkajs."""
+"""The client scenarios with kafkajs."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .scenarios import (
 
 pytestmark = [
     pytest.mark.extended(reason="needs Node.js"),
-    pytest.mark.timeout(900),  # the first test may make the program
+    pytest.mark.timeout(900),  # the first test may have to build the program
 ]
 
 

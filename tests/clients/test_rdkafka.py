@@ -1,4 +1,4 @@
-"""rdkafka, librdkafka for Rust."""
+"""The client scenarios with rdkafka, the Rust binding of librdkafka."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .scenarios import (
 
 pytestmark = [
     pytest.mark.extended(reason="downloads and compiles the client"),
-    pytest.mark.timeout(900),  # the first test may make the program
+    pytest.mark.timeout(900),  # the first test may have to build the program
 ]
 
 

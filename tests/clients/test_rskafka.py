@@ -1,4 +1,4 @@
-"""rskafka, a client in Rust without groups, racks and transactions."""
+"""The client scenarios with rskafka, a Rust client that supports neither groups, racks nor transactions."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from .scenarios import CertificateAuth, PinnedFollowerReads, ProduceConsume, Sas
 
 pytestmark = [
     pytest.mark.extended(reason="downloads and compiles the client"),
-    pytest.mark.timeout(900),  # the first test may make the program
+    pytest.mark.timeout(900),  # the first test may have to build the program
 ]
 
 

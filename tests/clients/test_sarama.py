@@ -1,4 +1,4 @@
-"""sarama, a client in Go."""
+"""The client scenarios with sarama, a Go client."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .scenarios import (
 
 pytestmark = [
     pytest.mark.extended(reason="needs Go"),
-    pytest.mark.timeout(900),  # the first test may make the program
+    pytest.mark.timeout(900),  # the first test may have to build the program
 ]
 
 

@@ -1,4 +1,4 @@
-"""docs/clients.md says which clients were tried: what `make compat` found, for the versions that are pinned."""
+"""docs/clients.md shows the results of `make compat` for the pinned client versions."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from tests.tools.compat.exceptions import EXCEPTIONS
 from tests.tools.compat.scenarios import clients_of
 
 TABLE = (ROOT / "tests" / "tools" / "compat" / "table.md").read_text()
-# Where a client's version is pinned, by the folder of its program.
+# The file that pins a client's version, keyed by the folder of the client's test program.
 PINS = {
     "": ROOT / "tests" / "requirements.txt",
     "go": CLIENTS / "go" / "go.mod",

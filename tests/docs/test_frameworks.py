@@ -1,4 +1,4 @@
-"""The examples of docs/frameworks.md, each as its reader runs it: in an environment with the frameworks."""
+"""Runs each example in docs/frameworks.md as a reader would, in an environment that has the frameworks installed."""
 
 from __future__ import annotations
 
@@ -61,5 +61,5 @@ def run_example(python: Path, example: Path, packages: Path) -> subprocess.Compl
 
 
 def is_a_race_outside_chronik(report: str) -> bool:
-    """Whether one thread changed a dictionary under another, in code that is not ours."""
+    """Whether the report shows a dictionary modified during iteration, with no chronik frame in the traceback."""
     return "dictionary changed size during iteration" in report and not CHRONIK_FRAME.search(report)

@@ -1,4 +1,4 @@
-"""The table of APIs in docs/kafka-apis.md agrees with what the broker offers."""
+"""The table of APIs in docs/kafka-apis.md matches the versions that the broker advertises."""
 
 from __future__ import annotations
 

@@ -8,7 +8,8 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 UNITS = {"": 1, "bytes": 1, "ms": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30}
 
-# For each row of the page: the folder of a `limits.rs` (crate, then module), and an expression of its constants.
+# Maps each row of the page to the location of a `limits.rs` (`crate` or `crate/module`) and an expression over its
+# constants.
 ROWS = {
     "Nodes": "metadata BROKERS_MAX",
     "Named listeners of a node": "metadata LISTENERS_PER_BROKER_MAX",
@@ -83,7 +84,10 @@ ROWS = {
 
 
 def evaluate(folder: str, expression: str) -> int:
-    """The value of a Rust integer expression. A constant that the folder does not define is one of the wire crate."""
+    """Evaluates a Rust integer expression over the constants in the `limits.rs` of `folder`.
+
+    An unqualified constant that the file does not define is looked up in the wire crate.
+    """
     crate, _, module = folder.partition("/")
     source = (ROOT / "rust" / f"chronik-{crate}" / "src" / module / "limits.rs").read_text()
     constants = dict(re.findall(r"const (\w+): \w+ =\s+([^;]+);", source))

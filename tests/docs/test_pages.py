@@ -1,14 +1,15 @@
-"""What people copy from the README, the pages under docs/ and the examples works, and what these say is there.
+"""Checks the code, commands and references in the README, the pages under docs/ and the examples.
 
-- A `python` block runs by itself in an empty folder: under pytest where it defines a test, else as a script. Those of
-  frameworks run in `test_frameworks.py`, and `test_generated.py` checks the fragments in the API reference.
-- A `toml` block is a configuration that `chronik-server --check` takes without a warning. If it configures pytest,
-  pytest runs with it, on ports that are free.
-- A command, in a `sh` block or in the text, exists with its flags: `chronik-server` runs with `--check`, for the others
-  their `--help`, the Makefile, the extras, the pinned requirements and the crates are asked. Of `docker` and `sudo`
-  commands only the files they name are looked for, and the flags that go to the server.
-- The servers of the README and of "Three nodes" are started for real, on ports that are free.
-- Links and anchors resolve; promises name tests, quoted log lines are in the sources, tables of settings are complete.
+- Each `python` block runs on its own in an empty folder: under pytest if it defines a test, otherwise as a script.
+  `test_frameworks.py` runs the framework examples, and `test_generated.py` checks the fragments in the API reference.
+- Each `toml` block must pass `chronik-server --check` without a warning. If the block configures pytest instead,
+  pytest runs with it on free ports.
+- Each command, in a `sh` block or inline, must exist and accept its flags. `chronik-server` commands run with
+  `--check`. Others are compared with their `--help` output, the Makefile, the package extras, the pinned requirements
+  or the crate names. For `docker` and `sudo`, only the named files and the flags passed to the server are checked.
+- The servers in the README and in the section "Three nodes" of docs/server.md are started on free ports.
+- Links and anchors must resolve, guarantees must name existing tests, quoted log lines must occur in the sources, and
+  docs/server.md must list every flag and environment variable.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ BLOCKS = [block for page in PAGES for block in code_blocks(page)]
 
 
 def prose(page: Path) -> str:
-    """A page without its fenced blocks."""
+    """Returns the text of a page without its fenced code blocks."""
     return re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
 
 
@@ -81,7 +82,7 @@ def run_python(script: Path, folder: Path, *, is_test: bool) -> None:
     assert result.returncode == 0, result.stdout + result.stderr
 
 
-# Programs.
+# Python code.
 
 
 @parametrize_blocks("python")
@@ -93,7 +94,7 @@ def test_a_python_block_runs(block: Block, tmp_path: Path):
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=[path.name for path in EXAMPLES])
 def test_an_example_runs(example: Path, tmp_path: Path):
-    # As a user runs it: outside the clone, where this suite's pytest configuration does not apply.
+    # Run a copy outside the repository, as a user would, so that this suite's pytest configuration does not apply.
     copy = Path(shutil.copy(example, tmp_path))
     run_python(copy, tmp_path, is_test=example.name.startswith("test_"))
 
@@ -212,7 +213,7 @@ CHECKS = {
 
 
 def check_command(command: str) -> None:
-    """One command or several with pipes between them."""
+    """Checks a command line, or each command of a pipeline."""
     for part in command.removesuffix("&").split(" | "):
         words = shlex.split(part, comments=True)
         assert words[0] in CHECKS, f"CHECKS has no entry for the command {words[0]}"
@@ -257,7 +258,7 @@ def test_toml_block_is_accepted_without_a_warning(block: Block, tmp_path: Path):
 
 
 class Terminal:
-    """Runs commands as the pages give them, in a folder and with other ports."""
+    """Runs commands from the documentation in a folder, with the documented ports replaced by free ones."""
 
     def __init__(self, folder: Path, ports: Iterable[int]) -> None:
         originals = list(ports)
@@ -269,7 +270,7 @@ class Terminal:
         return re.sub(r"\b\d{4}\b", lambda port: str(self.ports.get(int(port[0]), port[0])), text)
 
     def start(self, command: str, **environment: str) -> subprocess.Popen[bytes]:
-        """Starts a command that does not end by itself; its output goes to a file."""
+        """Starts a long-running command in the background and redirects its output to a file."""
         words = shlex.split(self.replace_ports(command.removesuffix("&")))
         with self.output(len(self._started)).open("wb") as output:
             process = subprocess.Popen(
@@ -361,11 +362,11 @@ def test_client_connects_to_a_server_set_up_as_on_the_security_page(terminal: Te
     assert AdminClient(client).list_topics(timeout=20).brokers
 
 
-# What the text says.
+# Links and references.
 
 
 def anchors(page: Path) -> set[str]:
-    """The anchors that GitHub gives the headings of a page."""
+    """Returns the anchors that GitHub generates for the headings of a page."""
     headings = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
 

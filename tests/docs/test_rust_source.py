@@ -1,4 +1,4 @@
-"""What readers of the Rust source rely on: headers name existing tests, and imports have no cycles."""
+"""Checks that Rust file headers refer to existing test files, and that the listed crates have no import cycles."""
 
 import re
 import subprocess
@@ -27,7 +27,7 @@ def rust_sources():
 
 
 def expand_braces(name):
-    """`a/{b,c}.rs` names two files."""
+    """Expands braces in a file name: `a/{b,c}.rs` becomes `a/b.rs` and `a/c.rs`."""
     braces = re.search(r"\{([^}]*)\}", name)
     return [name.replace(braces[0], expanded) for expanded in braces[1].split(",")] if braces else [name]
 
@@ -45,9 +45,10 @@ def test_headers_name_tests_that_exist():
     assert not missing, "\n".join(missing)
 
 
-# Crates whose files import each other in one direction only.
+# Crates that must have no import cycles between their files.
 ACYCLIC_CRATES = ["chronik-broker", "chronik-log", "chronik-replica"]
-# Types whose methods are spread over child modules, some of which also declare the type of one of its fields.
+# Types whose methods are spread over child modules. Such a child module may import its parent even though the parent
+# imports a field's type from it.
 SPLIT_TYPES = {"chronik-replica": ["Replica", "RaftMember"]}
 
 

@@ -11,12 +11,12 @@ import pytest
 from tests.support.environments import ensure_environment, link_chronik
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
-# The faults that these tests cover are hangs.
+# The bugs that these tests look for are hangs, so a run that exceeds this timeout fails.
 HANG_SECONDS = 120
 
 
 class Project:
-    """A directory with tests. Only chronik's plugin is loaded; a run enables others with ``-p``."""
+    """A directory with a pytest project. Only chronik's plugin is loaded, unless a run enables others with ``-p``."""
 
     def __init__(self, folder: Path) -> None:
         requirements = [line for line in REQUIREMENTS.read_text().splitlines() if not line.startswith("#")]

@@ -1,7 +1,7 @@
-"""What packaging/ ships: the image as its Dockerfile describes it, the settings of the compose file, the systemd unit.
+"""The files in packaging/: the container image, the compose file and the systemd unit.
 
-No Docker engine and no systemd is needed. The last stage of the Dockerfile is carried out in a folder, and its entry
-point runs there as process 1 of a namespace; the nodes of the compose file run on ports of this machine.
+The tests need neither a Docker engine nor a running systemd. They replay the last stage of the Dockerfile in a folder
+and run its entry point there as PID 1 of a new namespace. The nodes of the compose file run on local ports.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ PACKAGING = ROOT / "packaging"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
 STATIC_BINARY = ROOT / "target" / "server" / "chronik-server"
 PATH_ONLY_ENVIRONMENT = {"PATH": os.environ["PATH"]}
-"""No variable of whoever runs the tests reaches a server."""
+"""An environment with only PATH, so that no other variable of the test process affects the command."""
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +51,7 @@ def static_binary() -> Path:
 
 
 class BackgroundProcess:
-    """A process whose output goes to a file."""
+    """A background process whose output goes to a file."""
 
     def __init__(self, command: list[str | Path], environment: dict[str, str], log: Path) -> None:
         self._log = log
@@ -110,15 +110,15 @@ class Image(NamedTuple):
         return int(user)
 
     def command(self, name: str) -> list[str]:
-        """The words of a command in exec form: there is no shell in the image."""
+        """Returns the arguments of an instruction, which must be in exec form because the image has no shell."""
         words = re.search(r"\[.*\]$", self.instruction_value(name))
         assert words, name
         return re.findall(r'"([^"]*)"', words[0])
 
     def populate_root(self, root: Path, binary: Path) -> None:
-        """Carries out every COPY, and adds what an engine brings."""
+        """Replays every COPY instruction into `root`, and adds `/proc` and `/etc/hosts` as a container engine would."""
         built = {"/src/target/server/chronik-server": binary, "/empty": None}
-        built["/etc/ssl/certs/ca-certificates.crt"] = Path(os.devnull)  # no key set is downloaded here
+        built["/etc/ssl/certs/ca-certificates.crt"] = Path(os.devnull)  # these tests download no JWKS
         for value in (value for name, value in self.instructions if name == "COPY"):
             *options, source, destination = value.split()
             installed = root / destination.lstrip("/")
@@ -138,7 +138,7 @@ IMAGE = Image.read(PACKAGING / "Dockerfile")
 
 
 def copy_libraries(binary: Path, root: Path) -> None:
-    """What a program needs that is not static."""
+    """Copies the shared libraries that a dynamically linked binary needs into `root`."""
     for library in re.findall(r"(/\S+) \(0x", run(["ldd", binary], PATH_ONLY_ENVIRONMENT).stdout):
         installed = root / library.lstrip("/")
         installed.parent.mkdir(parents=True, exist_ok=True)
@@ -154,7 +154,7 @@ def namespaces() -> None:
 
 
 class Container:
-    """The image's entry point as process 1, in a root directory that holds what the image holds."""
+    """Runs the image's entry point as PID 1, in a root directory that holds the image's files."""
 
     def __init__(self, root: Path, port: int, log: Path) -> None:
         self._root = root
@@ -166,7 +166,7 @@ class Container:
         )
 
     def init_pid(self) -> int:
-        """Its id as the machine sees it."""
+        """Returns the host PID of the container's PID 1."""
         [child] = Path(f"/proc/{self.running.process.pid}/task/{self.running.process.pid}/children").read_text().split()
         return int(child)
 
@@ -184,7 +184,7 @@ def container(request: pytest.FixtureRequest, namespaces: None, tmp_path: Path) 
     if request.param == "binary":
         copy_libraries(binary, root)
     [port] = free_ports(1)
-    # The way to the root directory of a test is closed to other users.
+    # The image's unprivileged user must be able to enter the root directory, whatever the umask is.
     os.chmod(root, 0o755)
     started = Container(root, port, tmp_path / "log")
     try:
@@ -222,7 +222,7 @@ class Service(NamedTuple):
 
     environment: dict[str, str]
     published: str
-    """The port of the host that leads to its Kafka listener."""
+    """The host port that is mapped to the node's Kafka listener."""
 
 
 def compose_services() -> dict[int, Service]:
@@ -244,7 +244,7 @@ def test_the_nodes_of_the_compose_file_become_healthy_together(binary: Path, tmp
     published = {service.published: kafka[id] for id, service in nodes.items()}
 
     def to_local_addresses(id: int, value: str) -> str:
-        """What names and published ports of containers are here: the same listeners on loopback."""
+        """Replaces container host names and published ports in a setting with loopback addresses and free ports."""
         value = re.sub(r"node(\d):9092:5001", lambda n: f"127.0.0.1:{kafka[int(n[1])]}:{raft[int(n[1])]}", value)
         value = re.sub(r"^0\.0\.0\.0:5001$", f"127.0.0.1:{raft[id]}", value)
         return re.sub(r"^127\.0\.0\.1:(\d{4})$", lambda port: f"127.0.0.1:{published.get(port[1], port[1])}", value)

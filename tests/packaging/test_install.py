@@ -1,4 +1,4 @@
-"""The ways in: the source archive and the repository's address, each built by pip away from the checkout."""
+"""Installing with pip from the source archive and from a git URL, and the check for missing build tools."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ def archive(tmp_path_factory) -> Path:
 
 
 def check_package(source: str) -> str:
-    """What `.ci/check-package` prints, which also tries every wheel of a release."""
+    """Installs `source` and runs the demo with `.ci/check-package`, and returns the output.
+
+    The same script checks every wheel of a release.
+    """
     command = ["bash", str(ROOT / ".ci" / "check-package"), source, sys.executable]
     result = subprocess.run(
         command, env=os.environ | BUILD_ENVIRONMENT, capture_output=True, text=True, timeout=900, check=False
@@ -64,7 +67,7 @@ def test_git_url_installs_and_runs_the_demo():
 
 
 class StubToolchain:
-    """A PATH with stand-ins for the tools of a build, as they are on a machine that lacks something."""
+    """A PATH with stub build tools, which a test can remove or replace to simulate an incomplete toolchain."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -80,7 +83,7 @@ class StubToolchain:
         (self.folder / name).chmod(0o755)
 
     def build_errors(self) -> list[str]:
-        """What a build by pip says before it begins, or nothing."""
+        """Returns the error lines that the build backend prints before a pip build. Empty if no tool is missing."""
         command = [sys.executable, "-c", "import build_backend; build_backend.get_requires_for_build_wheel()"]
         environment = self.environment | {"PYTHONPATH": str(ROOT / "packaging")}
         result = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)

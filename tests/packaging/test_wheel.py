@@ -1,4 +1,4 @@
-"""What is shipped: the wheel's content and size."""
+"""The contents and size of the release wheel."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ WHEEL_BYTES_MAX = 20_000_000
 
 @pytest.fixture(scope="session")
 def wheel() -> zipfile.ZipFile:
-    """The wheel `make wheel` built."""
+    """The wheel that `make wheel` built."""
     wheels = sorted((ROOT / "target" / "wheels").glob("chronik-*.whl"))
     if not wheels:
         pytest.skip("no wheel in target/wheels; `make wheel` builds it")
@@ -31,7 +31,8 @@ def test_one_small_wheel_serves_every_supported_python(wheel):
 
 
 def test_extension_module_has_no_symbol_table(wheel):
-    # The names of an ELF file's sections stand together; the standard library knows this one too, without the zero.
+    # ELF section names are stored together, separated by NUL bytes. Rust's standard library also contains the string
+    # ".symtab", but without the NUL delimiter, so the search includes the delimiters.
     assert b"\0.symtab\0" not in wheel.read("chronik/_chronik.abi3.so")
 
 

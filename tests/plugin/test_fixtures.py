@@ -1,4 +1,4 @@
-"""The pytest plugin, by running pytest inside pytest."""
+"""The fixtures of the pytest plugin, tested with nested pytest runs, and smoke tests of the installed commands."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_read_your_writes(chronik_cluster, chronik_topic):
 
 @pytest.fixture
 def inner(pytester: pytest.Pytester) -> pytest.Pytester:
-    """A folder for tests of our own; the inner runs are processes, so that no cluster is shared."""
+    """The project of the nested pytest runs. They run in subprocesses, so they share no cluster with this run."""
     pytester.makeini("[pytest]\nfilterwarnings =\n    ignore::DeprecationWarning\n")
     return pytester
 
@@ -470,7 +470,7 @@ def test_each_xdist_worker_gets_its_own_cluster(inner):
 
 
 def test_the_same_tests_run_against_an_external_cluster(inner):
-    """Played by a chronik cluster of this process, reached by its address only."""
+    """The external cluster is a chronik cluster in this process. The nested run knows only its address."""
     inner.makepyfile(
         PASSING
         + """
@@ -519,7 +519,7 @@ def test_session(chronik_session_cluster):
 
 
 def test_unused_plugin_imports_almost_nothing(inner):
-    """No cluster, no client and no event loop is imported by a run without chronik fixtures."""
+    """A run without chronik fixtures imports neither the cluster, nor a Kafka client, nor asyncio."""
     inner.makepyfile(
         """
         import sys

@@ -1,4 +1,4 @@
-"""The marker's `topics=` and `env=`."""
+"""The options `topics=` and `env=` of `@pytest.mark.chronik`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The pytest plugin under every pytest it may meet, old ones included.
+"""The pytest plugin under pytest versions from 6.2 to 9.
 
-pytest loads the plugin in every project of an environment, so it has to leave those alone that do not use chronik.
-Each version lives in an environment of its own under `target/pytest`, made once; chronik comes and goes by PYTHONPATH.
+pytest loads the plugin in every project of an environment, so it must not affect projects that do not use chronik.
+Each version has a cached virtual environment under `target/pytest`. A run adds chronik to it through PYTHONPATH.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ VERSIONS = {
     "8.4.2": f"pytest-xdist==3.8.0 {NEW}",
     "9.2.0": f"pytest-xdist==3.8.0 {NEW}",
 }
-# pytest before 7.4 uses names of the standard library that Python 3.12 warns of and Python 3.14 lacks.
+# pytest before 7.4 uses standard library names that Python 3.12 deprecates and Python 3.14 removes.
 BEFORE_3_14 = ("6.2.5", "7.1.3")
 OLD_PYTEST_WARNINGS = ("ast.", "Attribute s is deprecated", "'importlib.abc.")
 
@@ -94,7 +94,7 @@ def test_logs_an_error(chronik_cluster, monkeypatch):
 
 
 class PytestRunner:
-    """One version of pytest, with and without chronik beside it."""
+    """Runs one version of pytest, with or without the chronik plugin."""
 
     def __init__(self, python: Path, folder: Path) -> None:
         self._python = python
@@ -102,7 +102,7 @@ class PytestRunner:
         self._package = link_chronik(folder / "package")
 
     def run(self, tests: str, *arguments: str, plugin: bool = True) -> subprocess.CompletedProcess[str]:
-        """Runs pytest on a file with these tests; warnings are errors from the first import on."""
+        """Runs pytest on a file that contains `tests`. Warnings are errors, including those raised at import time."""
         (self._folder / "tests").mkdir(exist_ok=True)
         (self._folder / "tests" / "test_it.py").write_text(tests)
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("PYTEST", "PYTHON"))}

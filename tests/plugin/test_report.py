@@ -1,4 +1,4 @@
-"""The report of a failed test shows the data first, is bounded, and never ends the run."""
+"""The report of a failed test shows the data first, is bounded in size, and never aborts the pytest run."""
 
 from __future__ import annotations
 

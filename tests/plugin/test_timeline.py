@@ -1,4 +1,4 @@
-"""The timelines and snapshots that tests leave, by running pytest inside pytest."""
+"""The timeline and snapshot files that the plugin saves for tests, checked with nested pytest runs."""
 
 from __future__ import annotations
 

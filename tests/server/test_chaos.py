@@ -1,4 +1,4 @@
-"""A slice of `make chaos`: every fault once on three server processes, and proof that each was real."""
+"""A short version of `make chaos`: injects each kind of fault once into three server processes."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ SEED = 7
 def test_each_kind_of_fault_violates_no_guarantee(tmp_path: Path):
     outcome = run(tmp_path, SEED, Faults.run_each)
     assert outcome.problems == []
-    # Every kind, and the lost disk with which each run ends.
+    # Each kind of fault ran once, plus the disk loss that ends every run.
     assert sum(outcome.faults.values()) == len(outcome.faults) == len(FAULT_WEIGHTS) + 1
     assert len(outcome.failovers_seconds) == 1
-    # How long it may take is for `make chaos` to judge, which has the machine to itself.
+    # Only `make chaos` enforces a limit on the failover time, because it does not share the machine with other tests.
     assert 0 < outcome.failovers_seconds[0] < math.inf
     assert_all_clients_were_served_and_some_call_failed(tmp_path / HISTORY_FILE)
 

@@ -130,7 +130,7 @@ def produce_continuously(cluster: chronik.Cluster) -> Iterator[list[int]]:
 
 
 def copy_state_last(source: Path, target: Path, acknowledged: list[int]) -> None:
-    """The worst order of a slow copy: the node has begun further segments when the state files are copied."""
+    """Copies the state files last, each after the node has started further segments: the worst case for a slow copy."""
     for path in sorted(source.glob("*/*/*"), key=lambda path: path.name == "state"):
         if path.name == "state":
             goal = len(acknowledged) + 50

@@ -1,4 +1,4 @@
-"""`chronik-server dump`: a data directory beside its running node and after it, damaged, and of earlier releases."""
+"""`chronik-server dump` on the data directory of a running node, a stopped node, a corrupt log and earlier releases."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CUSTOMERS = ["Ada", "Grace", "Zoë"]
 
 @contextmanager
 def run_node(folder: Path) -> Iterator[str]:
-    """The address of a node of its own, which is stopped in order."""
+    """Runs a single node, yields its Kafka address, and shuts it down cleanly."""
     (port,) = free_ports(1)
     command = [SERVER, "--data-dir", folder / "data", "--kafka-port", str(port)]
     with (folder / "log").open("ab") as log:
@@ -49,7 +49,7 @@ def dump(*arguments: str | Path, code: int = 0) -> str:
 
 
 def partition_offsets(text: str) -> dict[tuple[str, int], tuple[int, int]]:
-    """First offset and end of each partition that is listed."""
+    """Parses the partition table into the start offset and end offset of each partition."""
     listed = [line.split() for line in text.splitlines()]
     return {
         (words[0], int(words[1])): (int(words[2]), int(words[3]))

@@ -1,4 +1,4 @@
-"""A server whose volume other programs fill: what it refuses, what it still does, and how it recovers."""
+"""A server whose volume is filled by other programs: what it rejects, what still works, and how it recovers."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SERVER = Path(sys.executable).parent / "chronik-server"
 
 
 class Volume:
-    """A small volume in a mount namespace, which a user may make without being root; servers are started inside."""
+    """A small tmpfs in a mount namespace, which does not require root. Servers are started inside the namespace."""
 
     def __init__(self, folder: Path) -> None:
         if not all(map(shutil.which, ("unshare", "nsenter"))):
@@ -53,13 +53,13 @@ class Volume:
         return stat.f_bavail * stat.f_frsize
 
     def fill(self, free_bytes: int) -> None:
-        """Another program takes all but so many bytes, at once."""
+        """Allocates a filler file so that only `free_bytes` remain free."""
         with (self._outside_path / "others").open("wb") as filler:
             os.posix_fallocate(filler.fileno(), 0, self.free_bytes() - free_bytes)
 
     @contextmanager
     def keep_full(self) -> Generator[None]:
-        """Another program takes every byte as soon as it is free."""
+        """Keeps the volume full: a background thread consumes any space that becomes free."""
         ended = Event()
 
         def consume_free_space() -> None:
@@ -83,7 +83,7 @@ class Volume:
 
 
 class Server:
-    """One node in the volume."""
+    """A single node whose data directory is on the volume."""
 
     def __init__(self, volume: Volume, data_dir: Path, log: Path) -> None:
         self._volume, self._data_dir, self._log = volume, data_dir, log
@@ -140,7 +140,7 @@ def admin_client(server: Server) -> closing[KafkaAdminClient]:
 
 
 def assert_group_can_consume_and_commit(server: Server, end: int) -> None:
-    """A member joins, reads up to `end` and commits; the group remembers it."""
+    """Asserts that a consumer can join a group, read up to offset `end`, commit, and fetch the committed offset."""
     partition = TopicPartition("kept", 0)
     consumer = KafkaConsumer("kept", bootstrap_servers=server.address, group_id="readers", auto_offset_reset="earliest")
     consumer.topics()  # kafka-python can lose its assignment if it joins the group before it has metadata
@@ -191,7 +191,7 @@ def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server,
         server.stop()
         server.start()
         with admin_client(server) as admin:
-            # More than the last block of the metadata has room for.
+            # Write more metadata than fits in the last allocated block of the metadata log.
             admin.create_topics([NewTopic(f"{number}-{'x' * 200}", 1, 1) for number in range(30)], timeout_ms=0)
             admin.delete_topics(["large"])
             assert "large" not in admin.list_topics()
@@ -200,7 +200,7 @@ def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server,
 
 
 def test_write_failure_despite_free_space_is_logged_with_its_cause(server):
-    """As when a quota is used up."""
+    """Writes can fail although the volume has free space, as with a disk quota. The test uses a file size limit."""
     server.stop()
     server.start(file_bytes_max=MIB // 2)
     with admin_client(server) as admin:

@@ -45,7 +45,7 @@ class Server:
 
 @contextlib.contextmanager
 def run_server(folder, protocol, config):
-    """A node whose first listener uses `protocol`, and with it the web UI."""
+    """Runs a node whose Kafka listener uses `protocol`. The web UI takes its security from that listener."""
     port, raft_port, http_port = free_ports(3)
     config = {"listeners": f"{protocol}://127.0.0.1:{port}", "connection.failed.authentication.delay.ms": 0} | config
     command = [SERVER, f"--data-dir={folder}/data", f"--raft-addr=127.0.0.1:{raft_port}", "--durability=os"]

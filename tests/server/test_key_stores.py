@@ -39,7 +39,7 @@ def listener_config(store, **overrides):
 
 
 def check(config):
-    """The exit code and the messages of `--check`."""
+    """Runs `chronik-server --check` and returns its exit code and standard error."""
     command = [SERVER, "--check", *(f"--set={name}={value}" for name, value in config.items())]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert PASSWORD not in result.stdout + result.stderr
@@ -47,7 +47,7 @@ def check(config):
 
 
 def convert(error, folder, options, **names):
-    """Runs the command that an error names, with file names for its placeholders."""
+    """Runs the conversion command that an error message suggests, with its placeholders replaced by `names`."""
     [command] = re.findall(r"with: (.+)", error)
     words = [str(names.get(word, word)) for word in command.split()]
     subprocess.run([*words, *options.split()], cwd=folder, capture_output=True, check=True)

@@ -1,4 +1,4 @@
-"""`chronik-server`: three processes from the three files of `examples/`, and the same scenario as in one process."""
+"""Three `chronik-server` processes, configured by the files in `examples/`: follower reads, crashes and membership."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ def test_process_with_a_wiped_disk_does_not_vote_and_catches_up(processes):
     wiped, lagging = (id for id in processes.addresses if id != leader)
     with BackgroundProducer(processes.bootstrap_servers, TOPIC) as sends:
         wait_for(lambda: len(sends.acknowledged()) >= 50, 30)
-        # What is acknowledged from here on lies on the leader and on the disk that will be lost.
+        # From here on, acknowledged records are stored only on the leader and on the disk that will be wiped.
         processes.kill(lagging)
         goal = len(sends.acknowledged()) + 50
         wait_for(lambda: len(sends.acknowledged()) >= goal, 30)
@@ -157,7 +157,7 @@ def test_process_rejoins_automatically_after_its_raft_address_changes(processes)
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic(TOPIC, 1, 3)
     with BackgroundProducer(processes.bootstrap_servers, TOPIC) as sends:
-        # The files of the others stay as they are; at the end each has an address at which nobody lives any more.
+        # Only the moved node's config file changes, so in the end every file has outdated addresses for its peers.
         for id in (3, 2, 1):
             goal = len(sends.acknowledged()) + 50
             wait_for(lambda goal=goal: len(sends.acknowledged()) >= goal, 30)
@@ -168,7 +168,8 @@ def test_process_rejoins_automatically_after_its_raft_address_changes(processes)
         values = sends.finish()
     assert_every_process_holds(processes, values)
     assert_clean_logs(processes)
-    # Node 1 has seen both of the others move, and its second life has their former addresses in its file.
+    # Node 1 logs both peers' new addresses twice: when they move, and after its own restart, because its config file
+    # still has the old ones.
     wait_for(lambda: processes.log(1).count("peer address changed") == 4, 15)
 
 
@@ -178,7 +179,8 @@ def test_processes_whose_addresses_changed_while_both_were_down_reconnect(proces
     processes.move(2)
     processes.start_and_wait(2)
     processes.move(3)
-    # Node 3 has to find the controller, which is where neither its file nor its disk says. Only node 1 knows.
+    # Node 3 must find the controller, whose new address is in neither its config file nor its data directory. It can
+    # learn the address only from node 1.
     wait_for(lambda: processes.controller(2) > 0, 30)
     while processes.controller(2) == 1:
         processes.kill(1)
@@ -202,7 +204,7 @@ def assert_every_process_holds(processes: ServerProcesses, expected: list[bytes]
 
 
 def test_a_new_leader_accepts_writes_after_a_leaders_death(processes):
-    """`make chaos` measures how long the failover takes, and fails above two seconds."""
+    """`make chaos` measures how long the failover takes, and fails if it exceeds two seconds."""
     with Connection(processes.addresses[1]) as connection:
         connection.create_topic(TOPIC, 1, 3)
     wait_for(lambda: processes.leader(TOPIC) > 0, 10)

@@ -1,4 +1,4 @@
-"""Secured servers, with the files and the identity provider that an operator brings."""
+"""Servers secured with an operator's own certificates, keys and OAuth identity provider."""
 
 import contextlib
 import http.server
@@ -29,7 +29,7 @@ def authority(tmp_path):
     return CertificateAuthority(tmp_path / "ours")
 
 
-# Between nodes.
+# TLS between nodes, and listeners with custom stores.
 
 
 def peer_tls_config(authority, store):
@@ -143,11 +143,11 @@ def test_pinned_listener_can_use_its_own_security_protocol(processes, authority)
         assert consumer.poll(TIMEOUT).value() == b"paid"
 
 
-# Files.
+# Key files and configuration errors.
 
 
 def check(config, **environment):
-    """What `--check` complains of."""
+    """Runs `chronik-server --check` and returns its standard error, which must be empty or a single error line."""
     settings = [f"--set={name}={value}" for name, value in config.items()]
     result = subprocess.run(
         [SERVER, "--check", *settings], env=environment, capture_output=True, text=True, check=False
@@ -192,7 +192,7 @@ def test_each_security_config_error_is_reported_in_one_line(authority, tmp_path)
         assert message in check(config)
 
 
-# The keys of tokens.
+# Token signing keys (JWKS).
 
 
 class JwksHandler(http.server.BaseHTTPRequestHandler):
@@ -238,7 +238,8 @@ def test_signing_keys_survive_a_provider_outage_and_follow_key_rotation(tmp_path
     with identity_provider(old.key_set) as provider:
         config = {f"{KEY_SET}.url": provider.url, f"{KEY_SET}.retry.backoff.max.ms": 100}
         with chronik.Cluster(1, security="SASL_PLAINTEXT", config=config) as cluster:
-            # By another name, or the connection would log in by itself as the cluster's own user.
+            # Connect through "localhost". At the cluster's own address, `Connection` would authenticate automatically
+            # as the internal user.
             address = f"localhost:{cluster.nodes[0].port}"
             with Connection(address) as long_lived:
                 assert authenticate(long_lived, old)

@@ -1,4 +1,4 @@
-"""A configuration that is less secure than it looks does not start, and no error shows a secret."""
+"""The server does not start if a setting would silently leave a protection disabled, and errors never show secrets."""
 
 import os
 import re

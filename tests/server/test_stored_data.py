@@ -1,4 +1,4 @@
-"""Data that earlier releases wrote: this one opens it, finds all of it, and writes on."""
+"""This release can open the data of earlier releases, read all of it and append to it."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
 
 
 def produce_to_each(producer: Producer, partitions: list[PartitionId]) -> dict[str, int]:
-    """Writes one more record to each partition; where they went."""
+    """Produces one record to each partition and returns the offsets, keyed by "topic/partition"."""
     found = {}
 
     def delivered(error: object, message: Message) -> None:
@@ -59,7 +59,7 @@ def test_every_stored_release_has_a_complete_set_of_archives():
 
 
 def archive_param(archive):
-    """Server processes take seconds to start, so the default tier opens only the killed ones of release 0.1."""
+    """Marks the archive of release 0.1's cleanly stopped servers as extended, because servers take seconds to start."""
     is_slow = archive_id(archive) == "release-0.1-servers-stopped"
     return pytest.param(archive, marks=[pytest.mark.extended(reason="starts three servers")] if is_slow else [])
 
@@ -78,7 +78,7 @@ def test_saved_snapshot_is_complete_and_writable(folder):
 
 
 def test_snapshot_file_of_version_2_is_complete_and_writable():
-    """It has the content of `snapshot.chronik`, in interleaved blocks of 1 KiB."""
+    """This file has the same content as `snapshot.chronik`, stored in interleaved blocks of 1 KiB."""
     folder = DATA_DIR / "format-1"
     with chronik.Cluster.open(folder / "snapshot-version-2.chronik") as running:
         verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
@@ -131,7 +131,7 @@ def raise_level(address: str) -> None:
 def verify_and_append(opened, expected):
     old = expected["contents"]
     partitions = [(topic, int(number)) for topic, number in (partition_key.split("/") for partition_key in old["ends"])]
-    # A transaction was open. Its producer comes back, which ends it with a mark in the log.
+    # The stored data has an open transaction. Initializing its producer again aborts it, which appends a marker.
     restarted_producer = Producer({"bootstrap.servers": opened.address, "transactional.id": OPEN_TRANSACTIONAL_ID})
     restarted_producer.init_transactions(TIMEOUT_SECONDS)
     old["ends"]["refunds/0"] += 1
@@ -141,11 +141,11 @@ def verify_and_append(opened, expected):
         assert cluster_level(address) == expected.get("level", 1)
     assert compressions(opened.address, "orders") == set(COMPRESSIONS)
 
-    # The producer of the last batch of orders/1 is still known: what it repeats is not written twice.
+    # The producer state of orders/1 was restored, so a retry of the last batch is recognized as a duplicate.
     last_batch = encode_batch([b"three"], **expected["last batch"])
     assert produce_at_leader(opened.address, "orders", 1, last_batch) == old["ends"]["orders/1"] - 1
 
-    # Leaders may still move, and a plain producer would write what it repeats twice.
+    # Leaders may still change, and the retries of a non-idempotent producer could create duplicates.
     writer = Producer({"bootstrap.servers": opened.address, "enable.idempotence": True})
     assert produce_to_each(writer, partitions) == old["ends"]
     transactional_producer = Producer({"bootstrap.servers": opened.address, "transactional.id": TRANSACTIONAL_ID})
@@ -185,7 +185,7 @@ def test_saved_history_passes_the_checker_and_a_forged_one_fails(path, tmp_path)
     verdict = History.load(tmp_path / "history").check()
     assert verdict.events == len(lines.splitlines())
 
-    # A record that nobody wrote, in an answer to a reader.
+    # Change a fetched record to a value that was never produced. The checker must detect it.
     events = [json.loads(line) for line in lines.splitlines()]
     read = next(event for event in events if event["op"] == "fetch" and (event["result"] or {}).get("records"))
     read["result"]["records"][0][1] = "nobody's"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tests.support.paths import ROOT
 
-# A module may import its own layer and the layers before it. All other modules are tests, which nothing imports.
+# A module may import from its own layer and the layers before it. All other modules are tests and must not be imported.
 LAYERS = ["support", "clients", "tools"]
 
 

@@ -1,4 +1,4 @@
-"""`--strict-skips` fails a run that skips a test which is not on the list."""
+"""`--strict-skips` fails a run that skips a test which is not listed in support/skips.py."""
 
 from __future__ import annotations
 

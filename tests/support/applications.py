@@ -15,7 +15,7 @@ import confluent_kafka
 import kafka
 
 LIBRARIES = ["kafka-python", "confluent-kafka", "aiokafka"]
-# confluent-kafka is the only one that also implements the KIP-848 protocol.
+# confluent-kafka is the only one of these libraries that also implements the KIP-848 consumer protocol.
 GROUP_CLIENTS = [*LIBRARIES, "confluent-kafka-848"]
 SECONDS = 60
 HEARTBEAT_MS = 100
@@ -51,7 +51,7 @@ async def _produce_with_aiokafka(servers: str, topic: str, records: Sequence[Key
 
 @dataclass
 class Member:
-    """What a group member that polls on its own thread has seen so far."""
+    """The settings of a consumer that polls on its own thread, and the records and events that it has received."""
 
     servers: str
     group: str
@@ -117,7 +117,7 @@ def _poll_kafka_python(state: Member) -> None:
     try:
         consumer.subscribe([state.topic], listener=_listener(kafka.ConsumerRebalanceListener, state))
         while not state.is_stopping.is_set():
-            # Long polls, because kafka-python 3.0.12 loses a join that ends between two of them.
+            # Use long polls, because kafka-python 3.0.12 loses a group join that completes between two polls.
             for records in consumer.poll(timeout_ms=1000).values():
                 state.records.extend((record.key, record.value) for record in records)
     finally:

@@ -1,4 +1,4 @@
-"""Certificates and signed tokens as operators get them: from the `openssl` program."""
+"""Creates certificates and signed tokens with the `openssl` command, as an operator would."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def openssl(folder: Path, command: str, data: bytes = b"") -> bytes:
 
 
 class CertificateAuthority:
-    """Signs certificates in a folder of its own."""
+    """A self-signed CA that keeps its key and the certificates it issues in a new directory."""
 
     def __init__(self, folder: Path) -> None:
         folder.mkdir()
@@ -37,7 +37,10 @@ class CertificateAuthority:
         extension: str = "",
         subject: str = "",
     ) -> Path:
-        """A file with a key, as the command `convert` writes it, and its certificate."""
+        """Issues a certificate and returns a PEM file that contains the private key followed by the certificate.
+
+        `convert` is the openssl subcommand that writes the key, which selects its format and encryption.
+        """
         request = openssl(self.folder, f"req {NEW_KEY} -subj {subject or '/CN=' + name} -keyout {name}.key")
         (self.folder / "extensions").write_text(f"subjectAltName={hosts}\n{extension}")
         sign = f"x509 -req -days {days} -CA ca.pem -CAkey ca.key -CAcreateserial -extfile extensions"
@@ -46,7 +49,7 @@ class CertificateAuthority:
         return store
 
     def revoke(self, store: Path) -> Path:
-        """A file with a revocation list from before, and behind it one with that certificate."""
+        """Revokes the certificate in `store`. Returns a file with two CRLs, from before and after the revocation."""
         (self.folder / "index").touch()
         (self.folder / "number").write_text("01\n")
         (self.folder / "ca.cnf").write_text("[own]\ndatabase=index\ncrlnumber=number\ndefault_md=sha256\n")
@@ -58,7 +61,7 @@ class CertificateAuthority:
 
 
 class TokenKey:
-    """An RSA key of an identity provider."""
+    """The RSA signing key of an OAuth identity provider. `key_set` is its public key as a JWKS document."""
 
     def __init__(self, folder: Path, id: str) -> None:
         self._folder, self._id = folder, id

@@ -17,11 +17,11 @@ from chronik import cli
 from chronik.testing import wait_for
 
 CHRONIK = [sys.executable, "-m", "chronik"]
-# The children of a shell's background job ignore Ctrl-C.
+# Runs the command with Python's SIGINT handler, because a shell's background jobs start with SIGINT ignored.
 INTERRUPTIBLE = """import signal, sys, chronik.cli
 signal.signal(signal.SIGINT, signal.default_int_handler)
 sys.exit(chronik.cli.main())"""
-# A developer's own variables may name a real cluster.
+# The environment without `CHRONIK_*` variables, because a developer's settings could point to a real cluster.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
 
 
@@ -39,12 +39,12 @@ class CommandResult(NamedTuple):
 
 
 def command_arguments(target: Any, line: str, *extra: object) -> list[str]:
-    """The words of a command for a cluster, a node or an address."""
+    """Returns the arguments of a command that connects to `target`, which is a cluster, a node or an address."""
     return [*line.split(), *map(str, extra), "-b", getattr(target, "bootstrap_servers", target)]
 
 
 def run(target: Any, line: str, *extra: object, input: bytes = b"", code: int = 0) -> CommandResult:
-    """Runs a command in this process, which saves the start of an interpreter."""
+    """Runs a command and asserts its exit code. It runs in this process, to avoid starting an interpreter."""
     with contextlib.ExitStack() as stack:
         stdin, stdout, stderr = (stack.enter_context(tempfile.TemporaryFile("w+", encoding="utf-8")) for _ in range(3))
         os.pwrite(stdin.fileno(), input, 0)
@@ -62,13 +62,14 @@ def run(target: Any, line: str, *extra: object, input: bytes = b"", code: int = 
 
 
 def run_json(target: Any, line: str, *extra: object) -> Any:
+    """Runs a command with `--json` and returns the single JSON value that it prints."""
     (only,) = run(target, line, *extra, "--json").objects
     return only
 
 
 @contextlib.contextmanager
 def run_in_background(arguments: list[str], output: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """A command that goes on, with a pipe to it."""
+    """Runs a command in a subprocess until the block ends. Its stdin is a pipe; stdout and stderr go to `output`."""
     with (
         output.open("wb") as file,
         subprocess.Popen(

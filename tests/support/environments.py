@@ -1,4 +1,4 @@
-"""Python environments with other packages than ours, made once under `target`; chronik comes to them by PYTHONPATH."""
+"""Virtual environments with other package versions, cached under `target`. They get chronik through PYTHONPATH."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.paths import ROOT
 
 
 def ensure_environment(requirements: list[str], name: str) -> Path:
-    """The Python of the environment `target/<name>`, which is made unless it is there with these packages."""
+    """Returns the interpreter of the environment `target/<name>`, creating it if it is missing or outdated."""
     fingerprint = f"{sys.base_prefix} {sys.version} {' '.join(requirements)}"
     folder = ROOT / "target" / name
     stamp = folder / ".made-of"
@@ -40,7 +40,10 @@ def _install(folder: Path, requirements: list[str]) -> None:
 
 
 def link_chronik(folder: Path) -> Path:
-    """Puts links to the package and its entry point there: the rest of our environment must stay out of sight."""
+    """Creates `folder` with symlinks to the chronik package and its dist-info, which declares the pytest plugin.
+
+    With this folder on PYTHONPATH, another environment can import chronik but none of our other packages.
+    """
     folder.mkdir()
     dist_info = importlib.metadata.distribution("chronik").locate_file(f"chronik-{chronik.__version__}.dist-info")
     for path in (Path(chronik.__file__).parent, Path(str(dist_info))):

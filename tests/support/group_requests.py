@@ -1,4 +1,4 @@
-"""Group members of every type that are driven request by request, and the faults on a cluster's timeline."""
+"""Drives members of every group type with raw requests, and reads the events on a cluster's timeline."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _MEMBER_ID = "m" * 22
 
 
 def find_coordinator(cluster: chronik.Cluster, group: str) -> chronik.Node:
-    """The coordinator of a group that need not exist, as clients find it."""
+    """Returns the coordinator of a group by sending FindCoordinator. The group does not have to exist."""
     with Connection(next(node for node in cluster.nodes if node.is_running).bootstrap_servers) as connection:
         found = connection.ask("FindCoordinator", 2, key=group, key_type=0)
     assert found["error_code"] == 0, found
@@ -82,12 +82,15 @@ def _join_classic(connection: Connection, group: str) -> Callable[[], int]:
 
 
 def timeline_events(cluster: chronik.Cluster, kind: str) -> list[dict[str, Any]]:
-    """The events of one kind on the timeline."""
+    """Returns the timeline events of one kind."""
     return [event for event in map(json.loads, events_of(cluster).lines.splitlines()) if event["kind"] == kind]
 
 
 def faults(cluster: chronik.Cluster) -> list[str]:
-    """The texts of the faults on the timeline. A cluster with a fault must not be reused by the pytest plugin."""
+    """Returns the descriptions of the faults on the timeline.
+
+    Also asserts that any fault has marked the cluster, so that the pytest plugin would not reuse it.
+    """
     texts = [event["text"] for event in timeline_events(cluster, "fault")]
     assert runtime_of(cluster).had_faults or not texts
     return texts

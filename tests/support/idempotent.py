@@ -1,4 +1,4 @@
-"""A real idempotent producer that writes on in the background, whatever happens."""
+"""An idempotent producer that keeps writing in the background while a test injects faults."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class BackgroundProducer:
         return [value for value, future in list(self._futures) if future.is_done and future.succeeded()]
 
     def finish(self) -> list[bytes]:
-        """The values sent, all of which must have been acknowledged."""
+        """Stops sending, asserts that every record was acknowledged, and returns the values that were sent."""
         self._ended.set()
         self._thread.join(30)
         for value, future in self._futures:

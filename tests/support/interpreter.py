@@ -10,6 +10,6 @@ from tests.support.paths import ROOT
 
 
 def run_python(code: str, *, timeout: float = 60) -> subprocess.CompletedProcess[str]:
-    """Runs a program that uses chronik, in a process of its own."""
+    """Runs the code in a subprocess, in Python's development mode, and captures its output."""
     command = [sys.executable, "-X", "dev", "-c", textwrap.dedent(code)]
     return subprocess.run(command, capture_output=True, text=True, timeout=timeout, check=False, cwd=ROOT)

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 
 class Block(NamedTuple):
-    """A fenced block of a page."""
+    """A fenced code block, with the line of its opening fence and the nearest heading above it."""
 
     page: Path
     line: int
@@ -20,7 +20,7 @@ class Block(NamedTuple):
         return f"{self.page.name}:{self.line}"
 
     def commands(self) -> list[str]:
-        """The lines of a `sh` block, without comments."""
+        """Returns the lines of a `sh` block, except blank lines and lines that are only a comment."""
         return [line for line in self.text.splitlines() if shlex.split(line, comments=True)]
 
 

@@ -1,4 +1,4 @@
-"""Run in a process of its own: one job with an older kafka-python.
+"""A script that produces or consumes with the older kafka-python that is installed in FOLDER.
 
 old_client.py FOLDER produce ADDRESS TOPIC VALUE...
 old_client.py FOLDER consume ADDRESS TOPIC COUNT

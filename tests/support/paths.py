@@ -9,5 +9,5 @@ DOCS = ROOT / "docs"
 
 
 def rust_crates() -> list[Path]:
-    """The folder of every crate under `rust/`, at any depth, including vendored crates."""
+    """Returns the directory of every crate under `rust/`, at any depth, including vendored crates."""
     return sorted(manifest.parent for manifest in (ROOT / "rust").rglob("Cargo.toml"))

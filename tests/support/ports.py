@@ -1,4 +1,4 @@
-"""Ports for server processes, which must know them before they start."""
+"""Allocates ports for server processes, which need their ports before they start."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ CONNECT_SECONDS = 1.0
 
 
 def reserved_ports() -> Iterator[int]:
-    """The ports of one block after the other. A block is this process's, since it holds the first port of it."""
+    """Yields ports block by block. This process reserves a block by listening on its first port until it exits."""
     claims = []
     for first in BLOCKS:
         try:
@@ -25,16 +25,16 @@ RESERVED_PORTS = reserved_ports()
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that nobody takes before the servers do.
+    """Returns ports that stay free until a server binds them.
 
-    They lie below the range from which the system gives ports to everybody who asks for any, no other test or run of
-    chaos gets them while a server is down, and no port is used twice.
+    The ports are below the operating system's ephemeral range and belong to a block that this process has reserved, so
+    no other test or chaos run takes them while a server is down. No port is returned twice.
     """
     return [next(port for port in RESERVED_PORTS if is_free(port)) for _ in range(count)]
 
 
 def is_free(port: int) -> bool:
-    """True when nobody listens there."""
+    """Whether the port can be bound. The check binds it briefly."""
     try:
         socket.create_server(("127.0.0.1", port)).close()
     except OSError:
@@ -43,7 +43,7 @@ def is_free(port: int) -> bool:
 
 
 def is_listening(port: int) -> bool:
-    """True when a connection is accepted there. To wait for a server with `is_free` could take the port from it."""
+    """Whether the port accepts connections. Use this to wait for a server: `is_free` could make its bind fail."""
     try:
         socket.create_connection(("127.0.0.1", port), timeout=CONNECT_SECONDS).close()
     except OSError:

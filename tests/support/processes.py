@@ -1,4 +1,4 @@
-"""Three `chronik-server` processes from the files of `examples/`."""
+"""Runs three `chronik-server` processes with the configuration files in `examples/`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,10 @@ SERVER = Path(sys.executable).parent / "chronik-server"
 
 
 class ServerProcesses:
-    """Three server processes, started with the command `standalone` and a file in `CHRONIK_CLUSTER_CONFIG`."""
+    """Three server processes, started with the command `standalone` and a file in `CHRONIK_CLUSTER_CONFIG`.
+
+    `ports` maps each port in the example files to the port to use instead.
+    """
 
     def __init__(self, folder: Path, ports: dict[int, int]) -> None:
         self._folder = folder
@@ -49,13 +52,13 @@ class ServerProcesses:
             self._running[id] = subprocess.Popen([SERVER, "standalone"], env=environment, stdout=log, stderr=log)
 
     def start_and_wait(self, id: int) -> None:
-        """Starts one, which is known here, and returns when it belongs to the cluster."""
+        """Starts a node that already has a configuration file, and waits until it logs that it is ready."""
         starts = self.log(id).count("is ready")
         self.start(id)
         wait_for(lambda: self.log(id).count("is ready") > starts, 30)
 
     def join(self, id: int) -> None:
-        """Starts one more, which joins the cluster by way of the first."""
+        """Starts an additional node that joins the cluster through node 1."""
         kafka, raft = free_ports(2)
         self.addresses[id] = f"127.0.0.1:{kafka}"
         text = f'node_id = {id}\nkafka_port = {kafka}\njoin = "{self._raft(1)}"\n[bind]\nraft = "127.0.0.1:{raft}"\n'
@@ -63,7 +66,7 @@ class ServerProcesses:
         self.start(id)
 
     def remove(self, id: int) -> int:
-        """Takes one out for good by way of the first. Returns how its process ended."""
+        """Removes a node from the cluster permanently, through node 1. Returns the exit code of the removed node."""
         command = [SERVER, "remove", "--node-id", str(id), "--join", self._raft(1)]
         subprocess.run(command, check=True, capture_output=True, timeout=60)
         del self.addresses[id]
@@ -77,14 +80,14 @@ class ServerProcesses:
         self._running[id].wait(10)
 
     def move(self, id: int) -> None:
-        """Gives one that does not run another Raft address, in its own file alone."""
+        """Assigns a new Raft port to a stopped node. The configuration files of the other nodes keep the old port."""
         file = self._folder / f"node{id}.toml"
         (new,) = free_ports(1)
         file.write_text(file.read_text().replace(str(self._ports[5000 + id]), str(new)))
         self._ports[5000 + id] = new
 
     def configure(self, id: int, config: dict[str, object]) -> None:
-        """Gives one these settings of Kafka's for its next start, in place of those it had."""
+        """Replaces the Kafka settings in a node's configuration file. They take effect at its next start."""
         file = self._folder / f"node{id}.toml"
         lines = "".join(f'"{name}" = "{value}"\n' for name, value in config.items())
         file.write_text(f"{file.read_text().partition('[config]')[0]}\n[config]\n{lines}")
@@ -103,7 +106,7 @@ class ServerProcesses:
         wait_for(lambda: all(self._lists_all_brokers(address) for address in self.addresses.values()), 30)
 
     def leader(self, topic: str) -> int:
-        """The leader as any running node knows it; -1 while there is none."""
+        """Returns the leader of partition 0 according to the first node that knows one, or -1 if no node does."""
         for address in self.addresses.values():
             try:
                 with Connection(address, timeout=5) as connection:
@@ -115,7 +118,7 @@ class ServerProcesses:
         return -1
 
     def controller(self, at: int) -> int:
-        """The controller as one of them knows it; -1 while there is none."""
+        """Returns the controller according to node `at`, or -1 if that node knows none or is unreachable."""
         try:
             with Connection(self.addresses[at], timeout=5) as connection:
                 return connection.metadata([]).controller_id

@@ -23,7 +23,7 @@ CLIENT_SECONDS = 20.0
 
 
 def read_all_values(servers: str, topic: str) -> list[bytes]:
-    """All records of the topic's partition 0, as kafka-python reads them up to the end it is told."""
+    """Returns all values of partition 0, read with kafka-python up to the end offset that the broker reports."""
     consumer = KafkaConsumer(bootstrap_servers=servers, group_id=None)
     partition = TopicPartition(topic, 0)
     consumer.assign([partition])
@@ -37,7 +37,7 @@ def read_all_values(servers: str, topic: str) -> list[bytes]:
 
 
 def read_with_kafka_python(address: str, topic: str, count: int, **options: Any) -> list[bytes]:
-    """The first ``count`` values of partition 0, with kafka-python 3."""
+    """Reads partition 0 with kafka-python 3 until it has at least ``count`` values or times out."""
     consumer = KafkaConsumer(bootstrap_servers=address, group_id=None, auto_offset_reset="earliest", **options)
     try:
         consumer.assign([TopicPartition(topic, 0)])
@@ -48,9 +48,9 @@ def read_with_kafka_python(address: str, topic: str, count: int, **options: Any)
 
 
 def read_with_confluent(address: str, topic: str, count: int, **options: Any) -> list[bytes]:
-    """The first ``count`` values of partition 0, with confluent-kafka.
+    """Reads partition 0 with confluent-kafka until it has at least ``count`` values or times out.
 
-    It insists on a group id; there are no groups yet, so nothing may be committed when it closes.
+    The client requires a group id even with manual assignment. Auto-commit is off, so that no group is created.
     """
     settings = {"bootstrap.servers": address, "group.id": "unused", "enable.auto.commit": False, **options}
     consumer = ConfluentConsumer(settings)
@@ -69,7 +69,7 @@ def read_with_confluent(address: str, topic: str, count: int, **options: Any) ->
 
 
 def read_with_aiokafka(address: str, topic: str, count: int, **options: Any) -> list[bytes]:
-    """The first ``count`` values of partition 0, with aiokafka."""
+    """Reads partition 0 with aiokafka until it has at least ``count`` values or times out."""
     return asyncio.run(_read_with_aiokafka(address, topic, count, options))
 
 
@@ -91,7 +91,7 @@ async def _read_with_aiokafka(address: str, topic: str, count: int, options: dic
 
 
 def old_kafka_python(version: str) -> Path:
-    """Where an older kafka-python is installed; skips the test where it is not or cannot run."""
+    """Returns the directory of an older kafka-python. Skips the test if that version is missing or cannot run."""
     if version.startswith("2.0") and sys.version_info >= (3, 12):
         pytest.skip(f"kafka-python {version} does not run on Python 3.12 and newer")
     folder = ROOT / ".venv" / "clients" / f"kafka-python-{version}"
@@ -101,7 +101,7 @@ def old_kafka_python(version: str) -> Path:
 
 
 def run_old_kafka_python(version: str, *arguments: str) -> str:
-    """Runs `old_client.py` with an older kafka-python; its output."""
+    """Runs `old_client.py` with an older kafka-python and returns its output."""
     command = [
         sys.executable,
         str(Path(__file__).with_name("old_client.py")),
@@ -114,12 +114,12 @@ def run_old_kafka_python(version: str, *arguments: str) -> str:
 
 
 def read_with_kafka_python_2_0(address: str, topic: str, count: int) -> list[bytes]:
-    """The first ``count`` values of partition 0, with kafka-python 2.0.2, in a process of its own."""
+    """Like `read_with_kafka_python`, but with kafka-python 2.0.2 in a subprocess."""
     return run_old_kafka_python("2.0.2", "consume", address, topic, str(count)).encode().splitlines()
 
 
 def read_with_kafka_python_2_2(address: str, topic: str, count: int) -> list[bytes]:
-    """The first ``count`` values of partition 0, with kafka-python 2.2, in a process of its own."""
+    """Like `read_with_kafka_python`, but with kafka-python 2.2 in a subprocess."""
     return run_old_kafka_python("2.2.21", "consume", address, topic, str(count)).encode().splitlines()
 
 

@@ -10,12 +10,13 @@ from typing import Any
 import chronik
 from chronik.testing import ClusterRecording, Connection, History
 
-# "Not now": what a replica may answer while it cannot prove where the end is (semantics, section 3).
+# The errors that a replica may return while it cannot confirm the end of the log: LEADER_NOT_AVAILABLE,
+# NOT_LEADER_OR_FOLLOWER and OFFSET_NOT_AVAILABLE.
 RETRIABLE = {5, 6, 78}
 
 
 class CounterDeltas:
-    """Counters of some nodes, as what was added since this object was made."""
+    """Measures how much the counters of the given nodes have increased since this object was created."""
 
     def __init__(self, nodes: Iterable[chronik.Node]) -> None:
         self._before = {node.id: node.stats() for node in nodes}
@@ -39,7 +40,7 @@ class Replicas:
         return self._connections[node.id]
 
     def recorded_connection(self, node: chronik.Node, history: History) -> Any:
-        """The connection to a replica, its calls recorded."""
+        """Returns the connection to a replica, wrapped so that its requests are recorded in `history`."""
         return history.wrap(self.at(node), client_name=f"client-{node.id}", node=node.id)
 
     def __enter__(self) -> Replicas:
@@ -54,14 +55,14 @@ class Replicas:
 
 @contextmanager
 def checked_history(cluster: chronik.Cluster, topic: str) -> Iterator[ClusterRecording]:
-    """Clients at every replica while the block makes faults; then no answer may break a promise."""
+    """Records clients at every replica while the block injects faults, then checks the history for anomalies."""
     with cluster.history(topic) as history:
         yield history
     history.check()
 
 
 def assert_follower_served(deltas: CounterDeltas, leader: chronik.Node, follower: chronik.Node) -> None:
-    """The proof of a follower read: the follower's counters rose, the leader's did not."""
+    """Asserts that the follower served fetches through the read gate and that the leader served none."""
     assert deltas.of(follower, "fetches_served_as_follower") > 0
     assert deltas.of(follower, "read_gate_rounds") > 0
     assert deltas.of(leader, "fetches_served_as_leader") == 0

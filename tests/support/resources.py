@@ -8,7 +8,7 @@ from pathlib import Path
 
 
 def system_threads() -> int:
-    """How many threads this process has, Rust's included."""
+    """Returns the number of operating system threads in this process, including those started by Rust."""
     return len(os.listdir("/proc/self/task"))
 
 

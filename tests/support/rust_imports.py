@@ -1,16 +1,16 @@
-"""Which file of a Rust crate imports which, read from its paths, for the check that no circle arises."""
+"""Builds the import graph of a Rust crate's files from the paths in their source, to detect import cycles."""
 
 import re
 
 TESTS = re.compile(r"#\[cfg\(test\)\]\s*mod ")
 COMMENT = re.compile(r"//.*")
 PATH = re.compile(r"(?<![\w:])((?:[a-z]\w*::)+)(\{[^;]*?\}(?=;)|\w+)")
-# What a module hands on to others: `pub(crate) use child::{A, B};`.
+# Matches a re-export such as `pub(crate) use child::{A, B};`.
 REEXPORT = re.compile(r"\bpub(?:\([^)]*\))? use ((?:\w+::)+)(\{[^;]*\}|\w+);")
 
 
 def expand_use_tree(braces):
-    """The paths in `{a::B, c::{D, E}}`."""
+    """Returns each path in a use tree such as `{a::B, c::{D, E}}` as a list of segments."""
     if not braces.startswith("{"):
         return [[braces]]
     depth, item, items = 0, "", []
@@ -30,7 +30,7 @@ def expand_use_tree(braces):
 
 
 class Crate:
-    """The files of one crate by their module paths, and what each imports."""
+    """The source text and the imports of each file of a crate, keyed by module path."""
 
     def __init__(self, source):
         self.texts = {}
@@ -48,7 +48,7 @@ class Crate:
         self.imports = {module: self.imports_of(module) for module in self.texts}
 
     def resolve_path(self, module, names):
-        """Where a path leads that was written in a module; nowhere if that is another crate."""
+        """Returns the absolute form of a path written in `module`, or `()` if it leads to another crate."""
         if names[:1] == ["crate"]:
             return tuple(names[1:])
         if up := names.count("super"):
@@ -57,7 +57,7 @@ class Crate:
         return (*module, *names) if (*module, *names[:1]) in self.texts else ()
 
     def defining_module(self, path):
-        """The file that defines what a path names, however often it was handed on."""
+        """Returns the module whose file defines the item at `path`, following any re-exports."""
         while path and path not in self.texts:
             path = self.reexports.get(path, path[:-1])
         return path
@@ -71,7 +71,7 @@ class Crate:
         return found - {module, ()}
 
     def import_cycles(self, split_types=()):
-        """Groups of files that import each other, directly or by way of others.
+        """Returns the groups of files that import each other, directly or transitively.
 
         The methods of each type in `split_types` may be spread over the children of the module that defines it. A cycle
         is accepted if it contains only that module and such children, and disappears without that module.
@@ -91,7 +91,7 @@ class Crate:
 
 
 def cycles_in(imports):
-    """The strongly connected components of an import graph that contain a cycle."""
+    """Returns the strongly connected components of an import graph that contain a cycle."""
     reach = {module: reachable_from(module, imports) for module in imports}
     return {
         frozenset(other for other in reached if module in reach[other])

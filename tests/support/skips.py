@@ -13,7 +13,7 @@ import pytest
 
 
 class AllowedSkip(NamedTuple):
-    """`test` and `message` are patterns in which `*` matches any text; both must match."""
+    """An accepted skip. `test` and `message` are patterns in which `*` matches any text; both must match."""
 
     test: str
     message: str

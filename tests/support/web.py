@@ -1,4 +1,4 @@
-"""Asks the HTTP listener of a cluster or a server."""
+"""An HTTP client for the web UI, JSON API and metrics of a cluster or a server."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class WebClient:
         return WebClient(self.url, self.context, f"Basic {base64.b64encode(f'{user}:{password}'.encode()).decode()}")
 
     def request(self, path, method="GET", headers=None, body=None):
-        """Status, headers and text of the answer."""
+        """Sends a request and returns the status, the headers and the body text of the response."""
         address = urlsplit(self.url).netloc
         if self.context is None:
             connection = http.client.HTTPConnection(address, timeout=60)

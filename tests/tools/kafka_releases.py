@@ -28,7 +28,7 @@ TABLE = ROOT / "rust/chronik-broker/src/release/table.rs"
 DOWNLOAD_SECONDS = 300
 # KRaft became ready for production in 3.3. Earlier releases are described as brokers that use ZooKeeper.
 KRAFT_FROM = (3, 3)
-# Kafka 2.7 defines the Raft APIs but disables them. Its definitions have no `listeners` field that would say so.
+# Kafka 2.7 defines the Raft APIs but disables them. Its definitions have no `listeners` field to indicate that.
 RAFT_APIS = ("Vote", "BeginQuorumEpoch", "EndQuorumEpoch", "DescribeQuorum")
 NOT_OFFERED = -1
 HEADER = """\

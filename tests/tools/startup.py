@@ -1,6 +1,6 @@
-"""Compares how long a test waits for chronik, for librdkafka's mock cluster and for Apache Kafka.
+"""Compares the start-up times of chronik, librdkafka's mock cluster and Apache Kafka, as a test sees them.
 
-Apache Kafka runs as a plain process, which is a lower bound for a container. It needs a JDK and Maven.
+Apache Kafka runs as a plain process, so its time is a lower bound for a container. It needs a JDK and Maven.
 """
 
 from __future__ import annotations

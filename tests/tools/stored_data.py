@@ -1,10 +1,12 @@
-"""What a release leaves on disk, kept so that later ones prove they can open it; `test_stored_data.py` does that.
+"""Generates the stored data with which `test_stored_data.py` checks that later releases can open older formats.
 
-With the release installed, `python -m tests.tools.stored_data NAME` writes the folder `tests/data/NAME`: one archive
-for each way to run and to stop chronik, one with users, a saved history and a snapshot. Make one whenever a format
-changes, and keep all others as they are: they are what that release wrote.
+With a release installed, `python -m tests.tools.stored_data NAME` writes the data set `tests/data/NAME`. It
+contains one archive for each way to run chronik (in process or as servers) and to stop it (cleanly or killed),
+one archive with users, a saved history and a snapshot. Add a set whenever a format changes. Never modify the
+existing sets, because they are the exact output of their releases.
 
-An archive holds the data directories of three nodes, and in `expected.json` what clients read when they were written.
+Each of the four main archives contains the data directories of three nodes, and `expected.json`, which records
+what clients read from the cluster before it was stopped.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ from tests.support.paths import ROOT
 from tests.tools.chaos.servers import NODES, Servers
 
 PartitionId = tuple[str, int]
-"""A topic and the number of a partition."""
+"""A topic name and a partition index."""
 ResponseT = TypeVar("ResponseT", FetchResult, ListOffsetsResult, ProduceResult)
 
 DATA_DIR = ROOT / "tests" / "data"
@@ -43,7 +45,8 @@ TRANSACTIONAL_ID = "till"
 OPEN_TRANSACTIONAL_ID = "clerk"
 COMPRESSIONS = ("none", "gzip", "snappy", "lz4", "zstd")
 FOREVER_MS = str(10**15)
-# Nothing may expire or roll by age: the sets are opened years after they were written.
+# Nothing may expire by age, because the sets are opened years after they were written. Only the compacted topic rolls
+# its segments by age.
 TOPICS = {
     "orders": (2, {"retention.ms": "-1", "segment.ms": FOREVER_MS, "max.message.bytes": "200000"}),
     "payments": (1, {"retention.ms": "-1", "segment.ms": FOREVER_MS, "message.timestamp.type": "LogAppendTime"}),
@@ -60,14 +63,15 @@ TOPICS = {
 }
 
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-# Compaction comes at once when a set is written. When it is opened nothing is looked at for minutes, as usual: the
-# memory of an idempotent producer, for example, ends after a day.
+# A set is written with a short cleanup interval, so that compaction runs immediately. It is opened with the default of
+# several minutes, so that no cleanup runs during the test: the state of an idempotent producer, for example, expires
+# after a day.
 WRITE_CONFIG = AUTHORIZER | {"log.retention.check.interval.ms": "50"}
 
 
 @dataclass(frozen=True)
 class RunningCluster:
-    """Three running nodes: the address of them all, those at which one node serves all reads, and what they log."""
+    """Three running nodes: their bootstrap address, each node's pinned address, and a reader for their logs."""
 
     address: str
     pinned_addresses: Sequence[str]
@@ -85,7 +89,7 @@ def as_running_cluster(running: chronik.Cluster) -> RunningCluster:
 def run_in_process(
     folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER
 ) -> Iterator[RunningCluster]:
-    """`chronik.Cluster` on the data below the folder."""
+    """Runs a `chronik.Cluster` on the data under `folder`. With `kill`, it ends without a clean shutdown."""
     with chronik.Cluster(len(NODES), data_dir=folder / "data", config=config) as running:
         yield as_running_cluster(running)
         if kill:
@@ -94,7 +98,7 @@ def run_in_process(
 
 
 class ConfiguredServers(Servers):
-    """The three processes, with more configuration at the end of their files."""
+    """Three server processes with additional broker settings in their configuration files."""
 
     def __init__(self, folder: Path, config: Mapping[str, str]) -> None:
         self._config = config
@@ -110,7 +114,7 @@ class ConfiguredServers(Servers):
 def run_servers(
     folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER
 ) -> Iterator[RunningCluster]:
-    """Three processes of `chronik-server` on the data below the folder."""
+    """Runs three `chronik-server` processes on the data under `folder`. With `kill`, they end by SIGKILL."""
     running = ConfiguredServers(folder, config)
     try:
         pinned = list(running.pinned_addresses.values())
@@ -127,7 +131,7 @@ RUN_MODES: dict[str, Callable[..., AbstractContextManager[RunningCluster]]] = {
 }
 
 
-# Reading.
+# Reading a data set.
 
 
 def archive_id(path: Path) -> str:
@@ -135,9 +139,9 @@ def archive_id(path: Path) -> str:
 
 
 def unpack(archive: Path, folder: Path) -> dict[str, Any]:
-    """Puts the data directories into the folder; what to expect of them."""
+    """Extracts an archive into `folder` and returns the contents of its `expected.json`."""
     with tarfile.open(archive) as tar:
-        # Early releases of Python 3.10 have no filter, and 3.12 warns of its absence.
+        # Early releases of Python 3.10 have no extraction filters, and Python 3.12 warns if none is set.
         tar.extraction_filter = getattr(tarfile, "data_filter", lambda member, path: member)
         tar.extractall(folder)
     expected: dict[str, Any] = json.loads((folder / "expected.json").read_text())
@@ -145,7 +149,7 @@ def unpack(archive: Path, folder: Path) -> dict[str, Any]:
 
 
 def read_contents(address: str, partitions: Sequence[PartitionId]) -> dict[str, Any]:
-    """Everything clients are told of these partitions by the nodes at an address, in a form that JSON keeps."""
+    """Returns the topic configurations, records, end offsets and committed offsets, in JSON-compatible form."""
     return {
         "configuration": _topic_configs(address, sorted({topic for topic, _ in partitions})),
         "records": _records(address, partitions, "read_uncommitted"),
@@ -156,7 +160,7 @@ def read_contents(address: str, partitions: Sequence[PartitionId]) -> dict[str, 
 
 
 def read_access(address: str) -> dict[str, Any]:
-    """The users, ACLs and quotas of a cluster."""
+    """Returns the SCRAM users, ACLs and quotas of a cluster."""
     any_acl = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
     unnamed = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
     with Connection(address, timeout=TIMEOUT_SECONDS) as connection:
@@ -168,7 +172,7 @@ def read_access(address: str) -> dict[str, Any]:
 
 
 def cluster_level(address: str) -> int:
-    """Release 0.1 reports no level."""
+    """Returns the cluster level. Release 0.1 reports none, which means level 1."""
     with Connection(address) as connection:
         response = connection.ask("ApiVersions", 3, client_software_name="test", client_software_version="1")
     levels = {feature["name"]: feature["max_version_level"] for feature in response["finalized_features"]}
@@ -176,7 +180,7 @@ def cluster_level(address: str) -> int:
 
 
 def _topic_configs(address: str, topics: Sequence[str]) -> dict[str, dict[str, str]]:
-    """What was set at each topic."""
+    """Returns the settings that are set explicitly on each topic."""
     admin = AdminClient({"bootstrap.servers": address})
     described = admin.describe_configs([ConfigResource(ResourceType.TOPIC, topic) for topic in topics])
     topic_source = ConfigSource.DYNAMIC_TOPIC_CONFIG.value
@@ -189,7 +193,7 @@ def _topic_configs(address: str, topics: Sequence[str]) -> dict[str, dict[str, s
 
 
 def _records(address: str, partitions: Sequence[PartitionId], isolation: str) -> dict[str, list[Any]]:
-    """Offset, timestamp, key, value and headers of every record."""
+    """Returns the offset, timestamp, key, value and headers of every record, by partition."""
     consumer = _consumer(address, {"isolation.level": isolation, "enable.partition.eof": True, "fetch.wait.max.ms": 10})
     found: dict[str, list[Any]] = {f"{topic}/{number}": [] for topic, number in partitions}
     consumer.assign([TopicPartition(topic, number, 0) for topic, number in partitions])
@@ -219,7 +223,7 @@ def _end_offset(address: str, topic: str, partition: int) -> int:
 
 
 def _committed_offsets(address: str, partitions: Sequence[PartitionId]) -> dict[str, Any]:
-    """The offsets a group has committed, with their metadata."""
+    """Returns the committed offsets of `GROUP`, with their metadata."""
     consumer = _consumer(address)
     committed = consumer.committed(
         [TopicPartition(topic, number) for topic, number in partitions], timeout=TIMEOUT_SECONDS
@@ -233,7 +237,7 @@ def _consumer(address: str, settings: dict[str, Any] | None = None) -> Consumer:
 
 
 def retry_until_ok(send: Callable[[], ResponseT]) -> ResponseT:
-    """The first answer without an error: soon after a start a leader may just be elected."""
+    """Repeats a request until its response has no error. Shortly after a start, an election may be in progress."""
     responses: list[ResponseT] = []
 
     def has_succeeded() -> bool:
@@ -246,7 +250,7 @@ def retry_until_ok(send: Callable[[], ResponseT]) -> ResponseT:
 
 @contextmanager
 def connect_to_leader(address: str, topic: str, partition: int) -> Iterator[Connection]:
-    """A connection to the partition's leader."""
+    """Waits until the partition has a leader, and yields a connection to it."""
     found: list[str] = []
 
     def is_known() -> bool:
@@ -262,7 +266,7 @@ def connect_to_leader(address: str, topic: str, partition: int) -> Iterator[Conn
 
 
 def produce_at_leader(address: str, topic: str, partition: int, batch: bytes) -> int:
-    """The offset a batch gets."""
+    """Sends a batch to the partition's leader, retrying on errors, and returns its base offset."""
 
     def produce() -> ProduceResult:
         with connect_to_leader(address, topic, partition) as connection:
@@ -272,7 +276,7 @@ def produce_at_leader(address: str, topic: str, partition: int, batch: bytes) ->
 
 
 def compressions(address: str, topic: str) -> set[str]:
-    """How the batches of the topic's partition 0 are compressed as they lie in the log."""
+    """Returns the compression codecs of the batches that are stored in partition 0 of the topic."""
 
     def fetch() -> FetchResult:
         with connect_to_leader(address, topic, 0) as connection:
@@ -286,11 +290,11 @@ def compressions(address: str, topic: str) -> set[str]:
     return found
 
 
-# Writing.
+# Writing a data set.
 
 
 def write_test_data(address: str) -> dict[str, Any]:
-    """Writes something of every kind. Returns what to expect later."""
+    """Writes every kind of data that a cluster stores, and returns what clients must read from it later."""
     admin = AdminClient({"bootstrap.servers": address})
     new_topics = [NewTopic(topic, count, len(NODES), config=config) for topic, (count, config) in TOPICS.items()]
     for future in admin.create_topics(new_topics).values():
@@ -313,7 +317,7 @@ def write_test_data(address: str) -> dict[str, Any]:
 
 
 def _grant_access(address: str) -> None:
-    """A user with an ACL and a quota. Unauthenticated clients are not restricted by them."""
+    """Creates a user with an ACL and a quota. They do not restrict unauthenticated clients."""
     user = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"salt", "salted_password": bytes(32)}
     acl = {"resource_type": 2, "resource_name": "orders", "resource_pattern_type": 3}
     acl |= {"principal": "User:alice", "host": "*", "operation": 3, "permission_type": 3}
@@ -334,7 +338,10 @@ def _produce(address: str, topic: str, values: Sequence[str], compression: str) 
 
 
 def _produce_idempotently(address: str) -> dict[str, Any]:
-    """Two batches. The second one can be sent again: a producer without its answer does so."""
+    """Writes two batches as an idempotent producer, and returns the producer fields of the second.
+
+    A test uses them to send that batch again, as a producer does when it has not received the response.
+    """
     with connect_to_leader(address, "orders", 1) as connection:
         producer = connection.init_producer_id()
     batch = {"producer_id": producer.producer_id, "producer_epoch": producer.producer_epoch, "base_sequence": 0}
@@ -345,7 +352,7 @@ def _produce_idempotently(address: str) -> dict[str, Any]:
 
 
 def _produce_in_transactions(address: str) -> None:
-    """One is committed, one aborted, one committed."""
+    """Writes three transactions, of which the second is aborted and the others are committed."""
     producer = Producer({"bootstrap.servers": address, "transactional.id": TRANSACTIONAL_ID})
     producer.init_transactions(TIMEOUT_SECONDS)
     for number, end in enumerate(
@@ -359,7 +366,7 @@ def _produce_in_transactions(address: str) -> None:
 
 
 def _leave_a_transaction_open(address: str) -> None:
-    """The nodes are stopped before it times out, and opened long after that."""
+    """Starts a transaction. The nodes stop before it times out, and the data is opened long after that."""
     producer = Producer({"bootstrap.servers": address, "transactional.id": OPEN_TRANSACTIONAL_ID})
     producer.init_transactions(TIMEOUT_SECONDS)
     producer.begin_transaction()
@@ -370,7 +377,7 @@ def _leave_a_transaction_open(address: str) -> None:
 
 
 def _produce_compacted(address: str) -> None:
-    """Three prices of three things, and one that is sold no more; returns when old prices are gone."""
+    """Writes three values for each of three keys and one tombstone, then waits until they are compacted."""
     producer = Producer({"bootstrap.servers": address})
     for price in range(3):
         for product in ("bread", "milk", "salt"):
@@ -391,7 +398,7 @@ def _produce_compacted(address: str) -> None:
 
 
 def pack(folder: Path, archive: Path) -> None:
-    """The data directories and `expected.json`, without whose and when."""
+    """Archives the data directories and `expected.json`, without file owners and modification times."""
 
     def strip_metadata(info: tarfile.TarInfo) -> tarfile.TarInfo:
         info.uid = info.gid = info.mtime = 0
@@ -406,7 +413,7 @@ def pack(folder: Path, archive: Path) -> None:
 
 
 def write_history(path: Path) -> None:
-    """A history with a fault in it."""
+    """Records a client history that includes a leader crash, and saves it compressed."""
     with chronik.Cluster(3) as running:
         with running.history() as history:
             history.wait_for_writes(5)
@@ -429,7 +436,7 @@ SECURED: dict[str, Any] = {
 
 
 def write_secured(archive: Path) -> None:
-    """One node with a user, a right and a delegation token."""
+    """Archives the data of a single node with a user, an ACL and a delegation token."""
     acls = [chronik.Acl("alice", "describe", topic="orders")]
     with tempfile.TemporaryDirectory() as folder:
         data = Path(folder) / "data"
@@ -444,7 +451,7 @@ def write_secured(archive: Path) -> None:
 
 
 def write_snapshot(path: Path) -> None:
-    """The file of a snapshot, and beside it what clients read of its cluster."""
+    """Saves a cluster snapshot, and next to it a JSON file with what clients read from that cluster."""
     with chronik.Cluster(len(NODES), config=WRITE_CONFIG) as running:
         expected = write_test_data(running.bootstrap_servers)
         running.snapshot().save(path)
@@ -452,7 +459,7 @@ def write_snapshot(path: Path) -> None:
 
 
 def main(name: str) -> None:
-    """Writes all sets of one format."""
+    """Writes a complete data set to `tests/data/NAME`."""
     set_dir = DATA_DIR / name
     set_dir.mkdir(parents=True)
     for mode, run in RUN_MODES.items():

@@ -1,6 +1,6 @@
-"""A real browser for the tests of pages: Playwright with the Chromium on PATH, or the one that CHROMIUM names.
+"""Browser fixtures: Playwright with the Chromium on PATH, or the one that the CHROMIUM environment variable names.
 
-A test fails if one of its pages throws or writes an error to the console.
+A test fails if one of its pages throws an exception or writes an error to the console.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ def find_chromium() -> str | None:
     return next(filter(None, map(shutil.which, names)), None)
 
 
-# Not for the session: Playwright keeps an event loop running in this thread, and other files start their own.
+# The scope is not "session" because Playwright keeps an event loop running in this thread, which would conflict with
+# the event loops that other test modules start.
 @pytest.fixture(scope="module")
 def chromium() -> Generator[Browser]:
     executable = find_chromium()
@@ -47,7 +48,10 @@ def chromium() -> Generator[Browser]:
 
 @pytest.fixture
 def new_page(chromium: Browser) -> Generator[Callable[..., Page]]:
-    """Opens pages with the options of Playwright's `new_context`; `expected` is a pattern of errors to let pass."""
+    """Yields a function that opens a page with the options of Playwright's `new_context`.
+
+    Its `expected` argument is a regular expression for page errors that should not fail the test.
+    """
     pages: list[Page] = []
     errors: list[str] = []
 

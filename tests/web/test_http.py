@@ -1,4 +1,4 @@
-"""The data behind the web UI, and who gets it. test_page.py looks at the page in a browser."""
+"""The HTTP API behind the web UI, and its access control. test_page.py tests the web UI in a browser."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ def write(cluster, values, partition=0, topic="orders"):
 
 
 def scan_pages(web, topic="orders", **query):
-    """Follows the cursors to the end."""
+    """Returns all pages of a scan by following the cursors to the end."""
     found = [web.api("scan", topic=topic, **query)]
     while found[-1]["cursor"]:
         assert len(found) < REQUESTS_MAX, "the scan makes no progress"

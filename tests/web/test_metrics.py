@@ -1,4 +1,4 @@
-"""`/metrics`, and how long work tells there, on the page and in the log how far it is."""
+"""`/metrics`, and progress reporting for background tasks in the metrics, the HTTP API, the CLI and the log."""
 
 from __future__ import annotations
 
@@ -95,7 +95,8 @@ def test_reassignment_and_catch_up_report_progress(capfd):
             connection.ask("CreateTopics", 5, topics=[topic])
         cluster.node(3).kill()
         connection.produce("behind", [b"missed"])
-        # Node 3 is heard and gets nothing, so the work lasts until the link is healed.
+        # Node 3 can send to node 1 but receives nothing from it, so both tasks stay in progress until the link
+        # recovers.
         cluster.cut(1, 3, one_way=True)
         cluster.node(3).restart()
         move = {"name": "moved", "partitions": [{"partition_index": 0, "replicas": [1, 3]}]}
@@ -137,7 +138,7 @@ def test_compaction_reports_progress():
 
 @contextmanager
 def run_server(folder, *arguments, **variables):
-    """A running server, and what it has logged so far."""
+    """Runs a server and yields a function that returns its log output so far."""
     log = folder / "log"
     with log.open("wb") as file:
         command = [SERVER, "--data-dir", folder / "data", *map(str, arguments)]
@@ -151,10 +152,11 @@ def run_server(folder, *arguments, **variables):
 
 @contextmanager
 def block_replica_open(folder, partition):
-    """The only log of a partition with that number cannot be opened until the file is closed."""
+    """Blocks the server from opening the only replica with this partition number, until the yielded file is closed."""
     [state] = folder.glob(f"data/*-{partition}/state")
     with state.open("rb") as leased_file:
-        # Whoever else opens the file waits, and the signal that says so is one that does nothing.
+        # A write lease makes other processes block when they open the file. The kernel then signals the lease holder,
+        # so choose SIGURG, which is ignored by default.
         fcntl.fcntl(leased_file, fcntl.F_SETSIG, signal.SIGURG)
         fcntl.fcntl(leased_file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
         yield leased_file
@@ -195,7 +197,7 @@ def test_starting_server_serves_open_replicas_and_reports_progress(tmp_path, cap
         with Connection(f"127.0.0.1:{kafka}") as connection:
             assert connection.produce("orders", [b"x"], partition=4).error_code == 0
             assert connection.produce("orders", [b"x"], partition=3).error_code == NOT_LEADER_OR_FOLLOWER
-            # The metadata is followed meanwhile.
+            # The node applies metadata changes while it is still opening replicas.
             connection.create_topic("later", 1, 1)
             assert connection.produce("later", [b"x"]).error_code == 0
         assert "is ready" not in log()

@@ -1,4 +1,4 @@
-"""The dashboard and the alert rules under examples/monitoring: promtool takes them, and a cluster has what they ask."""
+"""The dashboard and alert rules in examples/monitoring pass promtool and use only metrics that a cluster exposes."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_every_query_of_the_dashboard_parses(tmp_path):
 
 
 def metrics_and_labels(query: str, caption: str) -> tuple[set[str], set[str]]:
-    """The metrics and the labels that a query and its legend or summary name."""
+    """Returns the metric names and label names that a query and its legend or summary use."""
     labels = re.findall(r"(\w+)[=!]~?=?\"", query) + re.findall(r"\{\{(?: \$labels\.)?(\w+)", caption)
     labels += re.findall(r"\w+", " ".join(re.findall(r"by \((.*?)\)", query)))
     bare = re.sub(r"\{.*?\}|\[.*?\]|\w+ by \(.*?\)|\w+\(|\b(and|or|unless)\b", " ", query)
@@ -65,7 +65,7 @@ def test_a_running_cluster_has_every_metric_and_label(chronik_cluster_factory, t
     tls = {"listeners": "SSL://127.0.0.1:0"}
     cluster = chronik_cluster_factory(1, http=True, data_dir=tmp_path, security="PLAINTEXT", config=tls)
     cluster.create_topic("orders")
-    # Series of errors and of groups appear with the first of each.
+    # The error and group series exist only after the first error and the first group.
     with Connection(cluster.bootstrap_servers) as connection:
         assert connection.produce("orders", [b"lost"], partition=7).error_code != 0
 

@@ -1,4 +1,4 @@
-"""The web UI of a running cluster, in Chromium: its views, how it refreshes, and who may see it."""
+"""The web UI of a running cluster in Chromium: its views, automatic refresh and access control."""
 
 from __future__ import annotations
 
@@ -235,7 +235,7 @@ def test_a_user_sees_what_the_acls_allow(chronik_cluster_factory, new_page):
 
 @pytest.fixture
 def other_port(tmp_path):
-    """The port of a web server that is not the cluster's and serves `tmp_path`."""
+    """The port of a separate web server that serves `tmp_path`."""
     handler = functools.partial(http.server.SimpleHTTPRequestHandler, directory=tmp_path)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()

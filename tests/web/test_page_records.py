@@ -1,4 +1,4 @@
-"""Records on the web UI, in Chromium: text, JSON, bytes, and Avro as fastavro writes it."""
+"""The records view of the web UI in Chromium: text, JSON, binary data, and Avro written by fastavro."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.extended(reason="needs Chromium"), pytest.mark.chronik
 
 MARKUP = '<img src=x onerror="alert(1)"></pre>&amp;'
 PRICE = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
-# Name, type, value, and how the page shows it.
+# For each field: its name, its Avro type, its value, and the value that the web UI displays.
 FIELDS = [
     ("id", "long", -(2**63) + 1, -(2**63) + 1),
     ("__proto__", "string", f"é{MARKUP}", f"é{MARKUP}"),
@@ -88,7 +88,7 @@ def producer(chronik_cluster):
 
 @pytest.fixture
 def show_records(chronik_cluster, producer, new_page):
-    """Writes values and gives a page that shows them."""
+    """Returns a function that produces values to partition 0 of "orders" and opens the topic's records view."""
 
     def produce_and_open(*values: bytes | str | None, expected: str | None = None, query: str = "") -> Page:
         for value in values:

@@ -1,4 +1,4 @@
-"""The page of a timeline in a real browser: made-up events, whose places are known, and those of a cluster."""
+"""The timeline page in Chromium, with synthetic events at known positions and with the events of a real cluster."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def show_timeline(page, tmp_path):
 
 
 def coordinates(page: Page, lane: str, ms: float, track: str = "") -> tuple[float, float]:
-    """Where a time is in the first row of a track, while the whole run is shown."""
+    """Returns the page coordinates of time `ms` in the first row of a track. Valid only when fully zoomed out."""
     row = page.locator(f'.lane[title="{lane}"] small', has_text=track).first
     row.evaluate("(row) => row.scrollIntoView({block: 'nearest'})")
     page.evaluate(WAIT_FOR_PAINT)

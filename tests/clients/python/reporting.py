@@ -1,4 +1,4 @@
-"""How a program says what happened, and when it is told to end."""
+"""Helpers shared by the Python client programs: arguments, event output, and the signal to stop."""
 
 from __future__ import annotations
 
@@ -8,27 +8,27 @@ import threading
 from typing import Any
 
 MEMBER_POLL_MS = 50
-# Members learn of a rebalance by their heartbeat, which by default they send every three seconds.
+# Members learn of a rebalance from a heartbeat response, and the default interval is three seconds.
 HEARTBEAT_MS = 200
 
 
 def report(event: str, **fields: Any) -> None:
-    """One line of JSON."""
+    """Prints an event as one line of JSON."""
     print(json.dumps({"event": event, **fields}), flush=True)
 
 
 def report_record(record: Any) -> None:
-    """A record of kafka-python or aiokafka."""
+    """Reports a consumer record of kafka-python or aiokafka."""
     report("record", partition=record.partition, offset=record.offset, value=record.value.decode())
 
 
 def parse_arguments() -> tuple[str, dict[str, str]]:
-    """The job and its named arguments."""
+    """Returns the job name and its `name=value` arguments from the command line."""
     return sys.argv[1], dict(argument.split("=", 1) for argument in sys.argv[2:])
 
 
 def watch_stdin() -> threading.Event:
-    """Is set when the standard input ends: a member shall leave."""
+    """Returns an event that is set when standard input is closed, which is the signal to leave the group."""
     stdin_closed = threading.Event()
 
     def wait() -> None:
@@ -39,5 +39,5 @@ def watch_stdin() -> threading.Event:
     return stdin_closed
 
 
-# The transactions of the job `transact`: what its values are called, and whether it is committed.
+# The transactions of the `transact` job: the prefix of the record values, and whether to commit.
 TRANSACTIONS = [("kept", True), ("dropped", False), ("last", True)]

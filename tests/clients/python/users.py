@@ -1,4 +1,4 @@
-"""The job `login`: the settings of each user, and an attempt with them."""
+"""Shared code for the `login` job, which tries to produce and consume with each of several security settings."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ ATTEMPT_SECONDS = 45
 
 
 def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any]], None]) -> None:
-    """Tries each topic with its settings, which have the names of librdkafka.
+    """Calls `attempt` for each topic with the settings in its file, which use librdkafka's names.
 
-    These clients try a refused login again and again, some inside their constructor, so each attempt has a process
-    that `report_failure_and_exit` can end.
+    These clients retry a failed authentication indefinitely, some inside their constructor. Each attempt therefore
+    runs in a child process, which `report_failure_and_exit` can end.
     """
 
     def run(topic: str) -> None:
-        signal.alarm(ATTEMPT_SECONDS)  # so that it ends also when its parent was killed
+        signal.alarm(ATTEMPT_SECONDS)  # ends the child even if its parent has been killed
         try:
             attempt(topic, json.loads(Path(folder, topic).read_text()))
         except Exception as error:
@@ -42,13 +42,13 @@ def run_attempts(folder: str, topics: str, attempt: Callable[[str, dict[str, Any
 
 
 def report_failure_and_exit(error: str) -> NoReturn:
-    """Ends an attempt, from whichever thread."""
+    """Reports the error and ends the attempt's process. It can be called from any thread."""
     report("refused", error=error)
     os._exit(0)
 
 
 class AuthenticationFailureHandler(logging.Handler):
-    """kafka-python and aiokafka tell only their log that a login was refused."""
+    """Detects a failed authentication in the log, the only place where kafka-python and aiokafka report it."""
 
     def emit(self, record: logging.LogRecord) -> None:
         if any(marker in record.getMessage() for marker in ("AuthenticationFailed", "socket disconnected")):
@@ -56,7 +56,7 @@ class AuthenticationFailureHandler(logging.Handler):
 
 
 def security_options(settings: dict[str, str], token_provider: Callable[[str], object]) -> dict[str, Any]:
-    """The settings as kafka-python and aiokafka take them."""
+    """Converts librdkafka settings to the keyword arguments of kafka-python and aiokafka."""
     context = ssl.create_default_context(cadata=settings["ssl.ca.pem"])
     security = {"security_protocol": settings["security.protocol"], "ssl_context": context}
     if "ssl.key.pem" in settings:

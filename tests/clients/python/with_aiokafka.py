@@ -1,4 +1,4 @@
-"""aiokafka."""
+"""The client program for aiokafka. `tests/clients/program.py` defines its jobs."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ async def member(bootstrap: str, topic: str, group: str) -> None:
 
 
 class AssignmentReporter(ConsumerRebalanceListener):
-    """Says what is assigned after every rebalance."""
+    """Reports the member's assignment after every rebalance."""
 
     def on_partitions_revoked(self, revoked: Any) -> None:
         report("assigned", partitions=[])
@@ -140,7 +140,7 @@ def login(bootstrap: str, folder: str, topics: str) -> None:
 
 
 class StaticTokenProvider(AbstractTokenProvider):
-    """Always gives the same token."""
+    """Always returns the same OAuth bearer token."""
 
     def __init__(self, text: str) -> None:
         self._text = text

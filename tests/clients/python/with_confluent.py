@@ -1,4 +1,7 @@
-"""confluent-kafka; with the variable GROUP_PROTOCOL=consumer its groups speak KIP-848."""
+"""The client program for confluent-kafka. `tests/clients/program.py` defines its jobs.
+
+With the environment variable GROUP_PROTOCOL=consumer, its consumers use the group protocol of KIP-848.
+"""
 
 from __future__ import annotations
 
@@ -99,7 +102,7 @@ def group_consumer(bootstrap: str, group: str) -> Consumer:
         "auto.offset.reset": "earliest",
         "isolation.level": "read_committed",
     }
-    if PROTOCOL == "classic":  # in the other the broker says how often
+    if PROTOCOL == "classic":  # with KIP-848, the broker sets the heartbeat interval
         options["heartbeat.interval.ms"] = HEARTBEAT_MS
     return Consumer(options)
 
@@ -192,7 +195,7 @@ def admin(bootstrap: str, topic: str) -> None:
 
 
 def wait_for_results(futures: dict[Any, Any]) -> Any:
-    """Waits for all answers of the admin client; the last one."""
+    """Waits for all futures of an admin call, and returns the result of the last one."""
     results = [future.result(30) for future in futures.values()]
     return results[-1]
 

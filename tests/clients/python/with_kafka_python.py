@@ -1,4 +1,7 @@
-"""kafka-python, the newest one or, with the variable KAFKA_PYTHON, the one in that folder."""
+"""The client program for kafka-python. `tests/clients/program.py` defines its jobs.
+
+It uses the installed version, or the one in the directory that the environment variable KAFKA_PYTHON names.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ if IS_VERSION_2:
 else:
     from kafka.net.sasl.oauth import AbstractTokenProvider
 
-# kafka-python 3.0.12 loses a join that a poll gives up half-way: no poll may be shorter than a rebalance.
+# kafka-python 3.0.12 loses a join if a poll times out during it, so a poll must last longer than a rebalance.
 JOINING_POLL_MS = 1_000
 
 
@@ -68,7 +71,7 @@ def member(bootstrap: str, topic: str, group: str) -> None:
 
 
 class AssignmentReporter(ConsumerRebalanceListener):
-    """Says what is assigned after every rebalance."""
+    """Reports the member's assignment after every rebalance."""
 
     def __init__(self, consumer: KafkaConsumer) -> None:
         self._consumer = consumer
@@ -178,7 +181,7 @@ def login(bootstrap: str, folder: str, topics: str) -> None:
 
 
 class StaticTokenProvider(AbstractTokenProvider):
-    """Always gives the same token."""
+    """Always returns the same OAuth bearer token."""
 
     def __init__(self, text: str) -> None:
         self._text = text

@@ -1,12 +1,16 @@
-"""Chaos on real processes: three servers on files, every link through a proxy, clients that record what they see.
+"""Chaos test on real processes: injects faults into three servers while clients record a history.
 
-`make chaos` runs it (`python -m tests.tools.chaos`); `test_chaos.py` runs a short slice. The parts:
+The servers store their data on disk, and every connection passes through a proxy. `make chaos` runs the tool
+(`python -m tests.tools.chaos`), and `test_chaos.py` runs a short version. The modules are:
 
-- `proxy`: a process of its own that carries every byte and can hold, delay or break each direction;
-- `network`: the proxies as links between nodes, with the fault verbs of the project;
-- `servers`: the processes and what can be done to them;
-- `faults`: the faults, and the seeded schedule of them;
-- `clients`: kafka-python beside the raw clients of `chronik.testing`;
-- `run`: one run from start to verdict; `__main__`: several runs and the limits they must hold;
-- `apache_kafka`: the same run with Apache Kafka, to compare with.
+- `proxy`: a separate process that forwards all traffic and can hold, delay or reset it;
+- `network`: the links between nodes and clients, and the network faults on them;
+- `servers`: the server processes, and the process and disk faults;
+- `faults`: the seeded schedule of faults;
+- `clients`: kafka-python clients that run in addition to the raw clients of `chronik.testing`;
+- `preload`: optional data that is written before the first fault and verified after the last;
+- `timeline`: the timeline page of a run;
+- `run`: one run, from starting the servers to checking the history;
+- `__main__`: several runs, and the limits that they must meet;
+- `apache_kafka`: the process faults against Apache Kafka, for comparison.
 """

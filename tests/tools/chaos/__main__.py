@@ -1,7 +1,8 @@
-"""`python -m tests.tools.chaos`: several runs, and whether they hold their limits.
+"""`python -m tests.tools.chaos`: performs several chaos runs and checks them against the limits below.
 
-Exit status 0: no anomaly, no failed idempotent produce, enough operations, quick failovers. Else 1; the folder of a
-failed run keeps its history, its timeline and the logs of its servers.
+The exit status is 0 if there was no anomaly, no idempotent produce failed, enough operations were checked and
+failovers were fast enough. Otherwise it is 1. The directory of a failed run is kept, with the history, the
+timeline and the server logs.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ SEED_MAX = 2**32
 
 def main() -> int:
     options = parse_arguments()
-    # A run takes minutes; what it found is to be seen also where the output goes to a file.
+    # A run takes minutes, so show its results immediately even if the output is redirected to a file.
     sys.stdout.reconfigure(line_buffering=True)
     if options.kafka:
         for number in range(options.runs):
@@ -84,7 +85,7 @@ def preload_from_options(options: argparse.Namespace) -> PreloadedData | None:
 
 
 def check_limits(results: list[RunResult], seconds: float) -> list[str]:
-    """The limits that were not held; prints the sums."""
+    """Prints the totals of all runs, and returns a message for each failed run and each violated limit."""
     operations = sum(result.operations for result in results)
     failovers = [second for result in results for second in result.failovers_seconds]
     p99 = quantile(failovers, 0.99)

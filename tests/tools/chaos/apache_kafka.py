@@ -1,7 +1,8 @@
-"""Three nodes of Apache Kafka under the faults of processes, for figures to compare with.
+"""Runs the process faults against three Apache Kafka nodes, to compare failover times with chronik's.
 
-A broker has one address for all the others, so single links cannot be cut. The history is not judged: Kafka does not
-promise what the checker asks of reads at followers.
+There are no network faults: a Kafka broker advertises one address to all other brokers, so a single link cannot
+be cut. The history is not checked, because Kafka does not guarantee the linearizable follower reads that the
+checker requires.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ HEAP = "-Xmx2G"
 
 
 class KafkaServers(Servers):
-    """Each node is broker and controller, with Kafka's own time-outs. Clients come through the proxies."""
+    """Three combined broker and controller nodes with Kafka's default timeouts. Clients use the proxies."""
 
-    # After `kill -9` a broker reads all that it has not synced before it serves.
+    # After `kill -9`, a broker reads all of its unsynced data before it serves requests.
     start_seconds = recovery_seconds = 900.0
     status_after_sigterm = 128 + SIGTERM
 
@@ -39,7 +40,7 @@ class KafkaServers(Servers):
 
 
 def run_kafka(folder: Path, seed: int, seconds: float, preload: PreloadedData | None) -> None:
-    """So many seconds of faults by chance; prints the failovers, and what is missing of the stock."""
+    """Injects random faults for `seconds`, then prints the failover times and any missing preloaded records."""
     servers = KafkaServers(folder)
     try:
         create_topics(servers, preload)

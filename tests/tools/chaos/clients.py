@@ -1,4 +1,4 @@
-"""Real clients beside the raw ones: an idempotent kafka-python producer, and a consumer in every rack."""
+"""The kafka-python clients of a run: an idempotent producer, and one consumer in each rack."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ FAST_RETRIES = {
 
 
 class KafkaPythonClients:
-    """The clients, each with its thread, until the block ends. `failures` are sends the producer gave up."""
+    """Runs each client in its own thread until the `with` block ends.
+
+    `failures` lists the sends that the producer gave up on, and the clients that crashed or did not stop.
+    """
 
     def __init__(self, servers: Servers, history: History, topic: str) -> None:
         self._servers = servers
@@ -61,7 +64,7 @@ class KafkaPythonClients:
     def _run_client(self, name: str, work: Callable[[], None]) -> None:
         try:
             work()
-        except Exception:  # a client that died proves nothing
+        except Exception:  # a crashed client no longer tests anything, so the run must fail
             self.failures.append(f"{name} died: {traceback.format_exc()}")
 
     def _produce(self) -> None:

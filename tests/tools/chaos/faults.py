@@ -1,7 +1,7 @@
-"""What is done to the servers: one fault after the other by a seed, with a bias to the leader.
+"""The faults of a chaos run, and their seeded random schedule. Faults target the leader more often.
 
-Most faults begin when all is well again, so that a majority is always connected and the time of a failover means
-something; some begin at once, on top of what the last one left behind.
+Most faults start only after the cluster is healthy again, so that a majority is connected and failover times are
+meaningful. The others start without waiting, while the cluster is still recovering from the previous fault.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ RUN_EACH_TIME_SCALE = 0.2
 
 
 class Faults:
-    """The schedule of one run, and what it did."""
+    """Injects the faults of one run, records them in the history, and counts them by kind."""
 
     def __init__(self, servers: Servers, history: Recording, topic: str, seed: int) -> None:
         self._time_scale = 1.0
@@ -44,10 +44,10 @@ class Faults:
         self._random = random.Random(seed)
         self.counts: Counter[str] = Counter()
         self.leader_kills_ns: list[int] = []
-        """When a leader was killed while everything else was well."""
+        """The monotonic time of each `kill_leader` fault. These always start with a healthy cluster."""
 
     def run(self, seconds: float, only: Iterable[Callable[[Faults], None]] = ()) -> None:
-        """Faults until the time is up; each ends before the next begins, but for what it leaves behind."""
+        """Injects random faults, one at a time, for `seconds`. `only` restricts the kinds of fault."""
         deadline = time.monotonic() + seconds
         kinds = list(only or FAULT_WEIGHTS)
         weights = [FAULT_WEIGHTS[kind] for kind in kinds]
@@ -58,21 +58,21 @@ class Faults:
             self._sleep_random(BETWEEN_FAULTS_SECONDS)
 
     def run_each(self) -> None:
-        """Every fault once, in order, and none for long: a short tour."""
+        """Injects every kind of fault once, in order and with shortened durations."""
         self._time_scale = RUN_EACH_TIME_SCALE
         for kind in FAULT_WEIGHTS:
             self._wait_until_healthy()
             kind(self)
 
     def heal(self) -> None:
-        """Ends whatever is still under way, and waits until all is well."""
+        """Restarts stopped nodes, restores all links, and waits until the cluster is healthy."""
         for id in NODES:
             if not self._servers.is_running(id):
                 self._servers.start(id)
         self._network.recover()
         self._wait_until_healthy()
 
-    # Processes.
+    # Process faults.
 
     def kill_leader(self) -> None:
         self._wait_until_healthy()
@@ -105,7 +105,7 @@ class Faults:
         node = self._choose_node()
         with self._record_fault("freeze", f"SIGSTOP of node {node}", paused=[node]):
             self._servers.freeze(node)
-            # Most pauses are short: a long one is one failover, as a short one is.
+            # Prefer short freezes: a long freeze takes more time but still causes only one failover.
             low, high = FREEZE_SECONDS
             time.sleep(self._time_scale * (low + (high - low) * self._random.random() ** 3))
             self._servers.thaw(node)
@@ -120,7 +120,7 @@ class Faults:
                 self._servers.start(id)
             self._wait_until_healthy()
 
-    # Links.
+    # Network faults.
 
     def cut(self) -> None:
         a, b = self._choose_pair()
@@ -172,10 +172,13 @@ class Faults:
             for name in names:
                 self._network.reset(name)
 
-    # Disks.
+    # Disk faults.
 
     def fill_disk(self) -> None:
-        """The log of the topic cannot grow, or no file at all can, the state of votes included."""
+        """Limits a node's file size, so that either its largest file soon cannot grow or no file can.
+
+        The largest file is normally the topic's log. With a limit of 0, even the Raft hard state cannot be written.
+        """
         node = self._choose_node()
         free_bytes = self._random.randint(0, FREE_SPACE_BYTES_MAX)
         limit = self._random.choice((0, self._servers.largest_file_bytes(node) + free_bytes))
@@ -186,7 +189,10 @@ class Faults:
             self._servers.free_disk(node)
 
     def wipe(self, refill_seconds: float = 0.0) -> None:
-        """The data of one node is lost. It never votes again, so this is for the end of a run."""
+        """Deletes a node's data, restarts the node, and waits until it serves reads again.
+
+        The node does not vote afterwards, so this fault is used only at the end of a run.
+        """
         node = self._choose_node()
         with self._record_fault("wipe", f"data of node {node} lost", paused=[node]):
             self._servers.kill(node)
@@ -194,7 +200,7 @@ class Faults:
             self._servers.start(node)
             self._history.wait_for_reads(READS_AFTER_WIPE, [node], timeout=self._recovery_seconds + refill_seconds)
 
-    # Inside.
+    # Helpers.
 
     @contextmanager
     def _record_fault(self, kind: str, text: str, *, paused: Iterable[int] = ()) -> Iterator[None]:
@@ -203,7 +209,7 @@ class Faults:
             yield
 
     def _restore_links(self) -> None:
-        """Links are well again; now and then the connections were given up meanwhile."""
+        """Restores all links. Half of the time, first resets all connections, which drops the held bytes."""
         if self._random.random() < 0.5:
             for name in self._network.names():
                 self._network.reset(name)

@@ -1,8 +1,8 @@
-"""Every link of three nodes and their clients, each direction of which can be cut, delayed or reset.
+"""The links between three nodes and their clients. Each link can be cut, delayed or reset.
 
-Messages from node a to node b travel on the connection that a opens to b and on no other, so "from a to b" is the
-forward direction of one link; its backward direction carries nothing but the greeting. Clients reach a node through
-two links, one for its ordinary address and one for its pinned address.
+Messages from node a to node b travel only on the connection that a opens to b. "From a to b" is therefore the
+forward direction of the link "a>b", whose backward direction carries only the handshake. Clients reach a node
+through two links: one for its regular address and one for its pinned address.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ PROXY = Path(__file__).with_name("proxy.py")
 
 @dataclass(frozen=True)
 class ListenAddresses:
-    """Where a node really listens."""
+    """The addresses on which a node listens, behind the proxies."""
 
     kafka: str
     pinned: str
@@ -28,7 +28,7 @@ class ListenAddresses:
 
 
 class Network:
-    """The links, carried by a process of proxies. Until a fault is asked for, all is well."""
+    """Controls the proxy process that carries all links. Traffic flows normally until a fault is injected."""
 
     def __init__(self, nodes: Mapping[int, ListenAddresses]) -> None:
         self._nodes = tuple(nodes)
@@ -49,7 +49,7 @@ class Network:
             (name, direction): (False, 0.0) for name in self._names for direction in ("forward", "backward")
         }
 
-    # Addresses, as the others see them.
+    # The proxy ports through which clients and other nodes reach a node.
 
     def kafka_port(self, node: int) -> int:
         return self._ports[f"client>{node}"]
@@ -63,45 +63,45 @@ class Network:
     # Faults.
 
     def cut(self, a: int, b: int, *, one_way: bool = False) -> None:
-        """Holds what goes from a to b, and, unless one way, from b to a."""
+        """Holds all traffic from a to b and, unless `one_way` is set, from b to a."""
         self._set_link_state(f"{a}>{b}", "forward", held=True)
         if not one_way:
             self._set_link_state(f"{b}>{a}", "forward", held=True)
 
     def isolate(self, node: int) -> None:
-        """Cuts a node off from all others; its clients still reach it."""
+        """Cuts a node off from all other nodes. Clients can still reach it."""
         for other in self._nodes:
             if other != node:
                 self.cut(node, other)
 
     def cut_clients(self, node: int, directions: Iterable[str]) -> None:
-        """Holds what goes from clients to a node ("forward"), from it to clients ("backward"), or both."""
+        """Holds the traffic from clients to a node ("forward"), from the node to clients ("backward"), or both."""
         for direction in directions:
             self._set_link_state(f"client>{node}", direction, held=True)
             self._set_link_state(f"client>{node}-pinned", direction, held=True)
 
     def delay(self, a: int, b: int, ms: float) -> None:
-        """What goes from a to b takes that long, and up to twice that."""
+        """Delays the traffic from a to b by `ms`, or by up to twice that under load."""
         self._set_link_state(f"{a}>{b}", "forward", delay_ms=ms)
 
     def delay_clients(self, node: int, ms: float) -> None:
-        """What goes between clients and a node takes that long in each direction, and up to twice that."""
+        """Delays the traffic between clients and a node in both directions, as `delay` does."""
         for direction in ("forward", "backward"):
             self._set_link_state(f"client>{node}", direction, delay_ms=ms)
             self._set_link_state(f"client>{node}-pinned", direction, delay_ms=ms)
 
     def reset(self, name: str) -> None:
-        """Ends all connections of a link, such as "1>2", "client>1" or "client>1-pinned"."""
+        """Resets all connections of a link, such as "1>2", "client>1" or "client>1-pinned"."""
         self._send_command({"reset": name})
 
     def recover(self) -> None:
-        """All links are well again; what they held arrives."""
+        """Removes all cuts and delays. The held bytes are then delivered."""
         for name, direction in self._link_states:
             if self._link_states[name, direction] != (False, 0.0):
                 self._set_link_state(name, direction)
 
     def names(self) -> list[str]:
-        """All links."""
+        """Returns the names of all links."""
         return list(self._names)
 
     def stop(self) -> None:

@@ -1,6 +1,6 @@
-"""What lies on the disks while faults come: gigabytes in thousands of partitions.
+"""Data that is written before the first fault, to test with gigabytes in thousands of partitions.
 
-Nodes that start read it, lost disks are filled with it again, and none of it may go.
+Restarting nodes have to open this data, and a wiped node has to replicate it again. No record may be lost.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from .servers import NODES
 PARTITIONS_PER_TOPIC = 1_000
 VALUE_BYTES = 100_000
 SAMPLED_PARTITIONS = 20
-"""Partitions that are read from the first record to the last."""
+"""How many partitions are read in full. For the others, only the end offset is checked."""
 END_OFFSETS_SECONDS = 120.0
 READ_SECONDS = 30.0
 SECONDS_PER_GIGABYTE = 60.0
@@ -27,14 +27,14 @@ SECONDS_PER_PARTITION = 0.1
 
 
 class PreloadedData:
-    """Records that were acknowledged before the first fault."""
+    """Records that are acknowledged before the first fault and verified after the last."""
 
     def __init__(self, gigabytes: float, partitions: int) -> None:
-        """So many gigabytes on all disks together, and a record in each partition at least."""
+        """`gigabytes` is the total over all replicas. Every partition gets at least one record."""
         partitions = max(partitions, 1)
         self._records = max(partitions, int(gigabytes * 1e9 / len(NODES) / VALUE_BYTES))
         self.refill_seconds = gigabytes / len(NODES) * SECONDS_PER_GIGABYTE + partitions * SECONDS_PER_PARTITION
-        """How long a disk that was lost may take to hold all of it again."""
+        """How long a wiped node may take to replicate all of the data again."""
         full_topics, rest = divmod(partitions, PARTITIONS_PER_TOPIC)
         sizes = [PARTITIONS_PER_TOPIC] * full_topics + [rest] * bool(rest)
         self._topics = {f"stock-{number}": size for number, size in enumerate(sizes)}
@@ -58,7 +58,7 @@ class PreloadedData:
         producer = Producer({**client_settings(bootstrap_servers), "enable.idempotence": True, **limits})
         partitions, value = list(self._acknowledged), os.urandom(VALUE_BYTES)
         for number in range(self._records):
-            # One partition after the other, so that requests are large: Apache Kafka would take hours otherwise.
+            # Fill one partition after another, so that requests are large. Apache Kafka would otherwise take hours.
             topic, partition = partitions[number * len(partitions) // self._records]
             while True:
                 try:
@@ -72,18 +72,22 @@ class PreloadedData:
             raise AssertionError(f"{len(failed)} records were rejected before any fault: {failed[0]}")
 
     def find_problems(self, bootstrap_servers: str, seed: int) -> list[str]:
-        """What is not as it was written."""
+        """Returns a message for each partition with a wrong end offset.
+
+        If all end offsets are correct, reads a random sample of partitions and reports those that cannot be read.
+        """
         end_offsets: dict[tuple[str, int], int] = {}
 
         def fetch_end_offsets() -> bool:
-            # Leaders moved a moment ago, and a client that does not know it yet is told so: the next one asks again.
+            # Leaders have just moved, and a client with stale metadata gets errors. Each attempt therefore uses a new
+            # client.
             admin = AdminClient(client_settings(bootstrap_servers))
             pending = {
                 TopicPartition(*key): OffsetSpec.latest() for key in self._acknowledged if key not in end_offsets
             }
             for key, future in admin.list_offsets(pending, request_timeout=READ_SECONDS).items():
                 with suppress(KafkaException):
-                    # A request that got no answer leaves its partitions without an offset and without an error.
+                    # If a request gets no response, its partitions have neither an offset nor an error.
                     if (end := future.result().offset) >= 0:
                         end_offsets[key.topic, key.partition] = end
             return len(end_offsets) == len(self._acknowledged)
@@ -115,5 +119,5 @@ class PreloadedData:
 
 
 def client_settings(bootstrap_servers: str) -> dict[str, str | int]:
-    """Of a client that does not print a line for each connection that a fault ends."""
+    """Returns client settings with logging off, because every connection that a fault breaks would log a line."""
     return {"bootstrap.servers": bootstrap_servers, "log_level": 0}

@@ -1,14 +1,15 @@
-"""The process that carries every byte between nodes, and between clients and nodes.
+"""The TCP proxy that forwards all traffic between nodes, and between clients and nodes.
 
-It runs alone, so that clients written in Python never wait for it inside one interpreter. Its argument is a JSON list
-of `[name, "host:port"]`; the first line it prints is a JSON object of name and port. From then on each line it reads is
-a command, answered with one line:
+It is a separate process so that it does not compete with the Python clients for the interpreter lock. Its argument
+is a JSON list of links, each `[name, "host:port"]`. It first prints a JSON object with the listening port of each
+link. It then reads one command per line and confirms each with one line:
 
-- `{"shape": name, "direction": "forward" | "backward", "held": bool, "delay_ms": number}`: bytes of that direction wait
-  while it is held, as they would in a network that loses every packet; when it is let go they arrive after all.
-- `{"reset": name}`: every connection of the link ends with a reset, and what it carried is lost.
+- `{"shape": name, "direction": "forward" | "backward", "held": bool, "delay_ms": number}` sets the state of one
+  direction. While it is held, its bytes wait, as TCP data does in a network that drops every packet. They are
+  delivered when the hold ends.
+- `{"reset": name}` resets every connection of the link. Bytes in transit are lost.
 
-A link that is held accepts connections and carries nothing, so a connect succeeds and every answer fails to come.
+A held link still accepts connections, so a connect succeeds but no response arrives.
 """
 
 from __future__ import annotations
@@ -26,7 +27,10 @@ RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 
 
 class Direction:
-    """One way of a link: whether bytes pass, and how long they take (up to twice that when they come densely)."""
+    """One direction of a link: whether it forwards bytes, and with what delay.
+
+    The delay applies to each chunk in turn, so bytes that arrive during a delay can wait up to twice as long.
+    """
 
     def __init__(self) -> None:
         self.delay_seconds = 0.0
@@ -50,7 +54,7 @@ class Direction:
 
 
 class Link:
-    """A listening port, where it leads, and the connections that it carries now."""
+    """A listening port that forwards to one destination, and its open connections."""
 
     def __init__(self, destination: str) -> None:
         host, _, port = destination.rpartition(":")
@@ -101,7 +105,7 @@ class Link:
 
 
 def reset_connection(writer: asyncio.StreamWriter) -> None:
-    """Ends a connection with a reset."""
+    """Closes a connection with a TCP reset."""
     with contextlib.suppress(OSError):
         writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
     writer.transport.abort()

@@ -1,4 +1,4 @@
-"""One run: servers, clients, faults by a seed, the last reads, the verdict."""
+"""One chaos run: starts servers and clients, injects seeded faults, and checks the recorded history."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ TIMELINE_FILE = "timeline.html"
 
 @dataclass
 class RunResult:
-    """What a run did and found."""
+    """The statistics of a run and the problems that it found."""
 
     seed: int
     folder: Path
@@ -31,7 +31,7 @@ class RunResult:
     faults: Counter[str] = field(default_factory=Counter)
     failovers_seconds: list[float] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
-    """Anomalies of the checker, and whatever else must not happen."""
+    """The checker's anomalies and all other failures, such as crashed servers and failed sends."""
 
 
 def run(
@@ -43,10 +43,11 @@ def run(
     preload: PreloadedData | None = None,
     timeline: bool = False,
 ) -> RunResult:
-    """Runs servers below a folder and disturbs them; history and logs stay in the folder.
+    """Starts three servers in `folder`, calls `inject_faults` while clients run, and checks the history.
 
-    So does the timeline, if the run fails or one is asked for.
-    Without the read gate replicas lie, which shows that the run would find it.
+    The history and the server logs stay in the folder. A timeline is also written there if the run fails or
+    `timeline` is set. With `read_gate=False`, replicas serve stale reads, which lets a test prove that a run detects
+    them.
     """
     folder.mkdir(parents=True, exist_ok=True)
     result = RunResult(seed, folder)
@@ -72,7 +73,7 @@ def run(
         result.problems += [f"node {id} panicked, see its log" for id in NODES if "panicked" in servers.log(id)]
         if timeline or result.problems:
             logs = {id: servers.log(id) for id in NODES}
-            # The page marks the anomalies by itself.
+            # Leave out the checker's anomalies, because the timeline page marks them itself.
             others = [problem for problem in result.problems if problem != str(check_result)]
             servers.timeline.write(folder / TIMELINE_FILE, f"chaos, seed {seed}", history, logs, others)
     finally:
@@ -81,7 +82,7 @@ def run(
 
 
 def create_topics(servers: Servers, preload: PreloadedData | None) -> None:
-    """The topic of the history, in sync at every node, and those of the stock with their records."""
+    """Creates the history's topic, waits until all its replicas are in sync, and writes the preloaded data."""
     with Connection(servers.addresses[NODES[0]]) as connection:
         connection.create_topic(TOPIC, 1, len(NODES))
     servers.wait_until_healthy(TOPIC)
@@ -111,7 +112,10 @@ def _run_workload(
 
 
 def measure_failovers(history: Path, kills_ns: list[int]) -> list[float]:
-    """For each death of a leader the seconds until a write that began after it was acknowledged."""
+    """Returns, for each leader kill, the seconds until a write that started after the kill was acknowledged.
+
+    Only writes with `acks=all` count. The result is infinite if there was no such write.
+    """
     with history.open() as lines:
         events = (json.loads(line) for line in lines if '"op":"send"' in line)
         written = sorted(
@@ -127,7 +131,7 @@ def measure_failovers(history: Path, kills_ns: list[int]) -> list[float]:
 
 
 def quantile(values: list[float], fraction: float) -> float:
-    """The smallest value that is not below that share of all; 0 of none."""
+    """Returns the quantile at `fraction` (0 to 1) without interpolation, or 0 if there are no values."""
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, int(fraction * len(ordered)))] if ordered else 0.0
 
@@ -135,7 +139,7 @@ def quantile(values: list[float], fraction: float) -> float:
 def run_random_faults(
     folder: Path, seed: int, seconds: float, preload: PreloadedData | None = None, *, timeline: bool = False
 ) -> RunResult:
-    """A run of so many seconds of faults by chance."""
+    """Performs a run with `seconds` of random faults, and prints its summary and problems."""
     started = time.monotonic()
     result = run(folder, seed, lambda faults: faults.run(seconds), preload=preload, timeline=timeline)
     elapsed = time.monotonic() - started

@@ -1,4 +1,7 @@
-"""Three `chronik-server` processes on files with fsync, which know each other and are known only through proxies."""
+"""Three `chronik-server` processes that store their data on disk with fsync.
+
+The nodes reach each other, and the clients under test reach the nodes, only through the proxies.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ SERVER_BINARY = Path(sys.executable).parent / "chronik-server"
 
 
 class Servers:
-    """The processes, their files below one folder, and their network."""
+    """The server processes and their network. All configuration, data and logs are stored under one folder."""
 
     start_seconds = 60.0
     recovery_seconds = 30.0
@@ -60,7 +63,7 @@ class Servers:
         if self._removal:
             self._removal.join()
 
-    # What can be done to them.
+    # Process and disk control.
 
     def start(self, id: int) -> None:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
@@ -71,7 +74,7 @@ class Servers:
         self.timeline.record_node_state(id, "running", "started")
 
     def kill(self, *ids: int) -> None:
-        """`kill -9`, all at once, and waits until they are gone."""
+        """Sends SIGKILL to all the given nodes, then waits until they have exited."""
         with self._lock:
             processes = [process for id in ids if (process := self._running.pop(id, None)) is not None]
         for process in processes:
@@ -82,7 +85,7 @@ class Servers:
             process.wait(10)
 
     def terminate(self, id: int) -> int:
-        """SIGTERM, as in a rolling restart; the exit status."""
+        """Stops a node with SIGTERM, as in a rolling restart, and returns its exit status."""
         with self._lock:
             process = self._running.pop(id)
         process.terminate()
@@ -99,7 +102,7 @@ class Servers:
         self.timeline.record_node_state(id, "running", "SIGCONT")
 
     def fill_disk(self, id: int, file_bytes_max: int) -> None:
-        """No file of this node grows beyond that: writes fail as on a full disk."""
+        """Simulates a full disk: the node's writes beyond `file_bytes_max` in any file fail (RLIMIT_FSIZE)."""
         pid = self._running[id].pid
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (file_bytes_max, resource.RLIM_INFINITY))
 
@@ -108,16 +111,19 @@ class Servers:
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
 
     def wipe(self, id: int) -> None:
-        """All files of a node that does not run are gone. Removing many gigabytes takes a minute and goes on later."""
+        """Removes the data directory of a stopped node.
+
+        Deleting many gigabytes takes a minute, so the directory is renamed and then deleted in the background.
+        """
         lost = self._folder / f"lost{id}"
         (self._folder / f"data{id}").rename(lost)
         self._removal = threading.Thread(target=shutil.rmtree, args=[lost])
         self._removal.start()
 
-    # What they say.
+    # Status queries.
 
     def largest_file_bytes(self, id: int) -> int:
-        """How large the largest file of a node is."""
+        """Returns the size of the largest file in a node's data directory."""
         files = [path.stat().st_size for path in (self._folder / f"data{id}").rglob("*") if path.is_file()]
         return max(files, default=0)
 
@@ -126,7 +132,7 @@ class Servers:
         return process is not None and process.poll() is None
 
     def unexpected_exits(self) -> list[str]:
-        """Processes that ended and were not told to."""
+        """Returns a message for each process that exited without being killed or terminated."""
         with self._lock:
             statuses = {id: process.poll() for id, process in self._running.items()}
         return [
@@ -139,7 +145,7 @@ class Servers:
         return (self._folder / f"node{id}.log").read_text(errors="replace")
 
     def leader(self, topic: str) -> int:
-        """The leader in the newest epoch that any running node knows; -1 while there is none."""
+        """Returns the leader of partition 0 in the highest epoch that a running node reports, or -1 if none."""
         known = [(-1, -1)]
         for id, listen in self._listen_addresses.items():
             if not self.is_running(id):
@@ -154,7 +160,7 @@ class Servers:
         return max(known)[1]
 
     def is_healthy(self, topic: str | None = None) -> bool:
-        """Every node runs, sees every node and, when a topic is named, has its replica in sync."""
+        """Whether every node responds and lists all nodes, and reports a leader and a full ISR for `topic`, if any."""
         return all(self._is_healthy_at(id, topic) for id in NODES)
 
     def wait_until_healthy(self, topic: str | None = None, timeout: float | None = None) -> None:
@@ -194,7 +200,8 @@ class Servers:
         (self._folder / f"node{id}.toml").write_text(text + peers + config)
 
     def _peer_config(self, seen_from: int, id: int) -> str:
-        # What a node says of itself leads nowhere: others would go that way round a link that is cut.
+        # A node's own Raft address is unreachable on purpose. Its peers learn that address from the node, and would use
+        # a real one to bypass a link that is cut.
         raft = UNREACHABLE_ADDRESS if id == seen_from else f"127.0.0.1:{self.network.raft_port(seen_from, id)}"
         return f"""
             [[peers]]

@@ -1,4 +1,4 @@
-"""What a run knows of its servers, as events of a timeline: states and log lines. The history adds the rest."""
+"""Builds the timeline page of a chaos run from node state changes, server logs and the client history."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LOG_LINE = re.compile(r"^(\d{4}-[\d-]+T[\d:.]+)Z +([A-Z]+) (.*)", re.MULTILINE)
 
 
 class Timeline:
-    """Begins when it is made."""
+    """Collects node state changes. The timeline starts when this object is created."""
 
     def __init__(self) -> None:
         self._start_ns, self._start_unix = time.monotonic_ns(), time.time()
@@ -28,7 +28,7 @@ class Timeline:
         self._change_count = 0
 
     def record_node_state(self, id: int, state: str, cause: str) -> None:
-        """From now on the node is `running`, `frozen` or `down`."""
+        """Records that a node is now `running`, `frozen` or `down`."""
         self._change_count += 1
         self._changes.append((time.monotonic_ns(), {"kind": "node", "node": id, "state": state, "text": cause}))
 

@@ -1,6 +1,7 @@
-"""`make compat`: every client's scenarios, and the suites that three clients bring themselves, against chronik.
+"""`make compat`: runs the scenarios of every client, and the test suites of three clients, against chronik.
 
-`suites` runs foreign suites against a server process of ours, `scenarios` our own, `exceptions` lists what is left out
-and why, `report` is the table. Foreign sources are unpacked under `target/compat`; none of them is kept here.
-`secured` is the server for their tests of SASL and TLS.
+`scenarios` runs the scenarios in `tests/clients`. `suites` runs the clients' own (upstream) test suites against a
+`chronik-server` process, which `server` starts, or `secured` for SASL and TLS tests. `exceptions` lists the
+excluded tests with the reasons, and `report` renders the result table. Upstream sources are unpacked under
+`target/compat` and are not stored in the repository.
 """

@@ -1,8 +1,8 @@
-"""`python -m tests.tools.compat`: runs everything and writes `target/compat.md`.
+"""`python -m tests.tools.compat`: runs all compatibility tests and writes the result to `target/compat.md`.
 
-Exit status 0: all passed but the listed exceptions, and the table is the one that is expected, `render_table.md`, which
-`docs/clients.md` shows. `--only` names suites, or `clients` for our own scenarios; then the table is not compared.
-`--accept` puts the new table into both.
+The exit status is 0 if all tests passed, apart from the listed exceptions, and the result equals `render_table.md`,
+which `docs/clients.md` also shows. `--only` selects upstream suites, or `clients` for the scenarios, and skips
+that comparison. `--accept` writes the new result to `render_table.md` and `docs/clients.md`.
 """
 
 from __future__ import annotations

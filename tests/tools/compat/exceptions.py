@@ -1,4 +1,4 @@
-"""Tests of foreign suites that are not counted, each with its reason; a name may be a pattern."""
+"""The tests of upstream suites that are not counted, each with the reason. A name may be a glob pattern."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The table of what passed, as docs/clients.md shows it."""
+"""Renders the compatibility results as the Markdown tables in docs/clients.md."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ PASSED, FAILED, SKIPPED = "passed", "failed", "skipped"
 
 @dataclass(frozen=True)
 class Feature:
-    """One column: what a client can do, and the classes of `clients.scenarios` that show it."""
+    """One column of the table: a client feature, and the classes in `tests.clients.scenarios` that test it."""
 
     title: str
     classes: tuple[str, ...]
@@ -27,20 +27,20 @@ FEATURES = (
     Feature("SASL", ("SaslAuth",)),
     Feature("certificate", ("CertificateAuth",)),
 )
-# How a client comes to the follower.
+# For follower reads, the table shows how the client selects the follower, instead of "yes".
 PASSED_LABELS = {"RackFollowerReads": "by rack", "PinnedFollowerReads": "by address"}
 
 
 @dataclass
 class ClientResult:
-    """What a client did: the outcome by scenario class."""
+    """The outcomes of one client, by the name of the scenario class."""
 
     client: str
     version: str
     outcomes: dict[str, str] = field(default_factory=dict)
 
     def cell(self, feature: Feature) -> str:
-        """What the table says; empty where the client has no such thing."""
+        """Returns the table cell for a feature. It is empty if the client has no scenario for the feature."""
         for name in feature.classes:
             if name in self.outcomes:
                 outcome = self.outcomes[name]
@@ -50,7 +50,7 @@ class ClientResult:
 
 @dataclass
 class SuiteResult:
-    """What a foreign suite did: the outcome by test, and the exceptions that tests are under."""
+    """The outcomes of an upstream suite by test name. `excluded` maps each excluded test to its pattern."""
 
     client: str
     version: str
@@ -58,11 +58,11 @@ class SuiteResult:
     excluded: dict[str, str]
 
     def passed(self) -> int:
-        """How many tests passed that are under no exception."""
+        """Returns the number of tests that passed and are not excluded."""
         return sum(1 for test, outcome in self.outcomes.items() if outcome == PASSED and test not in self.excluded)
 
     def failed(self) -> list[str]:
-        """The tests that did not pass and are under no exception."""
+        """Returns the tests that failed or were skipped and are not excluded."""
         return sorted(
             test for test, outcome in self.outcomes.items() if outcome != PASSED and test not in self.excluded
         )
@@ -71,7 +71,7 @@ class SuiteResult:
 def render_table(
     clients: Iterable[ClientResult], suites: Iterable[SuiteResult], reasons: dict[str, dict[str, str]]
 ) -> str:
-    """The whole text: the scenarios, the suites, the exceptions."""
+    """Returns the scenario table, the table of upstream suites, and the list of excluded tests."""
     titles = ["client", "version", *(feature.title for feature in FEATURES)]
     lines = [row(titles), row(["---"] * len(titles))]
     lines += [
@@ -89,5 +89,5 @@ def render_table(
 
 
 def row(cells: list[str]) -> str:
-    """One line of a table."""
+    """Returns one row of a Markdown table."""
     return "| " + " | ".join(cells) + " |"

@@ -1,4 +1,4 @@
-"""Runs our own scenarios of every client, and who played which."""
+"""Runs the scenarios in `tests/clients` and groups their outcomes by client and scenario class."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ CLASSES = [getattr(scenarios, name) for feature in FEATURES for name in feature.
 
 
 class OutcomeCollector:
-    """A pytest plugin that keeps the outcome of every test."""
+    """A pytest plugin that records the outcome of every test."""
 
     def __init__(self) -> None:
         self.by_test: dict[str, str] = {}
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        """Called for setup, call and teardown; the worst counts."""
+        """Records the setup, call or teardown phase of a test. A failure or skip overrides a pass."""
         if report.failed:
             self.by_test[report.nodeid] = FAILED
         elif report.skipped:
@@ -32,7 +32,7 @@ class OutcomeCollector:
 
 
 def run_all() -> list[ClientResult]:
-    """Plays every scenario of every client."""
+    """Runs every scenario of every client."""
     outcomes = OutcomeCollector()
     pytest.main([str(CLIENTS), "-q", "-n", str(WORKERS)], plugins=[outcomes])
     results: dict[tuple[str, str], ClientResult] = {}
@@ -46,11 +46,11 @@ def run_all() -> list[ClientResult]:
 
 
 def clients_of(module: str) -> list[type[scenarios.Client]]:
-    """The clients that a module of `tests/clients` declares."""
+    """Returns the test classes in a module of `tests/clients` that define a client program."""
     members = vars(importlib.import_module(f"tests.clients.{module}")).values()
     return [member for member in members if isinstance(member, type) and "recipe" in vars(member)]
 
 
 def scenario_class_of(function: str) -> str:
-    """The scenario class that a test belongs to."""
+    """Returns the name of the scenario class that defines a test function."""
     return next(scenario.__name__ for scenario in CLASSES if function in vars(scenario))

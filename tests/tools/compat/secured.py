@@ -1,4 +1,4 @@
-"""A server with a listener for SASL and one for TLS, for the tests of foreign suites that ask for them."""
+"""A server with a SASL listener and a TLS listener, for the security tests of upstream suites."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SCRAM_ITERATIONS = 4096
 
 
 def make_certificates(folder: Path) -> Path:
-    """Fills the folder with `ca-cert` and what that signed: `node.pem`, and `client.crt` with `client.key`."""
+    """Creates the CA certificate `ca-cert`, and with it `node.pem` and `client.crt` (with `client.key`)."""
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "extensions").write_text("subjectAltName=DNS:localhost\n")
     request = "req -newkey rsa:2048 -nodes"
@@ -39,9 +39,9 @@ def make_certificates(folder: Path) -> Path:
 def secured_server(
     folder: Path, certificates: Path, user: str, password: str, **settings: object
 ) -> Iterator[dict[str, int]]:
-    """A running server at which the user logs in by PLAIN and by SCRAM; its ports by security protocol."""
+    """Runs a server at which the user can authenticate with PLAIN and SCRAM. Yields its ports by protocol."""
     ports = dict(zip(PROTOCOLS, free_ports(len(PROTOCOLS)), strict=True))
-    names = {protocol.split("_")[0]: protocol for protocol in PROTOCOLS}  # `server` takes `_` for a dot
+    names = {protocol.split("_")[0]: protocol for protocol in PROTOCOLS}  # `server` replaces `_` with `.` in keys
     settings |= {
         "listeners": ",".join(f"{name}://127.0.0.1:{ports[names[name]]}" for name in names),
         "advertised.listeners": ",".join(f"{name}://localhost:{ports[names[name]]}" for name in names),

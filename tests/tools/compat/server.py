@@ -1,4 +1,4 @@
-"""One `chronik-server` process for a foreign suite: a single node with the id 0, as those suites expect."""
+"""Runs `chronik-server` for an upstream suite, as a single node with the ID 0, which those suites expect."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ SERVER_BINARY = Path(sys.executable).parent / "chronik-server"
 
 @contextmanager
 def server(folder: Path, port: int | None = None, **settings: object) -> Iterator[int]:
-    """A running server with these broker settings (`_` for `.`); its port. Its log stays in the folder."""
+    """Runs a server and yields its Kafka port. The server's log stays in `folder`.
+
+    `settings` are broker settings, with `_` in place of each `.` in their names.
+    """
     kafka_port, raft_port = (port or free_ports(1)[0]), free_ports(1)[0]
     if not is_free(kafka_port):
         raise RuntimeError(f"port {kafka_port}, which the suite requires, is in use")

@@ -1,4 +1,4 @@
-"""The suites of kafka-python, rskafka and rdkafka: where they come from, and how they run against a server of ours."""
+"""Downloads the test suites of kafka-python, rskafka and rdkafka, and runs them against `chronik-server`."""
 
 from __future__ import annotations
 
@@ -24,19 +24,21 @@ from .server import server
 
 FOLDER = ROOT / "target" / "compat"
 KAFKA_PYTHON_VERSION = "3.0.12"
-# This version forgets a subscription that is made while its first metadata request is under way, and then waits for
-# five minutes: whatever the broker, a test that subscribes right after it made a consumer with an `api_version` fails
-# now and then. Tests that failed run once more, and it is said which; more than these are not the client's doing.
+# This kafka-python version forgets a subscription that is made while its first metadata request is in flight, and then
+# waits for five minutes. With any broker, a test that creates a consumer with `api_version` and subscribes immediately
+# therefore fails intermittently. Up to this many failed tests are printed and run once more; a larger number of
+# failures has another cause.
 KAFKA_PYTHON_RERUNS_MAX = 3
-# The tests that start brokers of their own.
+# The tests that would start their own brokers. `plugins/secured_broker.py` redirects them to chronik.
 KAFKA_PYTHON_SECURITY_TESTS = ["test/integration/test_sasl_integration.py", "test/integration/test_ssl_integration.py"]
-# Where rskafka's test of TLS looks for certificates, and which of ours it gets instead.
+# The certificate paths that are hard-coded in rskafka's TLS test, and the generated files that replace them.
 RSKAFKA_CERTIFICATES = {"/tmp/cluster-ca.crt": "ca-cert", "/tmp/ca.crt": "client.crt", "/tmp/ca.key": "client.key"}
-# What the versions that chronik advertises amount to; the suites choose their tests by it.
+# The Kafka release that matches the API versions that chronik advertises. The suites select their tests by it.
 KAFKA_VERSION = "4.3.0"
 BUILD_SECONDS = 1800
 RUN_SECONDS = 900
-# What kafka-python's archive lacks of its own tests: how a broker is started, which nobody needs here.
+# A stub for `test/service.py`, which is missing from kafka-python's source distribution. The original starts brokers,
+# which is not needed here.
 SERVICE_STUB = """
 class ExternalService:
     def __init__(self, host, port):
@@ -60,11 +62,11 @@ RUST_OUTCOMES = {"ok": PASSED, "FAILED": FAILED, "ignored": SKIPPED}
 
 
 def run_kafka_python_suite() -> SuiteResult:
-    """kafka-python's integration tests, from its source distribution."""
+    """Runs the integration tests in kafka-python's source distribution."""
     sources = unpack_kafka_python()
     settings = {"auto_create_topics_enable": "true", "num_partitions": 4}
     settings |= {"group_min_session_timeout_ms": 1000, "group_initial_rebalance_delay_ms": 0}
-    # As its own fixture starts a broker: without an authorizer there are no access control entries to try.
+    # The suite's own broker fixture also sets an authorizer, which the ACL tests need.
     settings |= {"authorizer_class_name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
     with server(FOLDER / "server-kafka-python", **settings) as port:
         selection = ["test/integration", *(f"--ignore={file}" for file in KAFKA_PYTHON_SECURITY_TESTS)]
@@ -81,7 +83,7 @@ def run_kafka_python_suite() -> SuiteResult:
 
 
 def run_pytest(sources: Path, selection: list[str], environment: dict[str, str], name: str) -> dict[str, str]:
-    """Runs the chosen tests of kafka-python; the outcome by test."""
+    """Runs the selected kafka-python tests and returns the outcome of each."""
     report = FOLDER / f"{name}.xml"
     report.unlink(missing_ok=True)
     environment = environment | {"KAFKA_VERSION": KAFKA_VERSION, "KAFKA_ROOT": "/"}
@@ -98,7 +100,7 @@ def run_pytest(sources: Path, selection: list[str], environment: dict[str, str],
 
 
 def parse_junit_report(report: Path) -> dict[str, str]:
-    """The outcome by test, `file::name`, of a run of pytest."""
+    """Returns the outcome of each test in a pytest JUnit report, keyed by `file::name`."""
     outcomes = {}
     for case in ElementTree.parse(report).getroot().iter("testcase"):
         file = case.attrib["classname"].split(".")[2]
@@ -123,7 +125,7 @@ def unpack_kafka_python() -> Path:
 
 
 def prepare_kafka_python_venv() -> Path:
-    """The Python of an environment that has what the suite imports."""
+    """Creates or updates a virtual environment with the suite's dependencies, and returns its interpreter."""
     environment, requirements = FOLDER / "venv", Path(__file__).parent / "requirements.txt"
     ready = environment / ".ready"
     if not ready.is_file() or ready.read_text() != requirements.read_text():
@@ -143,9 +145,9 @@ def prepare_kafka_python_venv() -> Path:
 
 
 def run_rskafka_suite() -> SuiteResult:
-    """The tests in the package rskafka."""
+    """Runs the integration tests of the rskafka crate."""
     sources, version = unpack_crate("rskafka")
-    # Made for one old toolchain, with a dependency that does not compile on others.
+    # The crate pins an old toolchain, and its locked version of rsasl does not compile with other toolchains.
     (sources / "rust-toolchain.toml").unlink(missing_ok=True)
     subprocess.run(["cargo", "update", "--quiet", "--package", "rsasl"], cwd=sources, check=True)
     with server(FOLDER / "server-rskafka", auto_create_topics_enable="false") as port:
@@ -155,7 +157,11 @@ def run_rskafka_suite() -> SuiteResult:
 
 
 def run_rskafka_security_tests(sources: Path) -> dict[str, str]:
-    """The test of SASL, which passes without trying where it has no address, and that of TLS, which is switched off."""
+    """Runs rskafka's SASL and TLS tests against a secured server.
+
+    In the main run, the SASL test passes without doing anything because it has no address, and the TLS test is
+    marked as ignored.
+    """
     certificates = make_certificates(sources / "certificates")
     tests = sources / "tests" / "client.rs"
     for upstream_path, file_name in RSKAFKA_CERTIFICATES.items():
@@ -175,12 +181,13 @@ def run_rskafka_security_tests(sources: Path) -> dict[str, str]:
 
 
 def run_rdkafka_suite() -> SuiteResult:
-    """The tests in the package rdkafka, which insist on port 9092."""
+    """Runs the integration tests of the rdkafka crate, which require port 9092."""
     sources, version = unpack_crate("rdkafka")
     with server(FOLDER / "server-rdkafka", 9092, num_partitions=3, auto_create_topics_enable="true"):
         environment = {"KAFKA_HOST": "localhost:9092", "KAFKA_VERSION": KAFKA_VERSION}
         outcomes = cargo_test(sources, [], 2, environment, "rdkafka.log")
-    # It wants records to a topic that nobody created to time out; ours would create it sooner than that.
+    # This test expects records for a nonexistent topic to time out. With automatic topic creation, chronik creates the
+    # topic before the timeout.
     timeout_test = ["test_base_producer_timeout", "--exact"]
     with server(FOLDER / "server-rdkafka-strict", 9092, num_partitions=3, auto_create_topics_enable="false"):
         outcomes |= cargo_test(sources, [], 2, environment, "rdkafka-strict.log", timeout_test)
@@ -188,7 +195,7 @@ def run_rdkafka_suite() -> SuiteResult:
 
 
 def unpack_crate(name: str) -> tuple[Path, str]:
-    """A copy of a package as cargo fetched it for our own program, and its version."""
+    """Copies the crate that Cargo fetched for the Rust client programs. Returns the copy's path and version."""
     manifest = str(CLIENTS / "rust" / "Cargo.toml")
     command = ["cargo", "metadata", "--format-version", "1", "--locked", "--manifest-path", manifest]
     packages = json.loads(subprocess.run(command, check=True, capture_output=True).stdout)["packages"]
@@ -197,7 +204,7 @@ def unpack_crate(name: str) -> tuple[Path, str]:
     if not copy.is_dir():
         shutil.copytree(Path(package["manifest_path"]).parent, copy)
         with (copy / "Cargo.toml").open("a") as manifest_of_copy:
-            manifest_of_copy.write("\n[workspace]\n")  # It lies in the folder of ours.
+            manifest_of_copy.write("\n[workspace]\n")  # Keeps it out of chronik's workspace.
     return copy, package["version"]
 
 
@@ -209,9 +216,9 @@ def cargo_test(
     log: str,
     selection: Sequence[str] = (),
 ) -> dict[str, str]:
-    """Runs a package's integration tests, or those chosen; the outcome by name."""
+    """Runs a crate's integration tests, or only those in `selection`, and returns the outcome of each."""
     environment = environment | {"CARGO_TARGET_DIR": str(FOLDER / "cargo"), "CARGO_INCREMENTAL": "0"}
-    # Most of the time would go into optimising librdkafka, and into debug information.
+    # Optimising librdkafka and generating debug information would take most of the build time.
     environment |= {"CFLAGS": "-O0", "CARGO_PROFILE_DEV_DEBUG": "false"}
     build = ["cargo", "test", "--quiet", "--test", "*", *options]
     subprocess.run([*build, "--no-run"], cwd=sources, env=os.environ | environment, check=True, timeout=BUILD_SECONDS)
@@ -232,7 +239,7 @@ def cargo_test(
 
 
 def run(command: list[str], folder: Path, environment: dict[str, str], log: str) -> str:
-    """Runs a suite to its end, however that is; its output, which stays in a file too."""
+    """Runs a suite, ignoring its exit status. Writes its output to the file `log` and returns it."""
     completed = subprocess.run(
         command,
         cwd=folder,
@@ -248,7 +255,7 @@ def run(command: list[str], folder: Path, environment: dict[str, str], log: str)
 
 
 def suite_result(client: str, version: str, outcomes: dict[str, str]) -> SuiteResult:
-    """The outcomes beside the exceptions that hold for them."""
+    """Returns the result of a suite, in which the tests that match `EXCEPTIONS` are marked as excluded."""
     excluded = {
         test: pattern for test in outcomes for pattern in EXCEPTIONS[client] if fnmatch.fnmatchcase(test, pattern)
     }

@@ -108,7 +108,7 @@ class Source(str):
 
 
 def as_source(annotation: Any) -> Any:
-    """Annotations are strings here. Private module prefixes mean nothing to a reader, so they are removed."""
+    """Removes the module prefixes, except `os.`, from a string annotation, because they name private modules."""
     return Source(re.sub(r"\b(?!os\b)[a-z_]\w*\.", "", annotation)) if isinstance(annotation, str) else annotation
 
 
@@ -128,7 +128,7 @@ def signature(name: str, function: Any) -> str:
 
 
 def docstring_to_markdown(value: Any) -> str:
-    """Converts a Google-style docstring."""
+    """Converts the Google-style docstring of an object to Markdown."""
     text = SECTION.sub(render_section, inspect.getdoc(value) or "")
     return re.sub(r":\w+:`~?([^`]+)`", r"`\1`", re.sub(r"(?<!`)``(?!`)", "`", text)).strip()
 

@@ -8,7 +8,7 @@ from tests.support.paths import DOCS
 
 PATH = DOCS / "images" / "benchmarks.svg"
 HEADING = "## Compared with Apache Kafka"
-# Factors that make the figures of one row comparable.
+# The factors that convert the figures of one row to a common unit.
 UNITS = {"ms": 0.001, "s": 1, "KiB": 1}
 WIDTH, LEFT, BAR_WIDTH_MAX, BAR_HEIGHT, ROW_HEIGHT, TOP = 720, 112, 500, 14, 66, 44
 STYLE = """

@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 DOCS = ROOT / "docs"
 LINK = re.compile(r"(?<=\]\()(?!https?:|#)[^)#\s]+")
 
-# The repository file behind each page that is not in docs/.
+# The source file in the repository of each page that does not come from docs/.
 _sources: dict[str, Path] = {}
 
 

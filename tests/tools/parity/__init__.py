@@ -1,1 +1,1 @@
-"""The same questions to Apache Kafka and to chronik, and where the answers differ."""
+"""Sends the same requests to Apache Kafka and to chronik, and reports where their responses differ."""

@@ -1,8 +1,9 @@
-"""`python -m tests.tools.parity`: asks Apache Kafka and chronik the same and prints where they differ.
+"""`python -m tests.tools.parity`: runs the same scenarios against Apache Kafka and chronik and prints the differences.
 
-Exit status 0: every difference is one on purpose, and the list of those is true. Without a JDK or Maven nothing is
-compared. `--record` writes Kafka's answers for `test_parity.py`, `--recorded` compares with these and needs no JVM,
-`--kafka` asks one that runs already, and `--only` names areas.
+The exit status is 0 if `on_purpose.toml` lists every difference and has no stale entries for the areas that ran.
+Without a JDK or Maven, the comparison is skipped. `--record` saves Kafka's results for `test_parity.py`,
+`--recorded` compares with the saved results and needs no JVM, and `--only` selects areas. `--kafka` uses a running
+broker for the areas that have no settings of their own.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ def main() -> int:
 
 
 def run_areas(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any], dict[str, Any]]]:
-    """Both brokers' answers, area by area; those with equal settings have the same brokers."""
+    """Yields each area with Kafka's and chronik's results. Areas with equal settings share one pair of brokers."""
     for area_settings, areas in groupby(
         sorted((area for area in options.only if area in AREAS), key=_sorted_settings), _sorted_settings
     ):

@@ -1,4 +1,4 @@
-"""Record batches of any shape: kafka-python writes them, and the header is changed afterwards."""
+"""Builds valid and invalid record batches: kafka-python encodes the records, and header fields are then overridden."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ FIELDS = (
     *("base_offset", "length", "leader_epoch", "magic", "crc", "attributes", "last_offset_delta"),
     *("first_timestamp", "max_timestamp", "producer_id", "producer_epoch", "base_sequence", "count"),
 )
+# The CRC covers the batch from this byte (`attributes`) to its end.
 CRC_DATA_OFFSET = 21
+# The size of `base_offset` and `length`, which `length` does not count.
 LOG_OVERHEAD = 12
 
 GZIP, SNAPPY, LZ4, ZSTD = 1, 2, 3, 4
@@ -31,10 +33,10 @@ def batch(
     payload: bytes | None = None,
     **header: int,
 ) -> bytes:
-    """Records of key, value and timestamp as one batch.
+    """Encodes (key, value, timestamp) records as one batch.
 
-    ``deltas`` are the offsets inside the batch, ``payload`` stands in for the records, and ``header`` changes fields
-    of the header. The checksum is right unless it is given.
+    ``deltas`` are the offset deltas of the records, ``payload`` replaces the encoded records, and ``header`` overrides
+    header fields. The CRC is computed unless ``header`` sets it.
     """
     builder = DefaultRecordBatchBuilder(2, codec, False, -1, -1, -1, 1 << 30)
     for number, (key, value, timestamp) in enumerate(records):
@@ -49,7 +51,7 @@ def batch(
 
 
 def batch_headers(data: bytes | None) -> list[dict[str, Any]]:
-    """The headers of all batches that a Fetch brought."""
+    """Parses the header of every batch in the records of a Fetch response, and checks each CRC."""
     headers, position = [], 0
     data = bytes(data or b"")
     while position + HEADER.size <= len(data):

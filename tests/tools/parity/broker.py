@@ -1,4 +1,4 @@
-"""One broker as questions see it: any request in any version, answered by the broker itself and not by a client."""
+"""A raw connection to one broker. Scenarios use it to send any request in any version, without a client's retries."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from chronik.testing import wait_for
 RESPONSE_TIMEOUT_SECONDS = 20.0
 READY_SECONDS = 20.0
 ZERO_UUID = "AAAAAAAAAAAAAAAAAAAAAA"
-# The newest versions of Apache Kafka 4.3, where kafka-python knows a newer one.
+# The highest version that Apache Kafka 4.3 supports, for requests of which kafka-python has a newer one.
 MAX_VERSION_OVERRIDES = {"InitProducerIdRequest": 5}
 
 
 class Broker:
-    """A connection that is made again after the broker closed it, and topics that nobody else uses."""
+    """A connection that reconnects after the broker closes it, with helpers that create uniquely named topics."""
 
     _numbers = itertools.count()
 
@@ -50,7 +50,10 @@ class Broker:
             self._socket = None
 
     def ask(self, kind: type[ApiMessage], version: int | None = None, **fields: Any) -> Any:
-        """The answer to a request; nested fields are dicts. ConnectionError when the broker closes the connection."""
+        """Sends a request and returns the response. Nested structures are passed as dicts.
+
+        Raises ConnectionError if the broker closes the connection.
+        """
         if version is None:
             version = MAX_VERSION_OVERRIDES.get(kind.__name__, kind.max_version)
         request = build_message(kind, version, fields)
@@ -59,7 +62,7 @@ class Broker:
         return request.header.get_response_class().decode(data, header=True)
 
     def exchange(self, frame: bytes) -> bytes:
-        """Sends a frame and returns that of the answer, without its length."""
+        """Sends a frame and returns the response frame without its length prefix."""
         try:
             self.send(frame)
             return self._read_exactly(struct.unpack(">i", self._read_exactly(4))[0])
@@ -75,10 +78,10 @@ class Broker:
         self._socket.sendall(data)
 
     def on_connect(self) -> None:
-        """Says what has to be said first on every new connection."""
+        """Called on every new connection before the first request. Subclasses authenticate here."""
 
     def is_connected(self) -> bool:
-        """False once it was noticed that the broker has closed the connection."""
+        """Whether a socket is open. A close by the broker is detected only by the next read or write."""
         return self._socket is not None
 
     def _read_exactly(self, length: int) -> bytes:
@@ -92,7 +95,7 @@ class Broker:
         return data
 
     def is_dropped_within(self, seconds: float) -> bool:
-        """Says nothing until the broker closes the connection."""
+        """Whether the broker closes the idle connection within `seconds`. The socket is closed in either case."""
         assert self._socket is not None
         self._socket.settimeout(seconds)
         try:
@@ -105,11 +108,11 @@ class Broker:
             self.close()
 
     def unique_name(self, prefix: str = "parity") -> str:
-        """A name that no other question uses."""
+        """Returns a name that no other scenario uses."""
         return f"{prefix}-{self._run}-{next(self._numbers):05}"
 
     def try_create_topic(self, name: str, configs: Mapping[str, str] | None = None, **fields: Any) -> Any:
-        """Asks for a topic; what is said about it."""
+        """Sends CreateTopics and returns the topic's result, which may be an error."""
         topic = {"name": name, "num_partitions": 1, "replication_factor": 1, "assignments": []} | fields
         topic["configs"] = [{"name": key, "value": value} for key, value in (configs or {}).items()]
         return self.ask(CreateTopicsRequest, topics=[topic], timeout_ms=10_000).topics[0]
@@ -117,7 +120,7 @@ class Broker:
     def create_topic(
         self, configs: Mapping[str, str] | None = None, partitions: int = 1, name: str | None = None
     ) -> str:
-        """A new topic whose partitions are all led."""
+        """Creates a topic, waits until all of its partitions have a leader, and returns its name."""
         name = name or self.unique_name()
         result = self.try_create_topic(name, configs, num_partitions=partitions)
         assert result.error_code == 0, f"{error_name(result)}: {result.error_message}"
@@ -133,10 +136,11 @@ class Broker:
         return name
 
     def wait_for_metadata(self) -> None:
-        """Waits until the broker has taken in every change that was answered.
+        """Waits until the broker has applied every metadata change that was acknowledged so far.
 
-        Kafka's controller answers, and its brokers follow in order: who serves a newer topic knows all that was before
-        it. The second topic sees to it that they are done with the first.
+        Kafka's controller acknowledges a change before the brokers apply it, but they apply changes in order. A broker
+        that serves a new topic has therefore seen all earlier changes. The second topic ensures that the broker has
+        also finished applying the update that contained the first.
         """
         for _ in range(2):
             self.create_topic()
@@ -146,7 +150,10 @@ class Broker:
 
 
 def wait_for_coordinators(address: str) -> None:
-    """A new broker makes its internal topics when it is first asked, and refuses until they are there."""
+    """Waits until the group, transaction and share coordinators of a new broker are available.
+
+    A broker creates their internal topics on first use and returns errors until the topics are ready.
+    """
     keys = {0: "group", 1: "transaction", 2: f"group:{ZERO_UUID}:0"}
 
     def are_available() -> bool:
@@ -166,7 +173,7 @@ def wait_for_coordinators(address: str) -> None:
 
 
 def build_message(kind: Any, version: int, values: Mapping[str, Any]) -> Any:
-    """A message or a part of it, from dicts."""
+    """Builds a message or a nested structure from dicts."""
     arguments = {}
     for name, value in values.items():
         field = kind.fields[name]
@@ -180,7 +187,7 @@ def build_message(kind: Any, version: int, values: Mapping[str, Any]) -> Any:
 
 
 def fields_for_version(kind: Any, version: int, values: Mapping[str, Any]) -> dict[str, Any]:
-    """Only the fields of this version."""
+    """Returns `values` without the fields that this version of the message lacks, also in nested arrays."""
     kept = {}
     for name, field in kind.fields.items():
         if name in values and field.for_version_q(version):
@@ -193,7 +200,7 @@ def fields_for_version(kind: Any, version: int, values: Mapping[str, Any]) -> di
 
 
 def error_name(response: Any) -> str:
-    """The name of an answer's error, or of a number."""
+    """Returns the error name for a response or for a numeric error code."""
     number = response if isinstance(response, int) else response.error_code
     if number == 0:
         return "NONE"

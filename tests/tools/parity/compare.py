@@ -1,4 +1,4 @@
-"""Where two brokers answer otherwise, and whether a list knows it."""
+"""Finds the differences between two brokers' results and checks them against the list of intentional differences."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ ABSENT = "(nothing)"
 
 @dataclass(frozen=True)
 class Difference:
-    """One value of an answer, named `area/question/...`."""
+    """A value that differs between the brokers. `name` is its path, in the form `area/scenario/...`."""
 
     name: str
     kafka: Any
@@ -32,7 +32,10 @@ class Difference:
 
 
 def differences(name: str, kafka: Any, chronik: Any) -> Iterator[Difference]:
-    """Goes into dicts and takes all else as one value, and so an answer with another error."""
+    """Yields the differences between two results.
+
+    Dicts are compared key by key. Any other value is compared as a whole, and so are dicts whose error codes differ.
+    """
     both_dicts = isinstance(kafka, dict) and isinstance(chronik, dict)
     if both_dicts and kafka.get("error_code") == chronik.get("error_code"):
         for key in {**kafka, **chronik}:
@@ -43,7 +46,7 @@ def differences(name: str, kafka: Any, chronik: Any) -> Iterator[Difference]:
 
 @dataclass(frozen=True)
 class IntentionalDifferences:
-    """The differences on purpose: patterns of names, each with its reason."""
+    """The intentional differences. `reasons` maps a glob pattern for `Difference.name` to the reason."""
 
     reasons: Mapping[str, str]
 
@@ -52,7 +55,7 @@ class IntentionalDifferences:
         return cls({name: entry["why"] for entry in read_intentional_differences() for name in entry["answers"]})
 
     def problems(self, area: str, found: Iterable[Difference]) -> list[str]:
-        """Differences of an area that the list does not have, and its entries that name none."""
+        """Returns a message for each unlisted difference, and for each pattern of the area that matches nothing."""
         found = list(found)
         unlisted = [
             str(difference)
@@ -69,12 +72,12 @@ class IntentionalDifferences:
 
 
 def read_intentional_differences() -> list[dict[str, Any]]:
-    """The differences on purpose, as `on_purpose.toml` has them."""
+    """Returns the entries of `on_purpose.toml`."""
     return tomllib.loads((HERE / "on_purpose.toml").read_text()).get("difference", [])
 
 
 def markdown_table() -> str:
-    """The same as a table for the documentation."""
+    """Returns the intentional differences as the table in `docs/differences.md`."""
     rows = [
         f"| {entry['what']} | {entry['kafka']} | {entry['chronik']} | {entry['why']} |"
         for entry in read_intentional_differences()

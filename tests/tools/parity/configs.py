@@ -1,4 +1,4 @@
-"""Requests about the configuration of one resource."""
+"""Helpers that describe and alter the configuration of a single resource."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .normalize import normalize
 
 TOPIC, BROKER, LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32
 SET, DELETE, APPEND, SUBTRACT = range(4)
-# One of each kind that some setting takes or refuses.
+# Values of every type and at the common boundaries, so that each setting accepts some and rejects others.
 SAMPLE_VALUES = (
     "",
     "-3",
@@ -37,7 +37,7 @@ def describe(broker: Broker, resource_type: int, name: str, keys: Sequence[str] 
 def alter(
     broker: Broker, resource_type: int, name: str, *changes: tuple[str, int, str | None], validate_only: bool = False
 ) -> str:
-    """The error of an incremental change; a change is a key, an operation and a value."""
+    """Sends IncrementalAlterConfigs and returns the error name. Each change is a (key, operation, value) tuple."""
     configs = [{"name": key, "config_operation": operation, "value": value} for key, operation, value in changes]
     resource = {"resource_type": resource_type, "resource_name": name, "configs": configs}
     return error_name(
@@ -48,14 +48,14 @@ def alter(
 def replace(
     broker: Broker, resource_type: int, name: str, configs: dict[str, str | None], *, validate_only: bool = False
 ) -> str:
-    """The error of a change that forgets what it does not name."""
+    """Sends AlterConfigs, which resets every key that it omits, and returns the error name."""
     resource = {"resource_type": resource_type, "resource_name": name}
     resource["configs"] = [{"name": key, "value": value} for key, value in configs.items()]
     return error_name(broker.ask(AlterConfigsRequest, resources=[resource], validate_only=validate_only).responses[0])
 
 
 def probe_values(broker: Broker, resource_type: int, name: str, values: Mapping[str, Sequence[str]]) -> dict[str, Any]:
-    """Which of these values each key takes, and what is said to the others; none of them is set."""
+    """Returns the values that each key accepts and the errors for the other values. The changes are only validated."""
     errors = {
         key: {value: alter(broker, resource_type, name, (key, SET, value), validate_only=True) for value in candidates}
         for key, candidates in values.items()
@@ -68,6 +68,6 @@ def probe_values(broker: Broker, resource_type: int, name: str, values: Mapping[
 
 
 def read_configs(broker: Broker, resource_type: int, name: str, *keys: str) -> Any:
-    """What a resource tells of some of its keys, with all changes made."""
+    """Waits for earlier changes to take effect, then describes these keys of a resource, or all of its keys."""
     broker.wait_for_metadata()
     return normalize(describe(broker, resource_type, name, keys or None)).get("configs", {})

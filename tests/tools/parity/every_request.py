@@ -1,7 +1,7 @@
-"""One request of every kind about the same topics, group and transactional id.
+"""A catalog of requests to nearly every API, all for the same topics, groups and transactional ids.
 
-Where one is allowed it changes little, so that the answers to the others do not depend on when that takes effect. The
-fields are those of all versions.
+A request that is authorized changes as little as possible, so that the other responses do not depend on when it takes
+effect. Each request lists the fields of all versions; `Request.ask` drops those that the chosen version lacks.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ PARTITION = {"partition": 0, "partition_index": 0, "partition_max_bytes": 1 << 2
 
 @dataclass(frozen=True)
 class Request:
-    """`case` tells it from others of its kind; `version` is the only one that has what the case is about."""
+    """A request. `case` distinguishes requests of the same API; `version` is set if the case needs that version."""
 
     kind: type[ApiMessage]
     fields: Mapping[str, Any] = field(default_factory=dict)
@@ -44,7 +44,7 @@ class Request:
 
 
 class RequestCatalog:
-    """The names of the groups and transactional ids begin with `prefix`; `topics` are ids by name."""
+    """Builds the requests. Group ids and transactional ids start with `prefix`; `topics` maps topic names to ids."""
 
     def __init__(self, prefix: str, topics: Mapping[str, uuid.UUID]) -> None:
         self._prefix, self._ids, self._names = prefix, topics, list(topics)
@@ -65,7 +65,7 @@ class RequestCatalog:
         return self._group_requests() + self._transaction_requests() + self._cluster_requests()
 
     def _topic_entries(self, **fields: Any) -> list[dict[str, Any]]:
-        """The topics under all names that requests have for them."""
+        """Returns an entry for each topic, with its id and with its name under every field name that requests use."""
         keys = ("name", "topic", "topic_name", "resource_name")
         return [dict.fromkeys(keys, name) | {"topic_id": id} | fields for name, id in self._ids.items()]
 

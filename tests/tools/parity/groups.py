@@ -1,4 +1,4 @@
-"""Members of classic groups, as a client that makes mistakes would speak for them."""
+"""Helpers that send the requests of a classic group member, including invalid ones."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from kafka.protocol.consumer import (
 
 from .broker import Broker, error_name
 
-# A subscription to nothing, in the consumer protocol.
+# The range assignor with an empty subscription, encoded in the consumer protocol.
 RANGE_PROTOCOL = (("range", bytes(2 + 4 + 4)),)
 
 
@@ -53,7 +53,7 @@ def leave(broker: Broker, group: str, *members: tuple[str, str | None]) -> Any:
 
 
 def join_and_sync(broker: Broker, group: str, assignment: bytes = b"", **fields: Any) -> Any:
-    """A member that went the whole way; it leads a group of its own, in its generation 1."""
+    """Joins a new group and syncs as its leader, in generation 1. Returns the JoinGroup response."""
     member = join(broker, group, **fields).member_id
     response = join(broker, group, member, **fields)
     sync(broker, group, response.generation_id, response.member_id, assignment or encode_assignment())
@@ -61,13 +61,13 @@ def join_and_sync(broker: Broker, group: str, assignment: bytes = b"", **fields:
 
 
 def encode_assignment(*topics: str) -> bytes:
-    """What the consumer protocol gives to a member: partition 0 of each topic."""
+    """Encodes a consumer protocol assignment of partition 0 of each topic."""
     names = b"".join(struct.pack(">h", len(topic)) + topic.encode() + struct.pack(">ii", 1, 0) for topic in topics)
     return struct.pack(">hi", 0, len(topics)) + names + struct.pack(">i", -1)
 
 
 def encode_subscription(*topics: str) -> bytes:
-    """What a member of the consumer protocol says of itself."""
+    """Encodes a consumer protocol subscription to the topics."""
     names = b"".join(struct.pack(">h", len(topic)) + topic.encode() for topic in topics)
     return struct.pack(">hi", 0, len(topics)) + names + struct.pack(">i", -1)
 
@@ -82,7 +82,10 @@ def commit(
     metadata: str | None = "",
     **overrides: Any,
 ) -> str:
-    """The error of a commit by name; without a member it is one of a client that assigns by itself."""
+    """Commits an offset by topic name and returns the error name.
+
+    By default the commit has no member id, like that of a consumer with manual assignment.
+    """
     partition_entry = {"partition_index": partition, "committed_offset": offset, "committed_metadata": metadata}
     fields = {"group_id": group, "generation_id_or_member_epoch": -1, "member_id": ""} | overrides
     response = broker.ask(OffsetCommitRequest, 9, topics=[{"name": topic, "partitions": [partition_entry]}], **fields)
@@ -90,7 +93,7 @@ def commit(
 
 
 def fetch_offsets(broker: Broker, group: str, *topics: str, version: int = 9, **fields: Any) -> Any:
-    """The answer about one group; without topics it is about all that the group has."""
+    """Returns one group's OffsetFetch result for partition 0 of each topic, or for all topics if none is given."""
     topic_entries = [{"name": topic, "partition_indexes": [0]} for topic in topics] or None
     group_entry = {"group_id": group, "topics": topic_entries} | fields
     return broker.ask(OffsetFetchRequest, version, groups=[group_entry], require_stable=False).groups[0]

@@ -1,4 +1,4 @@
-"""The listeners of a broker that is about to start: plain ones, and those whose protocols its settings name."""
+"""Assigns ports to the listeners of a broker that is about to start, and builds its listener settings."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ PROTOCOL_MAP_KEY = "listener.security.protocol.map"
 
 
 class Listeners:
-    """Gives a port to each listener in `PROTOCOL_MAP_KEY`; `plain` are the ports of those without security, by name."""
+    """Assigns a free port to each listener in the settings' protocol map. `plain` has the PLAINTEXT ports by name."""
 
     def __init__(self, settings: Mapping[str, str], **plain: int) -> None:
         secured = dict(entry.split(":") for entry in settings.get(PROTOCOL_MAP_KEY, "").split(",") if entry)

@@ -1,4 +1,4 @@
-"""Members of groups whose coordinator assigns: those of KIP-848 and those that share records."""
+"""Members of groups with broker-side assignment: consumer groups (KIP-848) and share groups (KIP-932)."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ from chronik.testing import wait_for
 from .broker import READY_SECONDS, Broker
 from .messages import ConsumerGroupHeartbeatRequest, ShareGroupHeartbeatRequest
 
+# The member epochs that leave a group: permanently, and temporarily as a static member.
 LEAVE_EPOCH, STATIC_LEAVE_EPOCH = -1, -2
 
 
 def consumer_heartbeat(broker: Broker, group: str, member: str, epoch: int, **fields: Any) -> Any:
-    """A heartbeat; epoch 0 joins."""
+    """Sends ConsumerGroupHeartbeat. Epoch 0 joins the group."""
     return _send_heartbeat(broker, ConsumerGroupHeartbeatRequest, group, member, epoch, fields)
 
 
@@ -31,7 +32,7 @@ def _send_heartbeat(
 
 
 class Member:
-    """One that does all as it should."""
+    """A well-behaved group member that tracks its epoch and its assignment."""
 
     def __init__(self, broker: Broker, group: str, *, in_share_group: bool = False) -> None:
         self.id = str(uuid.uuid4())
@@ -61,11 +62,11 @@ class Member:
         return response
 
     def owned_partitions(self) -> list[dict[str, Any]]:
-        """Its partitions as a heartbeat names them."""
+        """Returns the member's partitions in the format of a heartbeat's `topic_partitions`."""
         return [{"topic_id": topic, "partitions": numbers} for topic, numbers in self.partitions.items()]
 
     def wait_for_partitions(self, count: int) -> None:
-        """Beats until it has so many partitions, and says that it has them."""
+        """Sends heartbeats until the member has `count` partitions, then one more to acknowledge the assignment."""
 
         def has_partitions() -> bool:
             self.heartbeat(**{} if self._in_share_group else {"topic_partitions": self.owned_partitions()})

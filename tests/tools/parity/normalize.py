@@ -1,4 +1,4 @@
-"""Whole answers as JSON that is the same in every run."""
+"""Converts responses to JSON values that are the same in every run, so that they can be recorded and compared."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from kafka.protocol.api_message import ApiMessage
 from .batches import batch_headers
 from .broker import Broker, error_name
 
-# What `Broker.name` adds, and the ids that members and topics are given.
+# Patterns for the suffix that `Broker.unique_name` adds, and for generated member ids and topic ids.
 UNIQUE_SUFFIX = re.compile(r"-[0-9a-f]{6}-\d+")
 UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 SHORT_UUID = re.compile(r"[\w-]{22}")
 IGNORED_FIELDS = {"documentation", "error_message", "status_detail", "throttle_time_ms"}
-# Numbers and names that a broker may choose; only whether there is one can be compared.
+# The broker chooses these values freely, so only their presence is compared.
 BROKER_CHOSEN_FIELDS = {
     *("assignment_epoch", "group_epoch", "leader_epoch", "member_epoch"),
     *("cluster_id", "port", "producer_id", "session_id"),
@@ -25,7 +25,7 @@ BROKER_CHOSEN_FIELDS = {
 def ask_normalized(
     broker: Broker, kind: type[ApiMessage], version: int | None = None, *omitted: str, **fields: Any
 ) -> Any:
-    """What a broker tells to a request."""
+    """Sends a request and returns the normalized response, or "closed" if the broker closes the connection."""
     try:
         return normalize(broker.ask(kind, version, **fields), *omitted)
     except ConnectionError:
@@ -33,10 +33,11 @@ def ask_normalized(
 
 
 def normalize(part: Any, *omitted: str) -> Any:
-    """An answer or a part of it without texts for people, and without the fields that say nothing.
+    """Converts a response or a nested structure to JSON, without `IGNORED_FIELDS`, `omitted` fields and default values.
 
-    Lists of parts become dicts by the name of each, so that a difference has a name of its own. Success is only said
-    where there is nothing else to say, and a part with nothing but an error is that error. No list is an empty one.
+    An array of structures becomes a dict keyed by the first identifying field of each, so that every difference has its
+    own path. A structure with only an error code becomes the error name; otherwise a NONE error code is dropped. A null
+    array is treated as empty.
     """
     result = {}
     for name, field in part.fields.items():
@@ -63,6 +64,7 @@ def normalize(part: Any, *omitted: str) -> Any:
 
 
 def _index_by_key(parts: list[Any], omitted: tuple[str, ...]) -> Any:
+    """Returns the structures as a dict by their key field, or as a list if keys are missing or not unique."""
     by_key = {}
     for part in parts:
         key_fields = (
@@ -90,6 +92,7 @@ def _normalized_items(part: Any, omitted: tuple[str, ...]) -> list[tuple[str, An
 
 
 def _mask_varying(name: str, value: Any) -> Any:
+    """Replaces values that vary between runs or brokers with placeholders."""
     if name in BROKER_CHOSEN_FIELDS and value not in (-2, -1, ""):
         return "given"
     if name == "member_id" and SHORT_UUID.fullmatch(value):

@@ -1,4 +1,4 @@
-"""Requests about a single partition, whose answers come without the lists around them."""
+"""Helpers for requests to a single partition. Most return that partition's result instead of the whole response."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from kafka.protocol.producer import InitProducerIdRequest, ProduceRequest
 from .batches import batch, batch_headers
 from .broker import Broker, error_name
 
-# The last versions that name topics; later ones have ids.
+# The last versions that identify topics by name; later versions use topic ids.
 PRODUCE_VERSION, FETCH_VERSION = 12, 12
 DAY_MS = 86_400_000
 
@@ -21,7 +21,7 @@ def now_ms() -> int:
 
 
 def valid_batch(count: int = 1, timestamp: int | None = None) -> bytes:
-    """A batch nobody could object to."""
+    """Returns a valid, uncompressed batch of `count` records."""
     timestamp = now_ms() if timestamp is None else timestamp
     return batch((b"k", b"v%d" % number, timestamp) for number in range(count))
 
@@ -35,7 +35,7 @@ def produce(
 
 
 def produce_outcome(broker: Broker, topic: str, records: bytes, **options: Any) -> dict[str, Any]:
-    """What a producer is told: where the records are, or which of them were refused."""
+    """Produces a batch and returns the error name, the base offset, and any rejected records and log append time."""
     response = produce(broker, topic, records, **options)
     outcome = {"code": error_name(response), "offset": response.base_offset}
     if response.record_errors:
@@ -51,7 +51,7 @@ def fetch_topics(broker: Broker, topics: list[dict[str, Any]], **fields: Any) ->
 
 
 def fetch_entry(topic: str, offset: int = 0, *, partition: int = 0, **fields: Any) -> dict[str, Any]:
-    """A partition as a Fetch names it."""
+    """Returns the topic entry of a Fetch request for one partition."""
     fields = {"partition": partition, "fetch_offset": offset, "partition_max_bytes": 1 << 20} | fields
     fields = {"current_leader_epoch": -1, "last_fetched_epoch": -1, "log_start_offset": -1} | fields
     return {"topic": topic, "partitions": [fields]}
@@ -63,7 +63,7 @@ def fetch(broker: Broker, topic: str, offset: int = 0, *, isolation_level: int =
 
 
 def stored_headers(broker: Broker, topic: str) -> list[dict[str, Any]]:
-    """The headers of the batches in partition 0."""
+    """Returns the headers of the batches in partition 0."""
     return batch_headers(fetch(broker, topic).records)
 
 

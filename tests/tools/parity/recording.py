@@ -1,4 +1,4 @@
-"""Answers of Apache Kafka as files, one an area, for a comparison without a JVM."""
+"""Stores Apache Kafka's results in one JSON file per area, so that the comparison can run without a JVM."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ def write(area: str, results: dict[str, Any]) -> None:
 
 
 def as_json(results: dict[str, Any]) -> dict[str, Any]:
-    """Answers as a file would return them: tuples are lists, keys are text."""
+    """Returns the results as they would be read from a file: tuples become lists, and keys become strings."""
     return json.loads(json.dumps(results))
 
 
 def _format_json(value: Any, indent: str = "", used: int = 0) -> str:
-    """JSON in which whatever fits stands on one line, so that a changed answer is a changed line."""
+    """Formats JSON with each value on one line if it fits, so that a changed result is a small diff."""
     line = json.dumps(value)
     if not isinstance(value, dict) or len(indent) + used + len(line) < WIDTH:
         return line

@@ -1,4 +1,4 @@
-"""Apache Kafka from Maven Central: one node on loopback, which ends with the block."""
+"""Downloads Apache Kafka from Maven Central and runs it as the reference broker, a single node on loopback."""
 
 from __future__ import annotations
 
@@ -33,17 +33,17 @@ POM = f"""<project xmlns="http://maven.apache.org/POM/4.0.0">
 
 
 def missing_tool() -> str | None:
-    """What Apache Kafka needs and this machine lacks."""
+    """Returns the first of `java` and `mvn` that is not installed, or None."""
     return next((tool for tool in ("java", "mvn") if shutil.which(tool) is None), None)
 
 
 def java(*arguments: str) -> list[str]:
-    """The command that runs one of Apache Kafka's classes."""
+    """Returns the command that runs a Java class with Apache Kafka on the class path."""
     return [*JAVA, "-cp", f"{_jars()}/*", *arguments]
 
 
 def format_storage(properties: Path, settings: Mapping[str, str]) -> None:
-    """Writes a node's settings to that file, and prepares its data directory."""
+    """Writes a node's settings to `properties` and formats its data directory."""
     command = java("kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", str(properties))
     properties.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
     subprocess.run(command, check=True, timeout=START_SECONDS, stdout=subprocess.DEVNULL)
@@ -52,7 +52,11 @@ def format_storage(properties: Path, settings: Mapping[str, str]) -> None:
 def cluster_node_settings(
     id: int, data: Path, controllers: Mapping[int, str], *, brokers: str, clients: str, advertised: str
 ) -> dict[str, str]:
-    """Of one of several nodes, each broker and controller; with its addresses for other brokers and for clients."""
+    """Returns the settings of one node of a cluster in which every node is both broker and controller.
+
+    `brokers` and `clients` are the addresses of its inter-broker and client listeners, and `advertised` is the address
+    that it advertises to clients.
+    """
     internal_listeners = f"BROKERS://{brokers},CONTROLLER://{controllers[id]}"
     return {
         "process.roles": "broker,controller",
@@ -70,7 +74,7 @@ def cluster_node_settings(
 
 
 class ApacheKafka:
-    """One node that is its own controller. Its log stays in `target/parity`."""
+    """A single Kafka node that is its own controller. Its output is kept in `target/parity/kafka.log`."""
 
     def __init__(self, settings: Mapping[str, str], data: Path = FOLDER / "data") -> None:
         self._port, controller_port = free_ports(2)
@@ -85,7 +89,7 @@ class ApacheKafka:
             "controller.quorum.voters": f"1@127.0.0.1:{controller_port}",
             "controller.listener.names": "CONTROLLER",
             "log.dirs": str(data),
-            "broker.rack": "rack-1",  # as chronik has it in a test process
+            "broker.rack": "rack-1",  # the rack of the first node of an embedded chronik cluster
             "offsets.topic.replication.factor": "1",
             "transaction.state.log.replication.factor": "1",
             "transaction.state.log.min.isr": "1",
@@ -96,7 +100,7 @@ class ApacheKafka:
         format_storage(self._properties, properties)
 
     def start(self) -> int:
-        """Returns when it answers; its process id."""
+        """Starts the broker, waits until its listeners accept connections, and returns its process id."""
         with (FOLDER / "kafka.log").open("wb") as log:
             command = java("kafka.Kafka", str(self._properties))
             process = self._process = subprocess.Popen(command, stdout=log, stderr=log)
@@ -113,7 +117,7 @@ class ApacheKafka:
 
 @contextmanager
 def apache_kafka(settings: Mapping[str, str]) -> Iterator[str]:
-    """A running broker; its address."""
+    """Runs a broker for the duration of the `with` block and yields its address."""
     kafka = ApacheKafka(settings)
     try:
         kafka.start()
@@ -125,7 +129,7 @@ def apache_kafka(settings: Mapping[str, str]) -> Iterator[str]:
 
 
 def _jars() -> Path:
-    """The folder with the class path, downloaded when it is not there."""
+    """Returns the directory with Kafka's jars, and downloads them first if it does not exist."""
     jars = FOLDER / f"kafka-{VERSION}"
     if not jars.is_dir():
         download_dir = FOLDER / "download"

@@ -1,4 +1,4 @@
-"""The client's side of a login, token by token, mistakes included."""
+"""The client side of SASL authentication, one token at a time, so that scenarios can also send invalid tokens."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from .broker import Broker, error_name
 PLAIN, SHA_256, SHA_512, BEARER = "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"
 HASHES = {SHA_256: "sha256", SHA_512: "sha512"}
 HOUR_MS = 3_600_000
-# What to send, or how to make it of the broker's last token.
+# The bytes to send, or a function that computes them from the broker's last challenge.
 Token = bytes | Callable[[bytes], bytes]
 
 
 def plain_token(user: str, password: str, authorization_id: str = "") -> bytes:
-    """RFC 4616."""
+    """Returns a SASL/PLAIN token (RFC 4616)."""
     return f"{authorization_id}\0{user}\0{password}".encode()
 
 
@@ -35,7 +35,7 @@ def salt_password(mechanism: str, password: str, salt: bytes, iterations: int) -
 def scram_tokens(
     user: str, password: str, mechanism: str = SHA_256, *, header: str = "n,,", extensions: str = "", nonce: str = "{}"
 ) -> tuple[Token, Token]:
-    """Both tokens of RFC 5802; `nonce` is the format in which the broker's is said again."""
+    """Returns the two client tokens of SCRAM (RFC 5802). `nonce` is a format string for echoing the broker's nonce."""
     first = f"n={user.replace('=', '=3D').replace(',', '=2C')},r=parity{extensions}"
     digest = HASHES[mechanism]
 
@@ -54,19 +54,23 @@ def scram_tokens(
 
 
 def unsecured_jwt(algorithm: str = "none", **claims: Any) -> str:
-    """A JWT without a signature, for alice and two hours unless the claims say otherwise; None leaves one out."""
+    """Returns an unsigned JWT. By default its subject is alice and it expires in two hours; None omits a claim."""
     claims = {"sub": "alice", "iat": int(time.time()) - 5, "exp": int(time.time()) + 7200} | claims
     parts = ({"alg": algorithm}, {name: value for name, value in claims.items() if value is not None})
     return "".join(urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip("=") + "." for part in parts)
 
 
 def bearer_token(jwt: str, *, header: str = "n,,", scheme: str = "Bearer", extensions: str = "") -> bytes:
-    """RFC 7628."""
+    """Returns the initial client token of OAUTHBEARER (RFC 7628)."""
     return f"{header}\x01auth={scheme} {jwt}\x01{extensions}\x01".encode()
 
 
 def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version: int = 2) -> list[str]:
-    """What is said to the handshake, if there is a mechanism, and to each token, up to the first error."""
+    """Sends SaslHandshake, unless `mechanism` is None, and then each token, stopping at the first error.
+
+    Returns the error name of each response. The list also has the session lifetime and the OAUTHBEARER error status if
+    the broker sends them, and "closed" if the broker closes the connection.
+    """
     statuses, challenge, remaining = [], b"", list(tokens)
     try:
         if mechanism is not None:
@@ -83,7 +87,7 @@ def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version:
             if response.session_lifetime_ms:
                 statuses.append(f"for {round(response.session_lifetime_ms / HOUR_MS)} h")
             if mechanism == BEARER and challenge:
-                # The refusal is a challenge, which the client has to acknowledge.
+                # OAUTHBEARER reports a rejection as a challenge, which the client must acknowledge.
                 statuses.append(json.loads(challenge)["status"])
                 remaining = [b"\x01"]
     except ConnectionError:
@@ -92,7 +96,7 @@ def authenticate(client: Broker, mechanism: str | None, *tokens: Token, version:
 
 
 def authenticate_raw(client: Broker, mechanism: str, *tokens: Token) -> list[str]:
-    """The same as before KIP-152, with tokens that have a length and no header."""
+    """Authenticates as clients did before KIP-152: each token has a length prefix but no request header."""
     statuses, challenge = [], b""
     try:
         statuses.append(error_name(client.ask(SaslHandshakeRequest, 0, mechanism=mechanism)))
@@ -106,7 +110,7 @@ def authenticate_raw(client: Broker, mechanism: str, *tokens: Token) -> list[str
 
 
 def is_served(client: Broker) -> bool:
-    """Whether this very connection gets an answer to an ordinary request."""
+    """Whether this connection, without reconnecting, gets a response to a Metadata request."""
     try:
         return client.is_connected() and bool(client.ask(MetadataRequest, topics=[]).brokers)
     except ConnectionError:
@@ -114,12 +118,15 @@ def is_served(client: Broker) -> bool:
 
 
 def authentication_outcome(client: Broker, statuses: list[str]) -> dict[str, Any]:
-    """Two values, so that a refusal that is said otherwise on purpose still has to be one."""
+    """Returns the statuses, and whether the connection is usable afterwards.
+
+    The two are compared separately, so that an intentionally different error cannot hide an accepted authentication.
+    """
     return {"said": ", ".join(statuses), "served": is_served(client)}
 
 
 def try_authentication(address: str, mechanism: str | None, *tokens: Token, version: int = 2) -> dict[str, Any]:
-    """The outcome of a login on a new connection."""
+    """Authenticates on a new connection and returns the outcome."""
     with Broker(address) as client:
         return authentication_outcome(client, authenticate(client, mechanism, *tokens, version=version))
 

@@ -1,6 +1,7 @@
-"""A broker with logins and rights, and its users.
+"""Settings for a broker with SASL and ACLs, and helpers that create its users.
 
-Questions get a connection to its plain listener, where they may do everything, and find the others from there.
+Scenarios get a connection to the PLAINTEXT listener, where they are a super user, and use it to look up the SASL
+listeners.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ Operation = IntEnum(
 
 
 def secured_settings(*mechanisms: str) -> dict[str, str]:
-    """Settings of three listeners, at which a login counts for ever, for an hour, and for a millisecond."""
+    """Returns the settings for three SASL listeners.
+
+    Sessions are unlimited on the listener SASL, last one hour on HOUR, and last one millisecond on BRIEF.
+    """
     listeners = {"SASL": mechanisms, "HOUR": mechanisms, "BRIEF": (PLAIN,)}
     settings = {
         PROTOCOL_MAP_KEY: ",".join(f"{name}:SASL_PLAINTEXT" for name in listeners),
@@ -45,7 +49,8 @@ def secured_settings(*mechanisms: str) -> dict[str, str]:
         "connection.failed.authentication.delay.ms": "0",
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "super.users": "User:ANONYMOUS",
-        # Fewer files to make, and no coordinator that is still loading when another answers.
+        # With one partition each, there are fewer files to create, and no partition is still loading after the first
+        # one has responded.
         "offsets.topic.num.partitions": "1",
         "transaction.state.log.num.partitions": "1",
         "share.coordinator.state.topic.num.partitions": "1",
@@ -64,13 +69,13 @@ PASSWORD_AUTH_SETTINGS = secured_settings(PLAIN, SHA_256, SHA_512)
 
 
 def listener_address(broker: Broker, name: str = "SASL") -> str:
-    """The address of another listener of the same broker."""
+    """Returns the address of the broker's listener with this name."""
     listeners = configs.describe(broker, configs.BROKER, "1", ["listeners"]).configs[0].value
     return dict(entry.split("://") for entry in listeners.split(","))[name]
 
 
 class SaslConnection(Broker):
-    """A connection that logs in whenever it is made."""
+    """A connection that authenticates every time it connects."""
 
     def __init__(self, address: str, user: str, mechanism: str, *tokens: Token) -> None:
         super().__init__(address)
@@ -84,20 +89,20 @@ class SaslConnection(Broker):
 
 
 def credential(name: str, password: str = PASSWORD, mechanism: str = SHA_256, iterations: int = 4096) -> dict[str, Any]:
-    """As AlterUserScramCredentials sets it."""
+    """Returns a SCRAM credential as an upsertion of AlterUserScramCredentials."""
     fields = {"name": name, "mechanism": MECHANISM_NUMBERS[mechanism], "iterations": iterations, "salt": b"salt"}
     return fields | {"salted_password": salt_password(mechanism, password, b"salt", iterations)}
 
 
 def set_credentials(broker: Broker, *credentials: dict[str, Any]) -> None:
-    """Returns when logins go by them."""
+    """Sets SCRAM credentials and waits until they take effect."""
     for upsertion in credentials:
         _upsert(broker, upsertion)
     broker.wait_for_metadata()
 
 
 def acl(operation: Operation, resource: Resource, name: str = "kafka-cluster", **fields: Any) -> dict[str, Any]:
-    """An access control entry without its principal; `name*` stands for all that begin with the name."""
+    """Returns an ACL without its principal. A name that ends in `*` is a prefix pattern; `*` alone is the wildcard."""
     pattern = PREFIXED if name.endswith("*") and name != "*" else LITERAL
     resource_fields = {
         "resource_type": resource,
@@ -108,7 +113,7 @@ def acl(operation: Operation, resource: Resource, name: str = "kafka-cluster", *
 
 
 def grant(broker: Broker, name: str, *acls: dict[str, Any]) -> None:
-    """Returns when the user has them."""
+    """Creates the ACLs for a user and waits until they take effect."""
     if acls:
         response = broker.ask(CreateAclsRequest, creations=[{"principal": f"User:{name}"} | entry for entry in acls])
         assert {error_name(result) for result in response.results} == {"NONE"}, response
@@ -116,7 +121,7 @@ def grant(broker: Broker, name: str, *acls: dict[str, Any]) -> None:
 
 
 def create_user(broker: Broker, *acls: dict[str, Any], prefix: str = "user") -> SaslConnection:
-    """The connection of a new user who has these rights and no others."""
+    """Creates a SCRAM user with exactly these ACLs, and returns a connection that authenticates as that user."""
     name = broker.unique_name(prefix)
     _upsert(broker, credential(name))
     grant(broker, name, *acls)

@@ -1,4 +1,4 @@
-"""A member of a share group that asks for records and acknowledges them in any way it is told to."""
+"""A share group member that fetches records and sends arbitrary acknowledgements, including invalid ones."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from .messages import ShareAcknowledgeRequest, ShareFetchRequest
 from .normalize import ask_normalized
 from .partition import produce, valid_batch
 
-# The first offset, the last, and what becomes of each record or of all.
+# The first offset, the last offset, and either one acknowledge type per record or a single type for all.
 AcknowledgementBatch = tuple[int, int, Sequence[int]]
 
 
 class ShareReader:
-    """A member with ten records before it, all of one batch."""
+    """The only member of a new share group. It subscribes to a new topic that holds one batch of ten records."""
 
     def __init__(self, broker: Broker) -> None:
         self._broker, self.group = broker, broker.unique_name()

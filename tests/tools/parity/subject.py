@@ -1,4 +1,4 @@
-"""chronik as it is compared: one node, like the reference."""
+"""Runs chronik, the broker under test, as a single node like the reference broker."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ from .listeners import HOST, PROTOCOL_MAP_KEY, Listeners
 
 @contextmanager
 def chronik_broker(settings: Mapping[str, str]) -> Iterator[str]:
-    """A running node; its address. Only a server has several listeners."""
+    """Runs a node for the duration of the `with` block and yields its address.
+
+    The node is embedded unless the settings define additional listeners, which only a server process supports.
+    """
     with (_server_process if PROTOCOL_MAP_KEY in settings else _embedded_cluster)(settings) as address:
         wait_for_coordinators(address)
         yield address
@@ -31,7 +34,7 @@ def _embedded_cluster(settings: Mapping[str, str]) -> Iterator[str]:
     cluster = chronik.Cluster(1, config=settings)
     with ExitStack() as stack:
         with warnings.catch_warnings():
-            # Some settings count for Kafka alone.
+            # Some settings apply only to Kafka, and chronik warns about them.
             warnings.simplefilter("ignore", chronik.ChronikWarning)
             stack.enter_context(cluster)
         yield cluster.bootstrap_servers

@@ -1,4 +1,4 @@
-"""Requests about delegation tokens, and their answers with times as hours from now."""
+"""Helpers for delegation token requests. Results show timestamps as hours from now."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def expire(client: Broker, hmac: bytes, period_ms: int = -1, version: int = 2) -
 
 
 def describe(client: Broker, token_id: str, owners: list[dict[str, str]] | None = None, version: int = 3) -> Any:
-    """The error, or what is listed of one token."""
+    """Returns the description of one token, "not listed" if the response omits it, or the error."""
     response = client.ask(DescribeDelegationTokenRequest, version, owners=owners)
     if response.error_code:
         return normalize(response)
@@ -60,11 +60,16 @@ def send_all_token_requests(client: Broker, hmac: bytes = b"x" * 64) -> Any:
 def token_scram_messages(
     token: Any, mechanism: str = SHA_256, extensions: str = ",tokenauth=true"
 ) -> tuple[Token, Token]:
+    """Returns the SCRAM client messages that authenticate with a delegation token."""
     return scram_tokens(token.token_id, b64encode(token.hmac).decode(), mechanism, extensions=extensions)
 
 
 def normalize_token(part: Any) -> Any:
-    """An answer or a token of a list; of what is random, only the length. Kafka says "no time" by 0 and by -1."""
+    """Normalizes a response or a listed token.
+
+    The id and the HMAC are random, so only their lengths are kept. Timestamps of 0 and -1 are omitted, because Kafka
+    uses both for "none".
+    """
     times = {name: getattr(part, name) for name in part.fields if "timestamp" in name}
     result = normalize(part, "hmac", "token_id", "renewers", *times)
     if not isinstance(result, dict):

@@ -1,4 +1,4 @@
-"""A transactional producer that says exactly what it is told to, mistakes included."""
+"""A transactional producer that sends exactly the requests that a scenario specifies, including invalid ones."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ CONCURRENT_TRANSACTIONS = "CONCURRENT_TRANSACTIONS"
 
 
 class TransactionalProducer:
-    """Of the first version, in which the client names every partition before it writes there."""
+    """A producer that defaults to transaction version 1, where the client adds each partition before writing."""
 
     def __init__(self, broker: Broker, name: str | None = None, **fields: Any) -> None:
         self.broker = broker
@@ -31,7 +31,7 @@ class TransactionalProducer:
         self._sequences: dict[str, int] = {}
 
     def add_partition(self, topic: str, partition: int = 0, **overrides: Any) -> str:
-        """The first answer that is not about a transaction before, which may still be ending."""
+        """Sends AddPartitionsToTxn and returns the error name. Retries while the previous transaction completes."""
         fields = self._producer_fields(overrides) | {"topics": [{"name": topic, "partitions": [partition]}]}
         error = CONCURRENT_TRANSACTIONS
 
@@ -46,7 +46,7 @@ class TransactionalProducer:
         return error
 
     def send(self, topic: str, timestamp: int | None = None, *, version: int = 11, **header: int) -> str:
-        """Writes a record without naming the partition before."""
+        """Produces one record without adding the partition first, and returns the error name."""
         fields = {"producer_id": self.id, "producer_epoch": self.epoch, "base_sequence": self._sequences.get(topic, 0)}
         fields |= {"attributes": TRANSACTIONAL} | header
         records = batch([(b"k", b"v", timestamp or now_ms())], **fields)
@@ -56,6 +56,7 @@ class TransactionalProducer:
         return error
 
     def write(self, topic: str, timestamp: int | None = None) -> None:
+        """Adds partition 0 to the transaction and produces one record. Both steps must succeed."""
         assert self.add_partition(topic) == "NONE"
         assert self.send(topic, timestamp) == "NONE"
 
@@ -65,7 +66,7 @@ class TransactionalProducer:
         )
 
     def wait_for_marker(self, topic: str) -> None:
-        """The answer to an end does not wait for the marker in the log."""
+        """Waits until partition 0 has no open transaction. Kafka responds to EndTxn before the marker is in the log."""
 
         def has_marker() -> bool:
             partition = fetch(self.broker, topic)

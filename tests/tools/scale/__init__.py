@@ -1,1 +1,1 @@
-"""What a server does with gigabytes, segments and partitions by the thousand, beside Apache Kafka."""
+"""Measures chronik and Apache Kafka with gigabytes of data and thousands of segments and partitions."""

@@ -1,7 +1,7 @@
-"""`python -m tests.tools.scale`: what a server does with gigabytes and thousands of partitions, beside Apache Kafka.
+"""`python -m tests.tools.scale`: measures chronik and Apache Kafka at scale and prints a Markdown table.
 
-Takes about 15 GB of disk and half an hour at most; without a JDK and Maven only chronik is measured. The
-certificates for `tls` are made by `openssl`.
+A full run needs about 15 GB of disk space and takes up to half an hour. Without a JDK and Maven, only chronik is
+measured. The `tls` measurement needs `openssl` to create its certificates.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from .measurements import measure_cold_reads, measure_deletion, measure_partitio
 from .nodes import Nodes, chronik_nodes, kafka_nodes
 
 DESCRIPTORS = 1_024
-# Else Kafka only renames the files, and removes them a minute after the measurement.
+# By default, Kafka only renames deleted files and removes them a minute later, after the measurement has ended.
 IMMEDIATE_DELETION = {"log.segment.delete.delay.ms": "0"}
 Figures = Iterator[tuple[str, str]]
 BROKER_MEASUREMENTS = ("starts", "deletion", "old-reads", "segments", "partitions")
@@ -56,7 +56,7 @@ def main() -> int:
         elif name == "stopped":
             chronik_figures = dict(measure_memory_after_stop(gigabytes / 4))
         elif name == "tls":
-            # Kafka does not sync either, and waits for the disk would hide what TLS costs.
+            # Run chronik without fsync, like Kafka. Waiting for the disk would hide the cost of TLS.
             chronik_figures = run_on_broker(
                 tls.measure_overhead,
                 lambda data: Chronik(data, DESCRIPTORS, tls.settings(data.parent), "--durability", "os"),
@@ -68,7 +68,7 @@ def main() -> int:
         else:
             chronik_figures = run_on_broker(broker_measurements[name], lambda data: Chronik(data, DESCRIPTORS))
             if with_kafka:
-                # As many descriptors as the system allows: it keeps several for each segment.
+                # Kafka runs without the file descriptor limit, because it keeps several descriptors open per segment.
                 kafka_figures = run_on_broker(
                     broker_measurements[name], lambda data: ApacheKafka(IMMEDIATE_DELETION, data)
                 )

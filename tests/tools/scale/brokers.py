@@ -1,4 +1,4 @@
-"""The brokers that are measured: one process on files, which can be stopped, killed and started again."""
+"""A single broker process for measurements, and helpers that observe its process and its disk."""
 
 from __future__ import annotations
 
@@ -19,28 +19,28 @@ from tests.support.ports import free_ports
 from tests.tools.parity.listeners import Listeners
 
 START_SECONDS = 600.0
-# A client that waits longer after each refusal measures its own patience.
+# Short retry delays, so that a start-up time does not include the client's own exponential backoff.
 FAST_RETRIES = {"reconnect_backoff_ms": 10, "reconnect_backoff_max_ms": 20, "retry_backoff_ms": 10}
 IDLE_SECONDS, BUSY_SECONDS_MAX, SLOW_SYNC_SECONDS = 5.0, 120.0, 0.02
 CLOCK_TICKS = os.sysconf("SC_CLK_TCK")
 
 
 class Broker(Protocol):
-    """What a measurement needs of a broker."""
+    """The interface that measurements use for a chronik or Apache Kafka process."""
 
     address: str
     data: Path
     listeners: Listeners
 
     def start(self) -> int:
-        """Returns when it answers; its process id."""
+        """Starts the broker and returns its process ID. The broker may not be ready for requests yet."""
 
     def end(self, signal: int = SIGKILL) -> None:
-        """Returns when the process has ended."""
+        """Sends the signal to the process and waits until it has exited."""
 
 
 class Chronik:
-    """`chronik-server`, with as many descriptors as it is given."""
+    """A `chronik-server` process, optionally with a limit on its file descriptors."""
 
     def __init__(
         self, data: Path, descriptors: int | None = None, settings: Mapping[str, str] | None = None, *flags: str
@@ -70,7 +70,7 @@ class Chronik:
 
 
 def wait_until_served(broker: Broker, topic: str, index: int = 0) -> None:
-    """Returns when a client is told where a partition of the topic ends."""
+    """Waits until a client can fetch a nonzero end offset of the partition."""
     partition = TopicPartition(topic, index)
 
     def is_served() -> bool:
@@ -91,7 +91,7 @@ def wait_until_served(broker: Broker, topic: str, index: int = 0) -> None:
 
 
 def evict_from_page_cache(folder: Path) -> None:
-    """The system has to read them from the disk again."""
+    """Evicts the files under `folder` from the OS page cache, so that they have to be read from disk again."""
     for path in folder.rglob("*"):
         if path.is_file():
             file = os.open(path, os.O_RDONLY)
@@ -101,7 +101,10 @@ def evict_from_page_cache(folder: Path) -> None:
 
 
 def wait_for_idle_disk(folder: Path, seconds_min: float = 0.0) -> None:
-    """Returns when syncs are quick again: a disk may be busy for a while with the space of files that were removed."""
+    """Waits until fsync has been fast for `IDLE_SECONDS`, and for at least `seconds_min` in total.
+
+    A disk can stay busy for a while after files were deleted. The wait ends after `BUSY_SECONDS_MAX` in any case.
+    """
     path = folder / "quiet"
     began = idle_since = time.monotonic()
     with path.open("wb", buffering=0) as file:

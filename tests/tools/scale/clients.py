@@ -1,4 +1,4 @@
-"""Clients that go on in the background while something happens to a broker."""
+"""Clients that run in a background thread during a measurement."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 
 class _Background:
-    """Does a step again and again until it is left."""
+    """Calls `step` repeatedly in a thread until the `with` block ends."""
 
     def __init__(self) -> None:
         self._stop = Event()
@@ -35,12 +35,12 @@ class _Background:
 
 
 class LatencyProbe(_Background):
-    """Writes one small record at a time."""
+    """Produces one small record at a time and measures the latency of each."""
 
     def __init__(self, address: str, topic: str) -> None:
         super().__init__()
         self.latencies: list[float] = []
-        """Seconds until each was acknowledged."""
+        """The seconds until each record was acknowledged."""
         self._topic = topic
         self._producer = Producer({"bootstrap.servers": address, "linger.ms": 0})
 
@@ -52,7 +52,7 @@ class LatencyProbe(_Background):
 
 
 class BackgroundReader(_Background):
-    """Reads a topic from some part of it on."""
+    """Consumes partition 0 and counts the bytes. `start_fraction` (0 to 1) is where in the log it starts."""
 
     def __init__(self, address: str, topic: str, start_fraction: float) -> None:
         super().__init__()
@@ -63,7 +63,7 @@ class BackgroundReader(_Background):
 
     def _run(self) -> None:
         super()._run()
-        # Else the client would go on fetching.
+        # An open consumer would continue to fetch in the background.
         self._consumer.close()
 
     def step(self) -> None:

@@ -1,4 +1,4 @@
-"""What a cluster of three nodes does with much data, and what it leaves behind."""
+"""Measurements on a three-node cluster. Each yields pairs of a label and a formatted figure."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ IN_FLIGHT = 256
 
 
 def measure_catch_up(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
-    """A node that was down while much was written."""
+    """Measures how long a node takes to rejoin the ISR after `gigabytes` were written while it was down."""
     (partition,) = create_replicated_topic(nodes, 1)
     leader = nodes.addresses[partition.leader]
     follower = next(id for id in NODES if id != partition.leader)
@@ -39,7 +39,7 @@ def measure_catch_up(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]
 
 
 def measure_overload(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]]:
-    """Large requests, far more at once than the disk can take, on two partitions."""
+    """Counts failed requests and leader changes while large writes to two partitions overload the disk."""
     failed: list[KafkaError] = []
 
     def on_delivery(error: KafkaError | None, _: Message) -> None:
@@ -65,7 +65,7 @@ def measure_overload(nodes: Nodes, gigabytes: float) -> Iterator[tuple[str, str]
 
 
 def measure_memory_after_stop(gigabytes: float) -> Iterator[tuple[str, str]]:
-    """A cluster in memory that is stopped and still referred to."""
+    """Measures the memory of an in-memory cluster before and after `stop()`, while it is still referenced."""
     before = resident_bytes(os.getpid())
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("large")
@@ -79,7 +79,7 @@ def measure_memory_after_stop(gigabytes: float) -> Iterator[tuple[str, str]]:
 
 
 def create_replicated_topic(nodes: Nodes, count: int) -> list[PartitionInfo]:
-    """Creates the topic; its partitions, once every node knows that all their replicas are in sync."""
+    """Creates the topic "large" and returns its partitions once every node reports a full ISR for each."""
     create_topic(nodes.addresses[NODES[0]], "large", count, replicas=len(NODES))
 
     def has_full_isr_at(address: str) -> bool:

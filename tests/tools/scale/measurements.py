@@ -1,4 +1,4 @@
-"""Each measurement: what it does to a broker, and the figure that comes out."""
+"""Measurements on a single broker. Each yields pairs of a label and a formatted figure."""
 
 from __future__ import annotations
 
@@ -35,14 +35,14 @@ WIDE_PARTITIONS = 400
 WARM_UP_SECONDS = 3.0
 DELETION_SECONDS = 15.0
 SETTLING_SECONDS = 40.0
-"""Up to half a minute after gigabytes were written, a virtual disk stands still for a moment, whatever happens then."""
+"""A virtual disk can stall briefly up to half a minute after gigabytes were written, even without any load."""
 READERS = 8
 READING_ROUNDS = 5
 READING_SECONDS = 4.0
 
 
 def measure_startup(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
-    """Seconds from the start of the process until a client is served, with files that are not in memory."""
+    """Measures the time from process start until a client is served, with no data in the page cache."""
     broker.start()
     create_topic(broker.address, "large")
     write_records(broker.address, "large", int(gigabytes * 1e9 / len(VALUE)))
@@ -56,10 +56,10 @@ def measure_startup(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str
 
 
 def measure_deletion(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
-    """The longest wait of a lone producer while a large topic goes.
+    """Measures the highest produce latency while a large topic is deleted.
 
-    What is deleted from memory is free there, and a virtual machine that hands memory back to its host holds up its
-    disk meanwhile: the last figure shows that without any deletion.
+    Deleting cached data frees memory, and a virtual machine stalls its disk while it returns memory to its host.
+    The last figure shows that effect alone, without a deletion.
     """
     broker.start()
     create_topic(broker.address, "small")
@@ -88,7 +88,7 @@ def highest_latency_during(broker: Broker, action: Callable[[], object]) -> str:
 
 @contextmanager
 def probe_process() -> Iterator[Executor]:
-    """For the producer whose waits count: here it would also wait for the interpreter's lock."""
+    """Yields a worker process for the latency probe, so that it does not wait for this interpreter's lock."""
     with ProcessPoolExecutor(1, get_context("spawn")) as executor:
         executor.submit(time.monotonic).result()
         yield executor
@@ -103,7 +103,7 @@ def measure_produce_latencies(address: str, seconds: float) -> list[float]:
 
 
 def measure_cold_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, str]]:
-    """A lone producer, in turns without and with others who read what is not in memory."""
+    """Measures produce latency, alternately without and with consumers that read uncached data."""
     pid = broker.start()
     create_topic(broker.address, "large")
     create_topic(broker.address, "small")
@@ -132,7 +132,7 @@ def measure_cold_reads(broker: Broker, gigabytes: float) -> Iterator[tuple[str, 
 
 
 def measure_segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
-    """What a gigabyte costs in segments that hold one batch each, first and when there are many."""
+    """Measures the CPU time per gigabyte written with one batch per segment, at few and at many segments."""
     pid = broker.start()
     create_topic(broker.address, "segments", config={"internal.segment.bytes": str(SEGMENT_BYTES)})
     part = count // 6
@@ -145,13 +145,14 @@ def measure_segments(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
 
 
 def measure_partitions(broker: Broker, count: int) -> Iterator[tuple[str, str]]:
-    """Writes to all partitions; what the process takes for each, and for a start with them."""
+    """Writes to `count` partitions, then measures the memory per partition and the time of a restart."""
     pid = broker.start()
     topics = [f"many-{number}" for number in range(count // PARTITIONS_PER_TOPIC)]
     baseline_bytes = resident_bytes(pid)
     for topic in topics:
         create_topic(broker.address, topic, PARTITIONS_PER_TOPIC)
-    # Kafka knows a topic some time after it has created it, and a producer that is too early asks again in minutes.
+    # A new topic takes some time to appear in Kafka's metadata. A producer that starts before then refreshes its
+    # metadata only minutes later.
     admin = AdminClient({"bootstrap.servers": broker.address, "log_level": 0})
     wait_for(lambda: admin.list_topics(timeout=60).topics.keys() >= set(topics), START_SECONDS, "all topics")
     failed: list[str] = []
@@ -180,12 +181,12 @@ def create_topic(
     address: str, topic: str, partitions: int = 1, config: Mapping[str, str] | None = None, replicas: int = 1
 ) -> None:
     admin = AdminClient({"bootstrap.servers": address, "log_level": 0})
-    admin.list_topics(timeout=60)  # waits until the broker answers
+    admin.list_topics(timeout=60)  # waits until the broker responds
     admin.create_topics([NewTopic(topic, partitions, replicas, config=dict(config or {}))])[topic].result()
 
 
 def write_records(address: str, topic: str, count: int, partitions: int = 1) -> None:
-    """One batch for each value."""
+    """Writes `count` records of `VALUE` round-robin to the partitions, each in its own batch."""
     limits = {"batch.size": 1, "queue.buffering.max.messages": 1_000}
     producer = Producer({"bootstrap.servers": address, **limits})
     for number in range(count):
@@ -200,6 +201,6 @@ def write_records(address: str, topic: str, count: int, partitions: int = 1) -> 
 
 
 def format_p50_p99(rounds: list[list[float]]) -> str:
-    """The median and the 99th of a hundred, each the median of the rounds', in milliseconds."""
+    """Formats the p50 and the p99 in milliseconds. Each is the median over all rounds."""
     seconds = (median(quantile(latencies, fraction) for latencies in rounds) for fraction in (0.5, 0.99))
     return " and ".join(f"{second * 1_000:.1f}" for second in seconds) + " ms"

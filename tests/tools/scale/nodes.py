@@ -1,4 +1,4 @@
-"""The clusters that are measured: three nodes on files, of which one can be killed and started again."""
+"""Three-node clusters of chronik and Apache Kafka for measurements. Both store their data on disk."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ START_SECONDS = 300.0
 
 
 class Nodes(Protocol):
-    """What a measurement needs of a cluster."""
+    """The interface that measurements use to address, kill and restart the nodes of a cluster."""
 
     addresses: dict[int, str]
 
@@ -28,7 +28,7 @@ class Nodes(Protocol):
 
 
 class ChronikNodes:
-    """In this process."""
+    """The nodes of a `chronik.Cluster` that runs in this process."""
 
     def __init__(self, cluster: chronik.Cluster) -> None:
         self._nodes = {node.id: node for node in cluster.nodes}
@@ -42,7 +42,7 @@ class ChronikNodes:
 
 
 class KafkaNodes:
-    """A process each, with Kafka's own time-outs."""
+    """Three Apache Kafka processes with the default timeouts."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder

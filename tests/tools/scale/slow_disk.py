@@ -1,4 +1,4 @@
-"""A disk that reads slowly, for one process: what a rented volume gives when its credit is used up."""
+"""Throttles the disk reads of one process, to simulate a cloud volume that has used up its burst credits."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ BLKIO_CGROUP = Path("/sys/fs/cgroup/blkio")
 
 @contextmanager
 def slow_reads(pid: int, folder: Path) -> Iterator[str]:
-    """Bounds what the process reads from the disk of `folder`, where the machine lets us; says what disk that is."""
+    """Limits the process's read rate on the disk that holds `folder`, and yields a description of the disk.
+
+    If the blkio cgroup cannot be created, reads are not limited, and the description reflects that.
+    """
     group = BLKIO_CGROUP / f"chronik-scale-{pid}"
     try:
         group.mkdir()

@@ -1,4 +1,4 @@
-"""What TLS costs a broker: large batches beside the same without it, and full handshakes."""
+"""Measures the cost of TLS for a broker: throughput compared with plaintext, and full handshakes."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from tests.tools.parity.listeners import HOST, PROTOCOL_MAP_KEY
 from .brokers import Broker, cpu_seconds
 from .measurements import VALUE, create_topic
 
-# By listener: the kind of its key, and how openssl makes one.
+# For each listener: the label of its key type, followed by the arguments of `openssl req -newkey`.
 KEYS = {"EC": ("P-256", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"), "RSA": ("RSA 2048", "rsa:2048")}
 RECORDS = 3_500
 GIGABYTES = RECORDS * len(VALUE) / 1e9
-# The first rounds and handshakes are not counted: a JVM compiles meanwhile.
+# The first rounds and handshakes are a warm-up for the JVM's JIT compiler and are not counted.
 WARM_UP_ROUNDS, ROUNDS = 2, 5
 WARM_UP_SECONDS, HANDSHAKE_SECONDS = 10.0, 3.0
 WARM_UP_HANDSHAKES = 5_000
@@ -33,7 +33,7 @@ API_VERSIONS_REQUEST = struct.pack(">ihhih", 10, 18, 0, 1, 0)
 
 
 class Cost(NamedTuple):
-    """Of one round: the time that passed, and the processor time of the broker and of the client."""
+    """The wall-clock time of one round, and the CPU time of the broker and of the client, all in seconds."""
 
     seconds: float
     broker: float
@@ -41,7 +41,7 @@ class Cost(NamedTuple):
 
 
 def settings(folder: Path) -> dict[str, str]:
-    """A listener for each kind of key; makes their certificates in the folder."""
+    """Creates a certificate for each key type in `folder`, and returns the settings for their TLS listeners."""
     config = {PROTOCOL_MAP_KEY: ",".join(f"{name}:SSL" for name in KEYS)}
     for name, (_, *kind) in KEYS.items():
         key, certificate, store = (folder / f"{name}.{end}" for end in ("key", "crt", "pem"))
@@ -56,20 +56,20 @@ def settings(folder: Path) -> dict[str, str]:
 
 
 def measure_overhead(broker: Broker) -> Iterator[tuple[str, str]]:
-    """Of a broker with `settings` from the folder above its data."""
+    """Measures throughput and handshakes. The broker must be configured with `settings(broker.data.parent)`."""
     pid = broker.start()
     yield from _throughput(broker, pid)
     for name, (key, *_) in KEYS.items():
         context = ssl.create_default_context(cafile=broker.data.parent / f"{name}.crt")
         context.minimum_version = ssl.TLSVersion.TLSv1_3
-        # Builds of OpenSSL prefer different curves, and P-384 more than doubles the cost.
+        # Fix the curve: OpenSSL builds prefer different ones, and P-384 more than doubles the cost.
         context.set_ecdh_curve("X25519")
         rate = _handshake_rate(pid, broker.listeners.ports[name], context)
         yield f"full handshakes per second of broker CPU time, {key}", f"{rate:,.0f}"
 
 
 def _throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
-    """Rounds with and without TLS take turns, so that what else the machine does strikes both."""
+    """Alternates TLS and plaintext rounds, so that other load on the machine affects both equally."""
     plain = {"bootstrap.servers": broker.address}
     encrypted = {"bootstrap.servers": f"{HOST}:{broker.listeners.ports['EC']}", "security.protocol": "SSL"}
     encrypted["ssl.ca.location"] = str(broker.data.parent / "EC.crt")
@@ -103,7 +103,7 @@ def _stopwatch(pid: int) -> Callable[[], Cost]:
 
 
 def _write(pid: int, client: dict[str, Any], topic: str) -> Cost:
-    """In batches of 1 MB, after one record that waits for the connection and the leader."""
+    """Writes `RECORDS` records in 1 MB batches. An unmeasured first record sets up the connection."""
     producer = Producer(client | {"batch.size": 1_000_000, "linger.ms": 50, "queue.buffering.max.messages": 500})
     producer.produce(topic, b"first", partition=0)
     producer.list_topics(topic, timeout=TIMEOUT_SECONDS)
@@ -121,7 +121,7 @@ def _write(pid: int, client: dict[str, Any], topic: str) -> Cost:
 
 
 def _read(pid: int, client: dict[str, Any], topic: str) -> Cost:
-    """From the first record on; fails unless all were written."""
+    """Reads the topic from the beginning, and raises an error if a record is missing."""
     # By default the client pauses for a second whenever its queue is full.
     options = {"group.id": "readers", "enable.auto.commit": False, "fetch.queue.backoff.ms": 1, "fetch.wait.max.ms": 10}
     with closing(Consumer(client | options)) as consumer:
@@ -143,7 +143,11 @@ def _read(pid: int, client: dict[str, Any], topic: str) -> Cost:
 
 
 def _handshake_rate(pid: int, port: int, context: ssl.SSLContext) -> float:
-    """One after the other, none resumed. An answer on each shows that the broker has finished its side."""
+    """Returns the number of full handshakes per second of broker CPU time.
+
+    The handshakes are sequential, and none resumes a session. Each connection waits for an ApiVersions response,
+    which proves that the broker has completed its side of the handshake.
+    """
 
     def connect_for(seconds: float, at_most: float = float("inf")) -> int:
         count, deadline = 0, time.monotonic() + seconds

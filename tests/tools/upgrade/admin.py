@@ -24,7 +24,7 @@ ANY_ACL |= dict.fromkeys(("resource_name_filter", "principal_filter", "host_filt
 
 
 class SecuredBroker(Broker):
-    """A connection with TLS and SASL."""
+    """The parity tool's raw broker client, connected with TLS and SASL."""
 
     def on_connect(self) -> None:
         self.close()
@@ -32,7 +32,7 @@ class SecuredBroker(Broker):
 
 
 def error_codes(response: Any) -> Iterator[int]:
-    """All error codes in a response, at any depth."""
+    """Yields all error codes in a response, at any depth."""
     if isinstance(response, dict):
         yield from (value for name, value in response.items() if name == "error_code")
         response = list(response.values())
@@ -50,7 +50,7 @@ def request_ok(
 
 
 class Admin:
-    """Remembers which settings were acknowledged, so that a change that a node skips or reverts is noticed."""
+    """Sends admin requests and remembers the acknowledged changes, to detect a node that skips or reverts one."""
 
     def __init__(self, servers: Servers) -> None:
         self._servers = servers
@@ -68,7 +68,7 @@ class Admin:
                 request_ok(connection, api, 0)
         with SecuredBroker(self._servers.addresses[id]) as broker:
             topics: dict[str, uuid.UUID] = {f"{name}-scratch": broker.topic_id(f"{name}-scratch")}
-            # Many of these name things that do not exist. They must get a response, and log no error.
+            # Many of these requests name resources that do not exist. The node must respond and must not log an error.
             for request in RequestCatalog(name, topics).all():
                 request.ask(broker)
 

@@ -22,7 +22,10 @@ TOPIC_CONFIG = {"retention.ms": "-1", "segment.ms": "2000"}
 
 
 class Load:
-    """Values are consecutive numbers. Number n goes to partition n % PARTITIONS of `orders`."""
+    """Runs the three clients in background threads and checks their results.
+
+    Record values are consecutive numbers. Number n goes to partition n % PARTITIONS of `orders`.
+    """
 
     def __init__(self, servers: Servers) -> None:
         self._settings = servers.client_settings()
@@ -116,7 +119,7 @@ class Load:
             consumer.close()
 
     def _read(self, topic: str) -> list[list[int]]:
-        """The committed values of each partition."""
+        """Returns the committed values of each partition."""
         consumer = Consumer({**self._settings, "group.id": "audit", "enable.partition.eof": True})
         values: list[list[int]] = [[] for _ in range(PARTITIONS)]
         unfinished = set(range(PARTITIONS))

@@ -1,4 +1,4 @@
-"""The procedure: upgrade, roll back, upgrade again, raise the level, and try the old binary once more."""
+"""The procedure: upgrade, roll back, upgrade again, raise the cluster level, and check the old binary is rejected."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def checksums(folder: Path) -> dict[Path, bytes]:
 
 
 class Upgrade:
-    """A cluster under load whose nodes all run the old binary at first."""
+    """The steps of the procedure, on a cluster under load whose nodes all start with the old binary."""
 
     def __init__(self, servers: Servers, load: Load, old: Path, new: Path) -> None:
         self._servers, self._load, self._old, self._new = servers, load, old, new
@@ -104,7 +104,7 @@ class Upgrade:
         assert checksums(self._servers.data_dir(id)) == before
 
     def _check_old_binary_cannot_join(self, id: int) -> None:
-        """With an empty disk, both as one of the initial nodes and with --join."""
+        """Starts the old binary with an empty data directory, first as an initial node and then with --join."""
         servers = self._servers
         reason = f"the cluster requires level 2, but node {id} runs release 0.1.0"
         for name, arguments in {"rejoin": [], "join": ["--join", servers.raft_addresses[1]]}.items():

@@ -22,7 +22,7 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.sta
 
 
 class Servers:
-    """The configuration, data directory and log of each node are below one folder."""
+    """The server processes. The configuration, data directory and log of every node are under one folder."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -48,7 +48,7 @@ class Servers:
             credential_registry.unregister(address)
 
     def client_settings(self) -> dict[str, str]:
-        """The settings of a librdkafka client."""
+        """Returns the settings for a librdkafka client."""
         return {
             "bootstrap.servers": ",".join(self.addresses.values()),
             "security.protocol": "SASL_SSL",
@@ -88,7 +88,7 @@ class Servers:
         assert status == 0, f"node {id} exited with status {status}"
 
     def wait_until_in_sync(self) -> None:
-        """Waits as an operator does before stopping the next node."""
+        """Waits until all replicas are in sync, as an operator does before stopping the next node."""
         wait_for(lambda: all(map(self._reports_all_in_sync, NODES)), TIMEOUT_SECONDS, "all replicas to be in sync")
 
     def _reports_all_in_sync(self, id: int) -> bool:

@@ -1,6 +1,7 @@
-"""A plugin for kafka-python's suite: tests that would start a broker with SASL or TLS get a listener of ours.
+"""A pytest plugin for kafka-python's suite: tests that would start a SASL or TLS broker use chronik instead.
 
-It runs in the suite's environment, and `suites` tells it the ports and the folder of the certificates.
+The plugin runs in the suite's own virtual environment. `suites` passes it the ports and the certificate directory
+in environment variables.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from test.integration.fixtures import KafkaFixture, client_params
 
 
 class ChronikFixture(KafkaFixture):
-    """The listener that has this security protocol."""
+    """Replaces the suite's broker fixture with the chronik listener for the security protocol `transport`."""
 
     def __init__(self, broker_id: int, transport: str, **options: object) -> None:
         port = int(os.environ[f"PORT_{transport}"])
@@ -20,7 +21,7 @@ class ChronikFixture(KafkaFixture):
         self.ssl_dir = os.environ["CERTIFICATES"]
 
     def get_topic_names(self) -> list[str]:
-        """The suite would ask kafka-topics.sh."""
+        """Lists topics with the admin client, because the original method runs kafka-topics.sh."""
         with KafkaAdminClient(**client_params(self)) as admin:
             return admin.list_topics()
 

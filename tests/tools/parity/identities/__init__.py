@@ -21,7 +21,7 @@ FOLDER = recording.FOLDER / NAME
 
 
 def read_recording(kind: str) -> list[dict[str, Any]]:
-    """The cases of one kind, each with Kafka's result under `kafka`."""
+    """Returns the recorded cases of one kind, each with Kafka's result under `kafka`."""
     return [json.loads(line) for line in (FOLDER / f"{kind}.jsonl").read_text().splitlines()]
 
 

@@ -13,7 +13,7 @@ T = TypeVar("T")
 
 
 class Generator:
-    """Uses only `random()`, whose sequence is the same in every Python release."""
+    """A seeded random generator. It uses only `random()`, whose sequence is the same in every Python release."""
 
     def __init__(self) -> None:
         self._random = Random(1)
@@ -31,7 +31,7 @@ def _der(tag: int, content: bytes) -> bytes:
 
 
 def subjects() -> Iterator[Case]:
-    """DER names in hexadecimal."""
+    """Yields DER-encoded distinguished names in hexadecimal."""
     common_name, unit, email = "550403", "55040b", "2a864886f70d010901"
     types = [common_name, unit, email, "0992268993f22c640119", "0992268993f22c640101", "6983f09da7ebcfdee0c7a1a7b2c094"
              "8cc8f9d776", "883701", *(f"5504{arc:02x}" for arc in (4, 5, 6, 7, 8, 9, 10, 12, 17, 42, 97))]  # fmt: skip
@@ -65,7 +65,7 @@ def subjects() -> Iterator[Case]:
 
 
 def addresses() -> Iterator[Case]:
-    """The bytes of IP addresses in hexadecimal."""
+    """Yields the bytes of IP addresses in hexadecimal."""
     for text in ("127.0.0.1", "10.0.0.255", "::", "::1", "2001:db8::1", "::ffff:10.1.2.3", "::10.1.2.3", "fe80::1"):
         yield {"input": ip_address(text).packed.hex()}
     generator = Generator()

@@ -1,4 +1,4 @@
-"""Requests that kafka-python cannot say, made by its own classes from Kafka's definitions, which are the files here."""
+"""Requests that kafka-python lacks. Its metaclass generates them from Kafka's JSON definitions in this directory."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from kafka.protocol.api_message import ApiMessage
 
 
 def _define(name: str) -> type[ApiMessage]:
-    """The class of a request; that of its answer finds its way into the library's register."""
+    """Returns the request class of an API. Creating the response class also registers it with kafka-python."""
     classes = [
         type(ApiMessage)(f"{name}{suffix}", (ApiMessage,), {"__module__": __name__}, load_json=__name__)
         for suffix in ("Request", "Response")
@@ -15,7 +15,7 @@ def _define(name: str) -> type[ApiMessage]:
     return classes[0]
 
 
-# The register of the library holds answers by weak references only.
+# Keeps the response classes alive, because kafka-python's registry holds only weak references.
 _RESPONSE_CLASSES: list[type[ApiMessage]] = []
 
 AlterShareGroupOffsetsRequest = _define("AlterShareGroupOffsets")

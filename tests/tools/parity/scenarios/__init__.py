@@ -1,6 +1,10 @@
-"""One file an area. Every public function of it is a question: it gets a `Broker` and returns what matters as JSON.
+"""The scenarios of the comparison, with one module per area.
 
-Names, times, ids and texts for people are left out, so that the same broker always answers the same.
+Every public function of such a module is a scenario: it takes a `Broker` and returns a result that can be written as
+JSON. Results omit generated names, times, ids and error messages, so that a broker gives the same result in every run.
+
+The names of the modules and scenarios, and the labels in their results, are keys in the recordings (`kafka-VERSION/`)
+and in `on_purpose.toml`. Renaming one requires updating both.
 """
 
 from __future__ import annotations
@@ -16,8 +20,8 @@ from typing import Any
 from ..broker import Broker
 
 AREAS = tuple(module.name for module in pkgutil.iter_modules(__path__))
-# What both brokers are started with; all else is their own default. A chronik in a test process hurries its groups, so
-# Kafka's defaults are told to it.
+# The settings of both brokers; everything else keeps each broker's default. An embedded chronik cluster shortens its
+# group timeouts for tests, so most of these restore Kafka's defaults.
 SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "group.min.session.timeout.ms": "6000",
@@ -33,18 +37,19 @@ SETTINGS = {
     "group.streams.min.heartbeat.interval.ms": "5000",
     "group.streams.heartbeat.interval.ms": "5000",
 }
+# The number of scenarios that run concurrently. An area can override it.
 CONCURRENCY = 8
 
 Scenario = Callable[[Broker], Any]
 
 
 def settings(area: str) -> dict[str, str]:
-    """What the brokers of an area are started with: some have `SETTINGS` of their own."""
+    """Returns the broker settings for an area: the common `SETTINGS`, overridden by the area's own."""
     return SETTINGS | getattr(_module(area), "SETTINGS", {})
 
 
 def scenarios(area: str) -> dict[str, Scenario]:
-    """The questions of an area by name, in the order of its file."""
+    """Returns the scenarios of an area by name, in definition order."""
     module = _module(area)
     return {
         name: member
@@ -54,7 +59,10 @@ def scenarios(area: str) -> dict[str, Scenario]:
 
 
 def run_area(area: str, address: str) -> dict[str, Any]:
-    """All answers of an area. A question that fails is answered by its exception."""
+    """Runs all scenarios of an area and returns their results by name.
+
+    If a scenario raises an exception, its result is "failed: " followed by the exception's type.
+    """
 
     def run_scenario(scenario: Scenario) -> Any:
         with Broker(address) as broker:

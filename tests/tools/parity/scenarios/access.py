@@ -1,4 +1,4 @@
-"""Who may do what and how much: ACLs without an authorizer, client quotas, passwords, and tokens."""
+"""Security APIs on a broker without security: ACLs without an authorizer, client quotas, SCRAM credentials and SASL."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ Entity = dict[str, str | None]
 
 
 def access_control(broker: Broker) -> Any:
-    """Nobody has said that there are rules."""
+    """ACL requests to a broker that has no authorizer."""
     acl = {"resource_type": 2, "resource_name": "a", "resource_pattern_type": 3, "host": "*"}
     acl |= {"principal": "User:a", "operation": 3, "permission_type": 3}
     acl_filter = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
@@ -35,7 +35,7 @@ def access_control(broker: Broker) -> Any:
 
 
 def quotas(broker: Broker) -> Any:
-    """One after the other for one user; then what is left."""
+    """Applies a sequence of valid and invalid quota changes, then describes the user's remaining quotas."""
     user, client = broker.unique_name("user"), broker.unique_name("client")
     user_entity: Entity = {"user": user}
     steps: dict[str, tuple[Entity, dict[str, float | None]]] = {
@@ -113,6 +113,7 @@ def passwords(broker: Broker) -> Any:
 
 
 def logins_where_none_are_wanted(broker: Broker) -> Any:
+    """SASL requests on a PLAINTEXT listener."""
     return {
         "handshake": ask_normalized(broker, SaslHandshakeRequest, mechanism="PLAIN"),
         "authentication": ask_normalized(broker, SaslAuthenticateRequest, auth_bytes=b"\0a\0b"),

@@ -1,4 +1,4 @@
-"""Who gets which partitions, and groups whose members speak both protocols."""
+"""Partition assignment by the broker-side assignors, and groups that mix classic and KIP-848 members."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ..normalize import normalize
 
 
 def ranges(broker: Broker) -> Any:
-    """Two topics of three partitions each."""
+    """The range assignor, with two members and two topics of three partitions each."""
     return _final_assignment(broker, "range", topics=2, partitions=3, members=2)
 
 
@@ -30,7 +30,7 @@ def more_members_than_partitions(broker: Broker) -> Any:
 
 
 def a_consumer_joins_a_classic_group(broker: Broker) -> Any:
-    """Kafka turns the group into one of KIP-848, and the member of before goes on in it."""
+    """Kafka upgrades the group to the KIP-848 protocol, and the classic member stays in it."""
     topic, group = broker.create_topic(partitions=2), broker.unique_name()
     protocols = [("range", encode_subscription(topic))]
     classic_id = join_and_sync(broker, group, protocols=protocols).member_id
@@ -71,7 +71,7 @@ def a_classic_member_joins_a_group_of_consumers(broker: Broker) -> Any:
 
 
 def _final_assignment(broker: Broker, assignor: str, *, topics: int, partitions: int, members: int) -> Any:
-    """What each member has at last, in the order in which they came."""
+    """Joins the members one at a time, waiting for each rebalance, and returns each member's final partitions."""
     names = sorted(broker.create_topic(partitions=partitions) for _ in range(topics))
     ids = {broker.topic_id(name): number for number, name in enumerate(names)}
     group = broker.unique_name()

@@ -1,4 +1,4 @@
-"""What rights decide besides refusals: listings, assignments, authorized operations, and which entry wins."""
+"""Effects of ACLs besides rejections: filtered listings, assignments, authorized operations and precedence."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ ALL, READ, DESCRIBE = Operation.ALL, Operation.READ, Operation.DESCRIBE
 
 
 def entries(broker: Broker) -> Any:
-    """What is said to Metadata, to Fetch, and to a producer that wants an id."""
+    """ACL matching and precedence, as seen in the errors of Metadata, Fetch and InitProducerId."""
     topic = broker.create_topic()
     everything = acl(ALL, TOPIC, topic)
     cases = {
@@ -74,6 +74,7 @@ def entries(broker: Broker) -> Any:
 
 
 def listings(broker: Broker) -> Any:
+    """Listings include only the topics, groups and transactions that the user may describe."""
     prefix, names = _create_shown_and_hidden_topics(broker)
     for name in names:
         transaction = TransactionalProducer(broker, name)
@@ -114,6 +115,7 @@ def listings(broker: Broker) -> Any:
 
 
 def one_group_of_two(broker: Broker) -> Any:
+    """Batched requests for two groups or transactional ids, of which the user may access only one."""
     names = [broker.unique_name("denied"), broker.unique_name("allowed")]
     with create_user(broker, acl(ALL, GROUP, names[1]), acl(ALL, Resource.TRANSACTIONAL_ID, names[1])) as client:
         return {
@@ -191,7 +193,7 @@ def new_topics(broker: Broker) -> Any:
 
 
 def a_pattern(broker: Broker) -> Any:
-    """A member (KIP-848) is assigned the topics that it may describe, whether or not it may read them."""
+    """A regex subscription (KIP-848) matches the topics that the user may describe, even without READ on them."""
     prefix, group = broker.unique_name(), broker.unique_name()
     ids = {
         suffix: broker.topic_id(broker.create_topic(name=f"{prefix}-{suffix}"))
@@ -240,7 +242,7 @@ def groups_with_a_hidden_topic(broker: Broker) -> Any:
 
 
 def a_right_that_is_withdrawn(broker: Broker) -> Any:
-    """From a fetch session, whose later requests name no topic."""
+    """Revokes and restores READ during a fetch session, whose incremental requests do not name the topic."""
     topic = broker.create_topic()
     with create_user(broker, acl(READ, TOPIC, topic)) as client:
         session = fetch_topics(client, [fetch_entry(topic)], session_epoch=0).session_id
@@ -260,7 +262,7 @@ def a_right_that_is_withdrawn(broker: Broker) -> Any:
 
 
 def a_right_that_comes_late(broker: Broker) -> Any:
-    """For a fetch session that began with a refusal."""
+    """Grants READ on a topic that the first request of a fetch session was not authorized for."""
     _, names = _create_shown_and_hidden_topics(broker)
     produce(broker, names[1], valid_batch())
     with create_user(broker, acl(READ, TOPIC, names[0])) as client:
@@ -277,7 +279,7 @@ def _create_shown_and_hidden_topics(broker: Broker) -> tuple[str, list[str]]:
 
 
 def _operation_names(part: Any) -> str:
-    """kafka-python makes a set of the bits in some answers and leaves a number in others."""
+    """Returns the authorized operations as names. kafka-python decodes the bits to a set only in some responses."""
     bits = next(getattr(part, name) for name in part.fields if name.endswith("authorized_operations"))
     if isinstance(bits, int):
         bits = {number for number in range(32) if bits >> number & 1}

@@ -1,4 +1,4 @@
-"""Logins by OAUTHBEARER with tokens that nobody has signed (KIP-255), which Kafka takes unless it is told otherwise."""
+"""OAUTHBEARER authentication with unsecured JWTs (KIP-255), which Kafka accepts by default."""
 
 from __future__ import annotations
 
@@ -47,6 +47,7 @@ def claims(broker: Broker) -> Any:
 
 
 def messages(broker: Broker) -> Any:
+    """Valid and malformed OAUTHBEARER client messages that carry a valid JWT."""
     address, token = listener_address(broker), unsecured_jwt()
     sent = {
         "as_herself": bearer_token(token, header="n,a=alice,"),
@@ -68,7 +69,7 @@ def messages(broker: Broker) -> Any:
 
 
 def sessions(broker: Broker) -> Any:
-    """A session ends with its token, or earlier where the listener says so."""
+    """Re-authentication. A session ends when its token expires, or earlier if the listener limits session lifetimes."""
     now = int(time.time())
 
     def reauthenticate(token: str, listener: str = "HOUR") -> Any:

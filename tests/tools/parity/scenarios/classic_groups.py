@@ -1,4 +1,4 @@
-"""Groups of the older protocol: the way in, the way out, and whoever is not who it says."""
+"""The classic group protocol: joining, syncing, heartbeats and leaving, also with wrong member ids and generations."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def beating(broker: Broker) -> Any:
 
 
 def a_rebalance(broker: Broker) -> Any:
-    """A second member comes while the first is there; each has to speak on its own connection."""
+    """A second member joins a stable group. It needs its own connection, because JoinGroup and SyncGroup block."""
     group = broker.unique_name()
     first = join_and_sync(broker, group, protocols=[("range", b"1"), ("sticky", b"1")]).member_id
     second = join(broker, group, protocols=[("sticky", b"2")]).member_id
@@ -161,7 +161,7 @@ def leaving(broker: Broker) -> Any:
 
 
 def descriptions(broker: Broker) -> Any:
-    """A group with a member, one that joins, an empty one, and none."""
+    """Describes and lists a stable group, a rebalancing group, an empty group and one that does not exist."""
     topic, names = (
         broker.create_topic(),
         {name: broker.unique_name(name) for name in ("stable", "joining", "empty", "none")},
@@ -204,5 +204,5 @@ def deletion(broker: Broker) -> Any:
 
 
 def _without_members(response: Any) -> Any:
-    """An answer without the members, which are in the order of chance."""
+    """Normalizes a response without its member list, whose order is not deterministic."""
     return normalize(response, "members")

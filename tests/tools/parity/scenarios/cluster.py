@@ -1,4 +1,4 @@
-"""The cluster: which requests it offers, its brokers, features, disks, and where replicas are."""
+"""Cluster APIs: supported versions, brokers, features, the quorum, log directories, elections and reassignments."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ UPGRADE, SAFE_DOWNGRADE, UNSAFE_DOWNGRADE = 1, 2, 3
 
 
 def requests_offered(broker: Broker) -> Any:
-    """By the number of each, the versions."""
+    """The supported version range of each API key."""
     keys = broker.ask(ApiVersionsRequest, client_software_name="parity", client_software_version="1").api_keys
     return {api.api_key: f"{api.min_version}-{api.max_version}" for api in sorted(keys, key=lambda api: api.api_key)}
 
@@ -46,7 +46,7 @@ def description(broker: Broker) -> Any:
 
 
 def quorum(broker: Broker) -> Any:
-    """How far its replicas are differs from one moment to the next."""
+    """DescribeQuorum. Replica offsets change constantly, so the result has only counts and sanity checks."""
 
     def describe(topic: str, partition: int) -> Any:
         topics = [{"topic_name": topic, "partitions": [{"partition_index": partition}]}]
@@ -65,7 +65,7 @@ def quorum(broker: Broker) -> Any:
 
 
 def feature_updates(broker: Broker) -> Any:
-    """None of them is kept."""
+    """UpdateFeatures with `validate_only`, so that no update is applied."""
 
     def update(feature: str, level: int, kind: int = UPGRADE, version: int = 2) -> Any:
         updates = [{"feature": feature, "max_version_level": level, "upgrade_type": kind}]

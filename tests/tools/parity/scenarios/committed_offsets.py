@@ -1,4 +1,4 @@
-"""Offsets that groups commit: who may, what is kept, and how it is read and deleted."""
+"""Committed offsets: which commits are accepted, what is stored, and how offsets are fetched and deleted."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def commits_of_members(broker: Broker) -> Any:
 
 
 def reading(broker: Broker) -> Any:
-    """Version 8 is the first for several groups, 9 knows members, and 10 ids."""
+    """OffsetFetch. Version 8 adds multiple groups, version 9 member ids, and version 10 topic ids."""
     topic, other, group = (
         broker.create_topic(),
         broker.create_topic(name=broker.unique_name("other")),
@@ -105,7 +105,7 @@ def by_id(broker: Broker) -> Any:
 
 
 def deletion(broker: Broker) -> Any:
-    """Not of topics that a member reads."""
+    """OffsetDelete, which is rejected for a topic that a member subscribes to."""
     topic, subscribed, group = (
         broker.create_topic(),
         broker.create_topic(name=broker.unique_name("read")),

@@ -1,4 +1,4 @@
-"""Frames as no library sends them: unknown requests and versions, wrong lengths, and several at once."""
+"""Frames that client libraries do not normally send: unknown APIs and versions, wrong lengths, and mixed pipelines."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def unknown_requests(broker: Broker) -> Any:
 
 
 def unknown_versions_of_api_versions(broker: Broker) -> Any:
-    """Whoever asks what there is may do so in a version that is not."""
+    """ApiVersions in an unsupported version gets a response with the supported range, not a closed connection."""
     response = broker.exchange(_encode_request(API_VERSIONS, 99, b"\0\0"))
     correlation, error, count = struct.unpack_from(">ihi", response)
     advertised = [struct.unpack_from(">hhh", response, 10 + 6 * number) for number in range(count)]
@@ -54,6 +54,7 @@ def wrong_lengths(broker: Broker) -> Any:
 
 
 def clients_without_names(broker: Broker) -> Any:
+    """Client ids that are null, empty, very long or invalid UTF-8."""
     frames = {"none": None, "empty": b"", "long": b"x" * 5000, "broken_utf8": b"\xff\xfe"}
     return {
         name: _exchange_outcome(broker, _encode_request(METADATA, 1, ALL_TOPICS, client))
@@ -62,7 +63,7 @@ def clients_without_names(broker: Broker) -> Any:
 
 
 def several_at_once(broker: Broker) -> Any:
-    """Answers come in the order of the requests, though the first takes longer."""
+    """Pipelined requests get their responses in request order, even if an earlier request takes longer."""
     topics = [{"name": broker.create_topic()}]
     requests = [build_message(MetadataRequest, 9, {"topics": topics}) for _ in range(5)]
     requests.append(build_message(ApiVersionsRequest, 0, {}))
@@ -75,7 +76,7 @@ def several_at_once(broker: Broker) -> Any:
 
 
 def _encode_request(key: int, version: int, body: bytes = b"", client: bytes | None = b"parity") -> bytes:
-    """A frame with the older header, which needs no library."""
+    """Encodes a request frame with the non-flexible header (version 1) and correlation id 7."""
     name = struct.pack(">h", -1) if client is None else struct.pack(">h", len(client)) + client
     content = struct.pack(">hhi", key, version, 7) + name + body
     return struct.pack(">i", len(content)) + content

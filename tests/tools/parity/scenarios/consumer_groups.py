@@ -1,4 +1,4 @@
-"""Groups of KIP-848: heartbeats, good and bad, and what such a group does with the older requests."""
+"""Consumer groups (KIP-848): valid and invalid heartbeats, offsets, and classic requests sent to such a group."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ JOIN_FIELDS: dict[str, Any] = {
     "topic_partitions": [],
 }
 
-# What is told to a member that nothing is wrong with.
+# The fields of a successful heartbeat response. Without them, only the error code remains.
 SUCCESS_FIELDS = ("member_id", "member_epoch", "heartbeat_interval_ms", "assignment")
 
 
 def joining(broker: Broker) -> Any:
-    """Alone in its group, of a topic with two partitions."""
+    """A single member joins and subscribes to a topic with two partitions."""
     topic, group = broker.create_topic(partitions=2), broker.unique_name()
     member = Member(broker, group)
     first = normalize(member.join(topic), "assignment", "member_epoch")
@@ -83,7 +83,7 @@ def wrong_joins(broker: Broker) -> Any:
 
 
 def wrong_beats(broker: Broker) -> Any:
-    """Of a member whose epoch has risen since it came."""
+    """Invalid heartbeats from a member whose epoch has increased since it joined."""
     topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
@@ -130,7 +130,7 @@ def static_members(broker: Broker) -> Any:
 
 
 def two_members(broker: Broker) -> Any:
-    """The first gives one of two partitions to the second; then it commits with the epoch before."""
+    """The first member hands one of two partitions over to the second, then commits both with its previous epoch."""
     topic, group = broker.create_topic(partitions=2), broker.unique_name()
     first, second = Member(broker, group), Member(broker, group)
     first.join(topic)
@@ -154,7 +154,7 @@ def two_members(broker: Broker) -> Any:
 
 
 def many_members(broker: Broker) -> Any:
-    """There is no limit, unless one is set."""
+    """Group size is unlimited by default."""
     group = broker.unique_name()
     return sorted(
         {
@@ -208,7 +208,7 @@ def descriptions(broker: Broker) -> Any:
 
 
 def classic_requests(broker: Broker) -> Any:
-    """By clients that do not know of KIP-848, to a group that has a member of it."""
+    """Requests of the classic protocol to a group that has a KIP-848 member."""
     topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
@@ -223,7 +223,7 @@ def classic_requests(broker: Broker) -> Any:
 
 
 def _join_connect_group(broker: Broker) -> Any:
-    """Its member speaks a protocol that is none of Kafka's consumers."""
+    """Sends a joining heartbeat to a classic group whose protocol type is `connect` instead of `consumer`."""
     group = broker.unique_name()
     join_and_sync(broker, group, protocol_type="connect")
     return normalize(consumer_heartbeat(broker, group, "m", 0, **JOIN_FIELDS))

@@ -1,4 +1,4 @@
-"""SCRAM credentials where clients log in by them: what a change does to logins, and several changes at once."""
+"""SCRAM credentials on a broker with SASL: how changes affect authentication, and several changes in one request."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ SETTINGS = PASSWORD_AUTH_SETTINGS
 
 
 def life(broker: Broker) -> Any:
+    """Adds, changes and deletes a user's credentials, checking new and existing connections after each step."""
     with create_user(broker) as existing:
         name, address = existing.user, listener_address(broker)
         _describe(existing, name)

@@ -1,4 +1,4 @@
-"""Delegation tokens at a broker that has no key for them."""
+"""Delegation token requests to a broker without `delegation.token.secret.key`, where tokens are disabled."""
 
 from __future__ import annotations
 

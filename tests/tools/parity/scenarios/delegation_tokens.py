@@ -1,4 +1,4 @@
-"""Delegation tokens (KIP-48, KIP-373): who may make, see, renew and end them, and logins by them."""
+"""Delegation tokens (KIP-48, KIP-373): who may create, describe, renew and expire them, and token authentication."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ INT64_MAX = 2**63 - 1
 
 
 def without_a_login(broker: Broker) -> Any:
-    """Although a super user asks."""
+    """Token requests on an unauthenticated connection are rejected, even for a super user."""
     return send_all_token_requests(broker)
 
 
@@ -68,7 +68,7 @@ def creation(broker: Broker) -> Any:
 
 
 def periods(broker: Broker) -> Any:
-    """Of a token that may live for 48 hours."""
+    """Renewal and expiry periods for a token with a maximum lifetime of 48 hours."""
     periods = {"2_hours": 2 * HOUR_MS, "30_hours": 30 * HOUR_MS, "99_hours": 99 * HOUR_MS, "for_ever": INT64_MAX}
     with create_user(broker, prefix="owner") as owner:
         token = _create_token(broker, owner, max_lifetime_ms=48 * HOUR_MS)
@@ -160,7 +160,7 @@ def logins(broker: Broker) -> Any:
 
 
 def a_connection_by_token(broker: Broker) -> Any:
-    """It has the rights of the owner, not of the requester, and gets at no token."""
+    """A token-authenticated connection has the owner's ACLs, not the requester's, and cannot manage tokens."""
     owner, topics = (
         broker.unique_name("owner"),
         {"of_the_owner": broker.create_topic(), "of_the_requester": broker.create_topic()},
@@ -177,6 +177,7 @@ def a_connection_by_token(broker: Broker) -> Any:
 
 
 def a_token_that_was_ended(broker: Broker) -> Any:
+    """Uses a token after ExpireDelegationToken has expired it."""
     with create_user(broker) as owner:
         token = _create_token(broker, owner)
         with SaslConnection(listener_address(broker), owner.user, SHA_256, *token_scram_messages(token)) as existing:
@@ -187,7 +188,7 @@ def a_token_that_was_ended(broker: Broker) -> Any:
 
 
 def a_token_that_has_run_out(broker: Broker) -> Any:
-    """Kafka removes such tokens once an hour."""
+    """Uses a token after its maximum lifetime. Kafka removes such tokens only once an hour, so it is still listed."""
     with create_user(broker) as owner:
         token = _create_token(broker, owner, max_lifetime_ms=1)
         wait_for(lambda: now_ms() > token.max_timestamp_ms + 1, READY_SECONDS, "the end of a token")

@@ -1,4 +1,4 @@
-"""Whoever is silent for too long: members, readers of shared records, and producers within a transaction."""
+"""Timeouts: of group sessions and rebalances, of record locks in share groups, and of transactions."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ SETTINGS = {
 }
 WAIT_SECONDS = 15.0
 SHARE_FETCHES_MAX = 60
-# Each empty fetch waits 500 ms, so this many outlast a record lock twice.
+# Each empty fetch waits 500 ms, so this many last twice as long as a record lock.
 EMPTY_SHARE_FETCHES = 4
 
 
@@ -47,7 +47,7 @@ def classic_members(broker: Broker) -> Any:
 
 
 def members_that_never_came(broker: Broker) -> Any:
-    """An id was given, and nobody came back with it."""
+    """Joins with a member id that the broker assigned, but that is no longer pending."""
     group = broker.unique_name()
     member = join(broker, group, session_timeout_ms=1000).member_id
     wait_for(
@@ -59,7 +59,7 @@ def members_that_never_came(broker: Broker) -> Any:
 
 
 def members_that_do_not_join_again(broker: Broker) -> Any:
-    """A rebalance waits for them as long as they said; then it goes on without them."""
+    """A rebalance waits for members until their rebalance timeout, then completes without them."""
     group = broker.unique_name()
     first = join_and_sync(broker, group, rebalance_timeout_ms=500).member_id
     second = join(broker, group, rebalance_timeout_ms=500).member_id

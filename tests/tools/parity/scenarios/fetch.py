@@ -1,4 +1,4 @@
-"""Reading: what is at an offset, how much of it comes, whom a partition refuses, and fetch sessions."""
+"""Fetch: offsets, size limits, unknown partitions and replicas, leader epochs, isolation levels and fetch sessions."""
 
 from __future__ import annotations
 
@@ -23,13 +23,16 @@ from ..transactions import TransactionalProducer
 
 
 def offsets(broker: Broker) -> Any:
-    """Two batches of three records: offsets in them, at the end and out of range."""
+    """Fetches a log of two batches of three records at offsets inside it, at its end and out of range."""
     topic = _create_filled_topic(broker)
     return {offset: normalize(fetch(broker, topic, offset)) for offset in (-2, -1, 0, 1, 3, 5, 6, 7, 1 << 40)}
 
 
 def limits_of_bytes(broker: Broker) -> Any:
-    """The first batch comes whole, however small the limits are; negative ones too."""
+    """Combinations of `max_bytes` and `partition_max_bytes`, including negative ones.
+
+    A limit of 0 still returns the complete first batch.
+    """
     topic = _create_filled_topic(broker)
     limits = {"negative": -1, "0": 0, "one_batch": len(valid_batch(3)), "both": 2 * len(valid_batch(3))}
     return {
@@ -42,6 +45,7 @@ def limits_of_bytes(broker: Broker) -> Any:
 
 
 def partitions_that_are_none(broker: Broker) -> Any:
+    """Fetches from topics and partitions that do not exist, and names one partition twice."""
     topic = broker.create_topic()
     return {
         "partition_9": normalize(fetch(broker, topic, partition=9)),
@@ -67,6 +71,7 @@ def epochs(broker: Broker) -> Any:
 
 
 def replicas_that_are_none(broker: Broker) -> Any:
+    """Fetches with replica ids that belong to no broker."""
     topic = _create_filled_topic(broker)
     by_id = {"topic_id": broker.topic_id(topic), "partitions": fetch_entry(topic)["partitions"]}
     replica = {"replica_id": 99, "replica_epoch": -1}
@@ -80,7 +85,7 @@ def replicas_that_are_none(broker: Broker) -> Any:
 
 
 def waiting(broker: Broker) -> Any:
-    """More is wanted than there is: the answer comes after the wait, with what there is."""
+    """`min_bytes` exceeds the available data, so the response arrives after `max_wait_ms` with what is available."""
     topic = _create_filled_topic(broker)
     start = now_ms()
     result = _first_partition(fetch_topics(broker, [fetch_entry(topic, 3)], min_bytes=1 << 20, max_wait_ms=300))
@@ -88,7 +93,7 @@ def waiting(broker: Broker) -> Any:
 
 
 def transactions(broker: Broker) -> Any:
-    """An aborted transaction, then an open one, for both kinds of readers."""
+    """Fetches a log with an aborted and an open transaction at both isolation levels and at an invalid one."""
     topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
     producer.end(committed=False)

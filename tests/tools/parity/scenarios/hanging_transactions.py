@@ -1,4 +1,4 @@
-"""What others see of a transaction that does not end, and an administrator who ends it by hand."""
+"""What other clients see while a transaction stays open, and how an administrator aborts it with WriteTxnMarkers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from ..transactions import TransactionalProducer
 
 
 def readers(broker: Broker) -> Any:
-    """They wait at its first record, also for what another transaction has committed since."""
+    """`read_committed` fetches stop at the open transaction's first record, even after a later one has committed."""
     topic, hanging, committing = broker.create_topic(), TransactionalProducer(broker), TransactionalProducer(broker)
     produce(broker, topic, valid_batch())
     hanging.write(topic)
@@ -30,7 +30,7 @@ def readers(broker: Broker) -> Any:
 
 
 def offsets(broker: Broker) -> Any:
-    """A group whose next offset depends on how it ends."""
+    """Offset requests for a group that has a pending offset commit in an open transaction."""
     topic, group, producer = broker.create_topic(), broker.unique_name(), TransactionalProducer(broker)
     commit(broker, group, topic, 1)
     producer.add_offsets(group)

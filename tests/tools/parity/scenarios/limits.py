@@ -1,4 +1,4 @@
-"""Bounds that a broker is started with: on connections, requests, answers, groups and what they commit."""
+"""Limits from the broker configuration: on connections, request and response sizes, group sizes and offset metadata."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ SETTINGS = {
     "offset.metadata.max.bytes": "10",
     "socket.request.max.bytes": "200000",
 }
-# Connections are counted.
+# The scenarios run one at a time, because `max.connections.per.ip` counts all of their connections.
 CONCURRENCY = 1
 
 
@@ -35,7 +35,7 @@ def idle_connections(broker: Broker) -> Any:
 
 
 def sizes_of_requests(broker: Broker) -> Any:
-    """Unreadable ones: below the limit the broker waits for their end, above it it does not."""
+    """Incomplete frames: the broker waits for the rest below the size limit, and closes the connection above it."""
     return {length: _is_closed_after_length(broker, length) for length in (190_000, 200_001)}
 
 
@@ -67,7 +67,7 @@ def sizes_of_metadata(broker: Broker) -> Any:
 
 
 def many_connections(broker: Broker) -> Any:
-    """The last question: a broker may count connections for a moment after they were closed."""
+    """This scenario must be last, because a broker may still count connections briefly after they are closed."""
     with ExitStack() as connections:
         return {"all_served": all(_is_served(connections.enter_context(Broker(broker.address))) for _ in range(20))}
 
@@ -81,7 +81,7 @@ def _is_served(broker: Broker) -> bool:
 
 
 def _is_closed_after_length(broker: Broker, length: int) -> bool:
-    """Sends only the length of a frame."""
+    """Sends only the length prefix of a frame, and returns whether the broker closes the connection."""
     broker.ask(MetadataRequest, topics=[])
     broker.send(struct.pack(">i", length))
     return broker.is_dropped_within(0.5)

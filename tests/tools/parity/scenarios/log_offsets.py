@@ -1,4 +1,4 @@
-"""Offsets of a log: by time, by leader epoch, and its beginning, which DeleteRecords moves."""
+"""Log offsets: lookups by timestamp and by leader epoch, and the log start offset, which DeleteRecords advances."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ TIMESTAMPS_WITHOUT_OFFSET = {"earliest_pending_upload": -6, "minus_7": -7, "leas
 
 
 def special_timestamps(broker: Broker) -> Any:
-    """Each in an empty log, then in one whose latest record is not its last."""
+    """Each special timestamp, in an empty log and then in a log whose highest timestamp is not in the last batch."""
     topic, base_ms = broker.create_topic(), now_ms()
     names = SPECIAL_TIMESTAMPS | TIMESTAMPS_WITHOUT_OFFSET
     empty = {name: normalize(list_offsets(broker, topic, number)) for name, number in names.items()}
@@ -37,7 +37,7 @@ def special_timestamps(broker: Broker) -> Any:
 
 
 def special_timestamps_in_old_versions(broker: Broker) -> Any:
-    """Each came with a version of its own."""
+    """Each special timestamp in older request versions, because most were introduced by a later version."""
     topic, base_ms = broker.create_topic(), now_ms()
     produce(broker, topic, valid_batch(2, base_ms))
     return {
@@ -48,7 +48,7 @@ def special_timestamps_in_old_versions(broker: Broker) -> Any:
 
 
 def times(broker: Broker) -> Any:
-    """Records that are not in the order of their times, looked for by time, before and after two are deleted."""
+    """Timestamp lookups among out-of-order timestamps, before and after the first two records are deleted."""
     topic, base_ms = broker.create_topic(), now_ms() - DAY_MS
     for delays in ((0, 30, 10), (5, 20)):
         produce(broker, topic, batch((b"k", b"v", base_ms + delay) for delay in delays))
@@ -62,7 +62,7 @@ def times(broker: Broker) -> Any:
 
 
 def an_open_transaction(broker: Broker) -> Any:
-    """Where the end is for readers of committed records."""
+    """ListOffsets at each isolation level while a transaction is open."""
     topic, base_ms = broker.create_topic(), now_ms()
     produce(broker, topic, valid_batch(1, base_ms))
     TransactionalProducer(broker).write(topic, base_ms + 10)
@@ -74,6 +74,7 @@ def an_open_transaction(broker: Broker) -> Any:
 
 
 def lists_of_wrong_places(broker: Broker) -> Any:
+    """ListOffsets for unknown topics and partitions, a future leader epoch and a duplicate partition."""
     topic = broker.create_topic()
     epoch = leader_epoch(broker, topic)
     partitions = {"partition_9": 9, "partition_negative": -1}
@@ -107,7 +108,7 @@ def leader_epochs(broker: Broker) -> Any:
 
 
 def deletion(broker: Broker) -> Any:
-    """Of five records in two batches; what is left after each step."""
+    """DeleteRecords on five records in two batches, with the log start offset after each step."""
     topic = broker.create_topic()
     for count in (3, 2):
         produce(broker, topic, valid_batch(count))
@@ -120,7 +121,7 @@ def deletion(broker: Broker) -> Any:
 
 
 def deletion_without_waiting(broker: Broker) -> Any:
-    """One record after the other, as not every one need show a fault."""
+    """DeleteRecords with a timeout of 0, once per record, because a timing bug may affect only some requests."""
     topic = broker.create_topic()
     produce(broker, topic, valid_batch(200))
     offsets = range(1, 201)
@@ -129,6 +130,7 @@ def deletion_without_waiting(broker: Broker) -> Any:
 
 
 def deletion_in_wrong_places(broker: Broker) -> Any:
+    """DeleteRecords for compacted, internal and unknown topics, and for unknown partitions."""
     topic, compacted = broker.create_topic(), broker.create_topic({"cleanup.policy": "compact"})
     both = broker.create_topic({"cleanup.policy": "compact,delete"})
     for name in (compacted, both):
@@ -146,7 +148,7 @@ def deletion_in_wrong_places(broker: Broker) -> Any:
 
 
 def _lookup_offset(broker: Broker, topic: str, timestamp: int, base_ms: int, **options: Any) -> Any:
-    """An offset and its time, counted from `base_ms`."""
+    """Returns the normalized ListOffsets result, with its timestamp relative to `base_ms`."""
     try:
         found = list_offsets(broker, topic, timestamp, **options)
     except ConnectionError:

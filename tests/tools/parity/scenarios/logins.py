@@ -1,4 +1,4 @@
-"""Logins by password: mechanisms, the order of requests, tokens that are wrong, and sessions that end (KIP-368)."""
+"""Password authentication: mechanisms, request order, invalid tokens, session expiry and re-authentication."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ from ..secured import PASSWORD, PASSWORD_AUTH_SETTINGS, credential, listener_add
 
 SETTINGS = PASSWORD_AUTH_SETTINGS
 ALICE = plain_token("alice", PASSWORD)
-# Kafka's `sasl.server.max.receive.size`.
+# The default of Kafka's `sasl.server.max.receive.size`.
 SASL_FRAME_BYTES_MAX = 512 << 10
 STEPS = {
     "versions": lambda client: error_name(client.ask(ApiVersionsRequest, 0)),
@@ -61,6 +61,7 @@ def handshakes(broker: Broker) -> Any:
 
 
 def order(broker: Broker) -> Any:
+    """Sends the requests in `STEPS` in valid and invalid orders, each sequence on a new connection."""
     orders = (
         *("versions handshake token", "versions versions handshake token", "metadata", "cluster", "versions metadata"),
         *("token", "token handshake token", "handshake handshake token", "handshake versions token"),
@@ -146,6 +147,7 @@ def by_scram(broker: Broker) -> Any:
 
 
 def bare_tokens(broker: Broker) -> Any:
+    """Authentication after SaslHandshake version 0, where tokens are sent without a request header."""
     name = broker.unique_name()
     set_credentials(broker, credential(name))
 
@@ -162,7 +164,7 @@ def bare_tokens(broker: Broker) -> Any:
 
 
 def second_logins(broker: Broker) -> Any:
-    """Of alice, who has logged in by PLAIN for an hour."""
+    """Re-authentication (KIP-368) on a connection that has authenticated with PLAIN and has a one-hour session."""
     address = listener_address(broker, "HOUR")
 
     def reauthenticate(mechanism: str | None, *tokens: Token, first: bytes = ALICE) -> Any:

@@ -1,4 +1,4 @@
-"""`allow.everyone.if.no.acl.found`: which entries close a resource to a user who has none."""
+"""With `allow.everyone.if.no.acl.found`, which ACLs on a resource deny access to a user without a matching ACL."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ SETTINGS = PASSWORD_AUTH_SETTINGS | {"allow.everyone.if.no.acl.found": "true"}
 
 
 def topics(broker: Broker) -> Any:
-    """What is said to a fetch after one entry."""
+    """The Fetch error for a topic after a single ACL is created."""
 
     def fetch_after_acl(name: str, operation: Operation = Operation.READ, suffix: str = "", **fields: Any) -> str:
         topic = broker.create_topic()

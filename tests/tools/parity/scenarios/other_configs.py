@@ -1,4 +1,4 @@
-"""The configuration of brokers, groups, loggers and client metrics, and requests that name none of them."""
+"""The configuration of brokers, groups, loggers and client metrics, and requests with unknown resource types."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from ..configs import (
 )
 from ..normalize import normalize
 
-# What each broker is told at its start, because of where it runs.
+# Keys whose values depend on how each broker is started, so they are not compared.
 DEPLOYMENT_KEYS = {
     *("offsets.topic.num.partitions", "transaction.state.log.num.partitions"),
     *("advertised.listeners", "broker.id", "controller.listener.names", "controller.quorum.voters", "listeners"),
@@ -32,7 +32,7 @@ DEPLOYMENT_KEYS = {
     *("offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),
     *("share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr"),
 }
-# What questions change while others look.
+# Scenarios change these keys while `broker_keys` runs concurrently, so it omits them.
 CHANGED_KEY, TOPIC_DEFAULT_KEY = "log.cleaner.backoff.ms", "log.index.interval.bytes"
 
 
@@ -44,19 +44,20 @@ def broker_keys(broker: Broker) -> Any:
 
 
 def broker_values(broker: Broker) -> Any:
-    """Of the keys that can be changed while the broker runs."""
+    """The values that each dynamically updatable key accepts."""
     configs = describe(broker, BROKER, _node_id(broker)).configs
     keys = sorted(config.name for config in configs if not config.read_only and config.name not in DEPLOYMENT_KEYS)
     return probe_values(broker, BROKER, "", dict.fromkeys(keys, ("", "-1", "0", "1", "x")))
 
 
 def broker_keys_that_only_count_at_the_start(broker: Broker) -> Any:
+    """Changes to read-only broker keys."""
     keys = ("broker.rack", "num.partitions", "auto.create.topics.enable", "log.retention.check.interval.ms", "node.id")
     return {key: alter(broker, BROKER, _node_id(broker), (key, SET, "1"), validate_only=True) for key in keys}
 
 
 def broker_changes(broker: Broker) -> Any:
-    """A setting of this broker wins over one of all; both are taken back."""
+    """A per-broker value overrides the cluster-wide default. Both are deleted again."""
     node, key = _node_id(broker), CHANGED_KEY
     steps = {
         "of_all": ("", SET, "16000"),
@@ -72,7 +73,7 @@ def broker_changes(broker: Broker) -> Any:
 
 
 def defaults_of_topics(broker: Broker) -> Any:
-    """A setting of all brokers shows in topics that have none of their own."""
+    """A cluster-wide broker default applies to topics that do not override it."""
     topic, overriding = broker.create_topic(), broker.create_topic({"index.interval.bytes": "7000"})
     results = {"set": alter(broker, BROKER, "", (TOPIC_DEFAULT_KEY, SET, "5000"))}
     results |= {name: read_configs(broker, TOPIC, name, "index.interval.bytes") for name in (topic, overriding)}
@@ -81,6 +82,7 @@ def defaults_of_topics(broker: Broker) -> Any:
 
 
 def brokers_that_are_none(broker: Broker) -> Any:
+    """Broker resources whose names are not the id of any broker."""
     names = {"unknown": "99", "negative": "-1", "word": "abc", "number_too_large": "99999999999"}
     key = "log.cleaner.threads"
     return {
@@ -94,7 +96,7 @@ def brokers_that_are_none(broker: Broker) -> Any:
 
 
 def unknown_keys_of_brokers(broker: Broker) -> Any:
-    """Plug-ins have keys of their own."""
+    """Unknown broker keys are accepted, because plugins define their own."""
     return {
         "of_all": alter(broker, BROKER, "", ("no.such.key", SET, "1"), validate_only=True),
         "of_one": alter(broker, BROKER, _node_id(broker), ("no.such.key", SET, "1"), validate_only=True),
@@ -151,6 +153,7 @@ def loggers(broker: Broker) -> Any:
 
 
 def kinds_that_are_none(broker: Broker) -> Any:
+    """Unknown resource types."""
     return {
         kind: {
             "described": normalize(describe(broker, kind, "x")),
@@ -161,7 +164,7 @@ def kinds_that_are_none(broker: Broker) -> Any:
 
 
 def lists_of_resources(broker: Broker) -> Any:
-    """The kinds that are listed; the names are those of all questions."""
+    """ListConfigResources. Only the resource types are compared, because the names depend on the other scenarios."""
     broker.create_topic()
     alter(broker, GROUP, broker.unique_name(), ("consumer.session.timeout.ms", SET, "50000"))
     alter(broker, CLIENT_METRICS, broker.unique_name(), ("interval.ms", SET, "5000"))

@@ -1,4 +1,4 @@
-"""What becomes of record batches, good ones and such as careless clients write."""
+"""Produce with valid record batches, and with the malformed ones that faulty clients write."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from ..partition import (
 )
 
 HOUR_MS = 3_600_000
-# As many times as it takes to see a fault that shows itself in one write of twenty.
+# Enough repetitions to detect a bug that affects one write in twenty.
 REPETITIONS = 200
 CODECS = {"none": 0, "gzip": GZIP, "snappy": SNAPPY, "lz4": LZ4, "zstd": ZSTD}
 
 
 def max_timestamp_left_out(broker: Broker) -> Any:
-    """Sarama up to 1.45.0 writes -1."""
+    """A batch with a `max_timestamp` of -1, as Sarama up to 1.45.0 writes it."""
     topic, base_ms = broker.create_topic(), now_ms() - HOUR_MS
     sent = produce_outcome(
         broker, topic, batch([(b"k", b"a", base_ms), (b"k", b"b", base_ms + 1000)], max_timestamp=-1)
@@ -36,7 +36,7 @@ def max_timestamp_left_out(broker: Broker) -> Any:
 
 
 def max_timestamp_of_the_first_record(broker: Broker) -> Any:
-    """What kafkajs writes when only some messages of a send have a timestamp."""
+    """`max_timestamp` is the first record's, as kafkajs writes it when only some messages have a timestamp."""
     topic, base_ms = broker.create_topic(), now_ms()
     old = base_ms - 10 * DAY_MS
     sent = produce_outcome(broker, topic, batch([(b"k", b"old", old), (b"k", b"new", base_ms)], max_timestamp=old))
@@ -61,6 +61,7 @@ def timestamps_out_of_bounds(broker: Broker) -> Any:
 
 
 def records_that_are_none(broker: Broker) -> Any:
+    """Batches whose payload cannot be decoded or does not match the header."""
     topic, base_ms = broker.create_topic(), now_ms()
     valid = batch([(b"k", b"v", base_ms)])
     return {
@@ -187,7 +188,7 @@ def log_append_time_claimed_by_the_producer(broker: Broker) -> Any:
 
 
 def compression(broker: Broker) -> Any:
-    """Each codec into a topic of each `compression.type`: the codec that is kept."""
+    """The codec that is stored for each combination of producer codec and `compression.type`."""
     stored_codecs = {}
     for compression_type in ("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"):
         topic = broker.create_topic({"compression.type": compression_type})

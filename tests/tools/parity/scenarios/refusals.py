@@ -1,4 +1,4 @@
-"""Every request of users who lack rights: the error, where in the answer it stands, and which right ends it."""
+"""Every request from users who lack permissions: the error, its level in the response, and the ACLs that avoid it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ RESOURCES = (*NAMED_RESOURCES, Resource.CLUSTER)
 
 
 def no_rights(broker: Broker) -> Any:
-    """Whole answers, since they must give nothing away."""
+    """Compares complete responses, because they must not leak any information."""
     with create_user(broker) as client:
         return {
             request.name: _send(client, request, normalize)
@@ -50,7 +50,7 @@ def only_describe(broker: Broker) -> Any:
 
 
 def operations_that_suffice(broker: Broker) -> Any:
-    """Each is allowed alone, on all that the requests name and on the cluster."""
+    """The operations that authorize each request. Each is granted alone, on the cluster and all named resources."""
     operations = [operation for operation in Operation if not operation.name.endswith("TOKENS")]
     return _authorized_by_request(
         {operation.name: _errors_with_permission(broker, operation, *RESOURCES) for operation in operations}
@@ -58,7 +58,7 @@ def operations_that_suffice(broker: Broker) -> Any:
 
 
 def resources_that_suffice(broker: Broker) -> Any:
-    """Everything is allowed on each alone."""
+    """The resource types that authorize each request. ALL is granted on one type at a time."""
     return _authorized_by_request(
         {resource.name: _errors_with_permission(broker, Operation.ALL, resource) for resource in RESOURCES}
     )
@@ -74,7 +74,7 @@ def one_topic_of_two(broker: Broker) -> Any:
 
 
 def a_topic_that_is_not_there(broker: Broker) -> Any:
-    """Only who may describe it learns that."""
+    """Only a user who may describe a topic can find out that it does not exist."""
 
     def errors_with(*operations: Operation) -> Any:
         prefix = broker.unique_name()
@@ -95,7 +95,7 @@ def _requests_for_one_topic(broker: Broker, prefix: str) -> list[Request]:
 
 
 def _prepare_requests(broker: Broker, prefix: str, *names: str) -> RequestCatalog:
-    """Makes the topics, and the groups with offsets: that a group is missing would hide a refusal of its topic."""
+    """Creates the topics and groups with offsets, because the error for a missing group would hide a topic's error."""
     requests = RequestCatalog(prefix, {name: broker.topic_id(broker.create_topic(name=name)) for name in names})
     for request in requests.with_topics():
         if request.name in ("OffsetCommit", "AlterShareGroupOffsets"):
@@ -119,7 +119,7 @@ def _errors_with_permission(broker: Broker, operation: Operation, *resources: Re
 
 
 def _authorized_by_request(results: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
-    """By request, the users who got past the authorizer."""
+    """Returns, for each request, the names of the permissions with which it passed authorization."""
     return {
         request: " ".join(
             permission for permission, errors in results.items() if "AUTHORIZATION_FAILED" not in errors[request]
@@ -136,7 +136,7 @@ def _send(client: Broker, request: Request, summarize: Callable[[Any], Any], ver
 
 
 def _error_summary(response: Any) -> str:
-    """All errors of an answer, each with a dot for every list that it is in."""
+    """Returns all errors of a response, each prefixed with one dot per array that it is nested in."""
     return " ".join(sorted(_error_names(response, ""))) or "NONE"
 
 

@@ -1,4 +1,4 @@
-"""Access control entries where there is an authorizer: which are kept, and how they are found and deleted."""
+"""ACL management on a broker with an authorizer: which ACLs are accepted, and how filters find and delete them."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def creation(broker: Broker) -> Any:
 
 
 def filters(broker: Broker) -> Any:
-    """Of one rule for a name and one for what begins like it."""
+    """DescribeAcls filters, with one literal ACL (created twice) and one prefixed ACL that match the same topic."""
     name = broker.unique_name()
     _create(broker, name)
     _create(broker, name)

@@ -1,4 +1,4 @@
-"""A topic is deleted and made again under its name, while producers and groups go on."""
+"""A topic is deleted and recreated with the same name while producers and groups keep using it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from ..transactions import TransactionalProducer
 
 
 def idempotent_producers(broker: Broker) -> Any:
-    """They go on with their next sequence number, and may then repeat what they sent."""
+    """A producer continues with its next sequence number in the new topic, and can then retry that batch."""
     topic, identity = broker.create_topic(), init_producer_id(broker)
 
     def send(sequence: int) -> str:
@@ -46,7 +46,7 @@ def transactional_producers(broker: Broker) -> Any:
 
 
 def an_open_transaction(broker: Broker) -> Any:
-    """Its topic goes while it is begun."""
+    """The topic is recreated while the transaction is open."""
     topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
     _recreate_topic(broker, topic)
@@ -54,7 +54,7 @@ def an_open_transaction(broker: Broker) -> Any:
 
 
 def committed_offsets(broker: Broker) -> Any:
-    """What a group had read of the first must not be skipped in the second."""
+    """Offsets committed for the old topic must not make a group skip records of the new one."""
     topic, group = broker.create_topic(), broker.unique_name()
     commit(broker, group, topic)
     _recreate_topic(broker, topic)
@@ -63,7 +63,7 @@ def committed_offsets(broker: Broker) -> Any:
 
 
 def consumers(broker: Broker) -> Any:
-    """A member is given the partition of the second, which has another id."""
+    """A member is assigned the partition of the new topic, which has a different id."""
     topic, group = broker.create_topic(), broker.unique_name()
     member = Member(broker, group)
     member.join(topic)
@@ -80,6 +80,7 @@ def consumers(broker: Broker) -> Any:
 
 
 def ids_of_the_first(broker: Broker) -> Any:
+    """Requests that use the id of the deleted topic."""
     topic = broker.create_topic()
     produce(broker, topic, valid_batch())
     old_id = broker.topic_id(topic)
@@ -95,7 +96,7 @@ def ids_of_the_first(broker: Broker) -> Any:
 
 
 def _recreate_topic(broker: Broker, topic: str) -> None:
-    """Deletes the topic and makes another of its name, as soon as nobody takes the first one for it."""
+    """Deletes the topic, waits until the broker has applied the deletion, and creates a topic with the same name."""
     broker.ask(DeleteTopicsRequest, topics=[{"name": topic}], timeout_ms=5000)
     broker.wait_for_metadata()
     broker.create_topic(name=topic)

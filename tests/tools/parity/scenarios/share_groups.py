@@ -1,4 +1,4 @@
-"""Share groups: members, records that are acquired and acknowledged, and the offsets a group begins at."""
+"""Share groups (KIP-932): heartbeats, acquiring and acknowledging records, and start offsets."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def wrong_beats(broker: Broker) -> Any:
 
 
 def records(broker: Broker) -> Any:
-    """Ten records, acknowledged in each way; then what comes again."""
+    """Acquires ten records, acknowledges them with different types, and checks which are redelivered."""
     reader = ShareReader(broker)
     return {
         "opened": reader.fetch(0),
@@ -96,7 +96,7 @@ def wrong_fetches(broker: Broker) -> Any:
 
 
 def a_topic_that_is_gone(broker: Broker) -> Any:
-    """Its records are still to be acknowledged."""
+    """Acknowledges and fetches after the topic of the acquired records is deleted."""
     reader = ShareReader(broker)
     reader.fetch(0)
     broker.ask(DeleteTopicsRequest, topics=[{"name": reader.topic}], timeout_ms=5000)
@@ -105,7 +105,7 @@ def a_topic_that_is_gone(broker: Broker) -> Any:
 
 
 def beginnings(broker: Broker) -> Any:
-    """Offsets of an empty group are set and read, and refused where a member is."""
+    """Alters, describes and deletes start offsets. Changes are rejected for a group that has members."""
     topic, group, active_group = broker.create_topic(), broker.unique_name(), broker.unique_name("read")
     produce(broker, topic, valid_batch(5))
     member = Member(broker, active_group, in_share_group=True)

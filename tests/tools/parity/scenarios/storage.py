@@ -1,4 +1,4 @@
-"""What is left of a log after compaction and retention, which both brokers look at every second here."""
+"""The contents of a log after compaction and retention, which both brokers check every second in this area."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from ..normalize import normalize
 from ..partition import DAY_MS, fetch, list_offsets, now_ms, produce, valid_batch
 
 SETTINGS = {"log.cleaner.backoff.ms": "1000", "log.retention.check.interval.ms": "1000"}
-# Kafka cleans only what is no longer written to, and looks at whole segments.
+# Kafka cleans whole segments and never compacts the active one, so these settings roll segments quickly.
 FAST_CLEANUP = {"segment.ms": "100", "min.cleanable.dirty.ratio": "0.01", "file.delete.delay.ms": "0"}
 CLEANUP_TIMEOUT_SECONDS = 40.0
 
 
 def compaction(broker: Broker) -> Any:
-    """The latest of each key is left at its offset, also in compressed batches and those of several records."""
+    """The latest record of each key keeps its offset, also in compressed batches and multi-record batches."""
     topic = broker.create_topic({"cleanup.policy": "compact", **FAST_CLEANUP})
     base_ms = now_ms()
     for codec in (0, GZIP):
@@ -36,7 +36,7 @@ def compaction(broker: Broker) -> Any:
 
 
 def tombstones(broker: Broker) -> Any:
-    """They go after `delete.retention.ms`."""
+    """Tombstones are removed after `delete.retention.ms`."""
     topic = broker.create_topic({"cleanup.policy": "compact", "delete.retention.ms": "100", **FAST_CLEANUP})
     produce(broker, topic, batch([(b"a", b"1", now_ms()), (b"b", b"1", now_ms())]))
     produce(broker, topic, batch([(b"a", None, now_ms())]))
@@ -45,7 +45,7 @@ def tombstones(broker: Broker) -> Any:
 
 
 def retention_by_time(broker: Broker) -> Any:
-    """What is too old goes; a batch with one young record stays, whatever its header says."""
+    """Expired records are deleted. A batch with one recent record is kept, even if its `max_timestamp` is old."""
     old, recent = now_ms() - 10 * DAY_MS, now_ms()
     configs = {"retention.ms": str(DAY_MS), **FAST_CLEANUP}
     all_old, mixed = broker.create_topic(configs), broker.create_topic(configs)
@@ -69,7 +69,7 @@ def retention_by_size(broker: Broker) -> Any:
 
 
 def _produce_until(broker: Broker, topic: str, is_clean: Any) -> None:
-    """Writes on, because only a new record ends a segment."""
+    """Produces filler records until `is_clean` returns true, because only an append rolls the active segment."""
 
     def produce_and_check() -> bool:
         produce(broker, topic, batch([(b"filler", b"", now_ms())]))
@@ -79,7 +79,7 @@ def _produce_until(broker: Broker, topic: str, is_clean: Any) -> None:
 
 
 def _records(broker: Broker, topic: str) -> list[list[Any]]:
-    """Offset, key and value of all records."""
+    """Returns the offset, key and value of every record."""
     batches, found = MemoryRecords(bytes(fetch(broker, topic, _log_start_offset(broker, topic)).records or b"")), []
     while (record_batch := batches.next_batch()) is not None:
         found += [

@@ -1,4 +1,4 @@
-"""Groups of Kafka Streams' own protocol (KIP-1071): applications, their topics and tasks, and mistakes."""
+"""Streams groups (KIP-1071): topologies, internal topics, task assignment and invalid requests."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ NO_TASKS: dict[str, Any] = {"active_tasks": [], "standby_tasks": [], "warmup_tas
 
 
 def joining(broker: Broker) -> Any:
-    """The tasks come with a later heartbeat, when Kafka has looked at the topics."""
+    """The first heartbeat returns no tasks. Kafka assigns them in a later one, after it has checked the topics."""
     topic, group = broker.create_topic(partitions=2), broker.unique_name()
     return {
         "first": _streams_heartbeat(broker, group, "m", 0, **_join_fields(topic)),
@@ -57,7 +57,7 @@ def wrong_beats(broker: Broker) -> Any:
 
 
 def wrong_topologies(broker: Broker) -> Any:
-    """What can never run, and what does not run with the topics there are."""
+    """Topologies that are invalid in themselves, and topologies that do not fit the existing topics."""
     one_partition, two_partitions = broker.create_topic(partitions=1), broker.create_topic(partitions=2)
     copartitioned = {"copartition_groups": [{"source_topics": [0, 1]}]}
     topologies = {
@@ -95,7 +95,7 @@ def wrong_topologies(broker: Broker) -> Any:
 
 
 def an_application(broker: Broker) -> Any:
-    """Two threads of one process count orders: its topics are made, and what others may do with its group."""
+    """Two threads of one process run a topology with internal topics, while other clients access their group."""
     orders, group = broker.create_topic(partitions=4), _group_without_delays(broker)
     counts, repartition = broker.unique_name("counts"), broker.unique_name("again")
     subtopologies = (
@@ -159,7 +159,7 @@ def an_application(broker: Broker) -> Any:
 
 
 def a_classic_group_before_and_after(broker: Broker) -> Any:
-    """Offsets without members make a classic group, which makes room, and so does an empty streams group."""
+    """A streams group replaces a classic group that holds only offsets, and is replaced in turn once it is empty."""
     topic, group = broker.create_topic(), _group_without_delays(broker)
     commit(broker, group, topic, 7)
     results = {
@@ -175,7 +175,7 @@ def a_classic_group_before_and_after(broker: Broker) -> Any:
 
 
 class _StreamThread:
-    """A member that takes and gives up tasks as it is told."""
+    """A member that accepts and revokes tasks as the coordinator directs."""
 
     def __init__(self, broker: Broker, group: str, name: str, topology: dict[str, Any]) -> None:
         self._broker, self._group, self._name = broker, group, name
@@ -205,7 +205,7 @@ class _StreamThread:
 
 
 def _group_without_delays(broker: Broker) -> str:
-    """The name of a group that waits for nobody."""
+    """Returns the name of a group that has no initial rebalance delay and no assignment interval."""
     group = broker.unique_name("application")
     assert alter(broker, GROUP, group, ("streams.initial.rebalance.delay.ms", SET, "0")) == "NONE"
     assert alter(broker, GROUP, group, ("streams.assignment.interval.ms", SET, "0")) == "NONE"
@@ -214,7 +214,7 @@ def _group_without_delays(broker: Broker) -> str:
 
 
 def _describe_group(broker: Broker, group: str) -> Any:
-    """Which thread has which task is the assignor's affair."""
+    """Describes the group without its active tasks, because their distribution depends on the assignor."""
     omitted = ("active_tasks", "process_id")
     return ask_normalized(broker, StreamsGroupDescribeRequest, None, *omitted, group_ids=[group])
 

@@ -1,4 +1,4 @@
-"""Clients above their quota: they are told how long they have to be silent."""
+"""Clients that exceed their quota, and the throttle time in their responses."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LARGE_VALUE_BYTES = 50_000
 
 
 def writing(broker: Broker) -> Any:
-    """The first write is above the limit, and done."""
+    """The first Produce exceeds the quota. It succeeds, and its response has a throttle time."""
     with _client_with_quota(broker, "producer_byte_rate") as client:
         topic = broker.create_topic()
         data = {"name": topic, "partition_data": [{"index": 0, "records": _large_batch()}]}
@@ -27,7 +27,7 @@ def writing(broker: Broker) -> Any:
 
 
 def reading(broker: Broker) -> Any:
-    """The first answer is above the limit; the second says how long to wait."""
+    """The first Fetch exceeds the quota and gets a throttle time but no records. The second gets the records."""
     topic = broker.create_topic()
     produce(broker, topic, _large_batch())
     with _client_with_quota(broker, "consumer_byte_rate") as client:
@@ -48,7 +48,7 @@ def below_the_limit(broker: Broker) -> Any:
 
 
 def _client_with_quota(broker: Broker, key: str, rate: float = 5000.0) -> Broker:
-    """A client with a quota of its own."""
+    """Returns a connection with a new client id that has this quota."""
     name = broker.unique_name("client")
     entry = {"entity": [{"entity_type": "client-id", "entity_name": name}]}
     entry["ops"] = [{"key": key, "value": rate, "remove": False}]

@@ -1,4 +1,4 @@
-"""The configuration of topics: every key, which values it takes, and how it is changed."""
+"""Topic configuration: every key, the values that it accepts, and how it is altered."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ VALUES_BY_KEY = {
 
 
 def keys(broker: Broker) -> Any:
-    """Values, types, sources and synonyms."""
+    """The value, type, source and synonyms of every key."""
     return normalize(describe(broker, TOPIC, broker.create_topic(), include_synonyms=True))["configs"]
 
 
 def values(broker: Broker) -> Any:
-    """The same dozen of values for every key."""
+    """Tries the same sample values for every key."""
     topic = broker.create_topic()
     return probe_values(broker, TOPIC, topic, dict.fromkeys(sorted(read_configs(broker, TOPIC, topic)), SAMPLE_VALUES))
 
@@ -50,6 +50,7 @@ def values_of_some_keys(broker: Broker) -> Any:
 
 
 def keys_that_fit_together(broker: Broker) -> Any:
+    """Conflicting, unsupported and unknown settings, both at topic creation and as a later change."""
     pairs = {
         "compaction_lags": {"min.compaction.lag.ms": "9", "max.compaction.lag.ms": "5"},
         "local_retention_above": {"retention.ms": "5", "local.retention.ms": "9"},
@@ -72,7 +73,7 @@ def keys_that_fit_together(broker: Broker) -> Any:
 
 
 def operations(broker: Broker) -> Any:
-    """One after the other on one topic, with what is left in the end."""
+    """Applies a sequence of IncrementalAlterConfigs operations to one topic, then reads the resulting values."""
     topic = broker.create_topic({"cleanup.policy": "compact"})
     changes = {
         "append": ("cleanup.policy", APPEND, "delete"),
@@ -99,7 +100,7 @@ def operations(broker: Broker) -> Any:
 
 
 def replacement(broker: Broker) -> Any:
-    """The older request, which takes back what it does not name."""
+    """The legacy AlterConfigs request, which resets every key that it omits."""
     topic = broker.create_topic({"cleanup.policy": "compact", "segment.ms": "9000"})
     return {
         "trial": replace(broker, TOPIC, topic, {"retention.ms": "5"}, validate_only=True),
@@ -113,6 +114,7 @@ def replacement(broker: Broker) -> Any:
 
 
 def topics_that_are_none(broker: Broker) -> Any:
+    """Configuration requests for unknown topics and invalid topic names."""
     names = {"unknown": broker.unique_name(), "empty": "", "bad": "a b", "cluster_metadata": "__cluster_metadata"}
     return {
         name: {

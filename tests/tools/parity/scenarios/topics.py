@@ -1,4 +1,4 @@
-"""Topics: creating, growing and deleting them, and what Metadata tells of them."""
+"""Topics: creating them, adding partitions, deleting them, and how Metadata describes them."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def names_that_are_refused(broker: Broker) -> Any:
 
 
 def names_that_collide(broker: Broker) -> Any:
-    """Metrics write a dot as an underscore."""
+    """Names that differ only in `.` and `_` collide, because metric names replace a dot with an underscore."""
     first = broker.create_topic(name=broker.unique_name("a.b_c"))
     return [
         _creation_result(broker.try_create_topic(first.replace(*swap)))
@@ -110,7 +110,7 @@ def only_validated(broker: Broker) -> Any:
 
 
 def creation_of_several(broker: Broker) -> Any:
-    """One name twice: none of them is made."""
+    """A name that appears twice in one request is rejected; the other topic is still created."""
     twice, once = broker.unique_name("twice"), broker.unique_name("once")
     topics = [
         {"name": name, "num_partitions": 1, "replication_factor": 1, "assignments": [], "configs": []}
@@ -202,7 +202,7 @@ def metadata(broker: Broker) -> Any:
 
 
 def internal_topics(broker: Broker) -> Any:
-    """Those that a client sees when it asks for all."""
+    """The internal topics in a Metadata response for all topics."""
     all_topics = broker.ask(MetadataRequest, topics=None, allow_auto_topic_creation=False).topics
     is_internal = {topic.name: topic.is_internal for topic in all_topics if topic.name.startswith("__")}
     return {name: is_internal[name] for name in sorted(is_internal) if not name.startswith("__mine")}
@@ -250,5 +250,5 @@ def pages_of_partitions(broker: Broker) -> Any:
 
 
 def _creation_result(topic: Any) -> Any:
-    """What is said about a new topic, without its configuration, which is the same for all."""
+    """Normalizes a CreateTopics result without its configuration, which is the same for all topics."""
     return normalize(topic, "configs")

@@ -1,4 +1,4 @@
-"""Transactions: who may begin, write and end them, and how producers are told apart."""
+"""Transactions: producer ids and epochs, adding partitions, writing, committing offsets, ending and fencing."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from ..transactions import CONCURRENT_TRANSACTIONS, TransactionalProducer
 
 
 def identities(broker: Broker) -> Any:
+    """InitProducerId with valid and invalid transactional ids, timeouts, producer ids and epochs."""
     cases: dict[str, tuple[str | None, dict[str, Any]]] = {
         "idempotent": (None, {}),
         "idempotent_without_a_timeout": (None, {"transaction_timeout_ms": 0}),
@@ -38,7 +39,7 @@ def identities(broker: Broker) -> Any:
 
 
 def identities_once_more(broker: Broker) -> Any:
-    """Each new one has the next epoch; who still has an older one may not have another."""
+    """Each InitProducerId for the same transactional id bumps the epoch. A producer with a stale epoch is fenced."""
     name = broker.unique_name()
     first = init_producer_id(broker, name)
     second = init_producer_id(broker, name)
@@ -95,7 +96,7 @@ def ends(broker: Broker) -> Any:
 
 
 def writes(broker: Broker) -> Any:
-    """Version 11 of Produce wants the partition named before, version 12 names it itself."""
+    """Produce version 11 requires AddPartitionsToTxn first; version 12 adds the partition implicitly."""
     topic, producer = broker.create_topic(), TransactionalProducer(broker)
     results = {
         "not_added": producer.send(topic),
@@ -112,7 +113,7 @@ def writes(broker: Broker) -> Any:
 
 
 def fenced(broker: Broker) -> Any:
-    """A second producer of the same name ends what the first had begun."""
+    """A second producer with the same transactional id aborts the first one's transaction and fences it."""
     topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
 
@@ -132,7 +133,7 @@ def fenced(broker: Broker) -> Any:
 
 
 def in_the_second_version(broker: Broker) -> Any:
-    """Every end gives the next epoch, and offsets need no request before them."""
+    """Transaction version 2 (KIP-890): every EndTxn bumps the epoch, and offset commits need no AddOffsetsToTxn."""
     topic, group, producer = broker.create_topic(), broker.unique_name(), TransactionalProducer(broker)
     results = {
         "sent": producer.send(topic, version=12),
@@ -217,7 +218,7 @@ def descriptions(broker: Broker) -> Any:
 
 
 def producers(broker: Broker) -> Any:
-    """Who writes to a partition, as DescribeProducers tells it."""
+    """The active producers of a partition, as DescribeProducers reports them."""
     topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
     produce(broker, topic, valid_batch())
@@ -245,7 +246,7 @@ def _end_with_retries(producer: TransactionalProducer, **options: Any) -> str:
 
 
 def _verify_partition(producer: TransactionalProducer, topic: str) -> Any:
-    """What brokers ask each other before they take records."""
+    """Sends the verify-only AddPartitionsToTxn that a leader sends before it appends transactional records."""
     transaction = {
         "transactional_id": producer.name,
         "producer_id": producer.id,

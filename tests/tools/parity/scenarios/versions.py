@@ -1,6 +1,6 @@
-"""Good requests in every version that a broker offers, as clients of all ages send them.
+"""Valid requests in every version that a broker advertises, as old and new clients send them.
 
-The fields are those of all versions; a request takes the ones of its own.
+Each request lists the fields of all versions; those that a version lacks are dropped before sending.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from ..normalize import ask_normalized
 from ..partition import leader_epoch, produce, valid_batch
 from ..transactions import TransactionalProducer
 
-# What to send, or how to get at it where every request needs something new.
+# The fields of a request, or a function that returns them if each request needs a new topic, group or transaction.
 Fields = dict[str, Any] | Callable[[], dict[str, Any]]
 
 
@@ -155,13 +155,13 @@ def transactions(broker: Broker) -> Any:
 
 
 def _create_topic_entry(broker: Broker) -> dict[str, Any]:
-    """A new topic under all names that requests have for it."""
+    """Creates a topic and returns its id and its name under every field name that requests use."""
     name = broker.create_topic()
     return {"name": name, "topic": name, "topic_id": broker.topic_id(name)}
 
 
 def _send_in_every_version(broker: Broker, requests: Mapping[type[ApiMessage], Fields], *omitted: str) -> Any:
-    """By request the answers, each with the versions that have it."""
+    """Returns the responses by request and version range. Consecutive versions with equal responses are merged."""
     advertised = {api.api_key: api for api in broker.ask(ApiVersionsRequest, 0).api_keys}
     results = {}
     for kind, fields in requests.items():
