@@ -573,6 +573,24 @@ def test_project_can_define_its_own_chronik_marker_and_fixture(inner):
         inner.runpytest_subprocess("--chronik-bootstrap", external.bootstrap_servers).assert_outcomes(passed=1)
 
 
+def test_failed_create_topic_does_not_delete_the_existing_topic_of_an_external_cluster(inner):
+    inner.makepyfile(
+        """
+        import chronik
+        import pytest
+
+        def test_create(chronik_cluster):
+            chronik_cluster.create_topic("temporary")
+            with pytest.raises(chronik.KafkaError):
+                chronik_cluster.create_topic("orders")
+        """
+    )
+    with chronik.Cluster(1) as external:
+        external.create_topic("orders")
+        inner.runpytest_subprocess("--chronik-bootstrap", external.bootstrap_servers).assert_outcomes(passed=1)
+        assert list(external.topics()) == ["orders"]
+
+
 def test_invalid_marker_arguments_are_reported(inner):
     inner.makepyfile(
         """

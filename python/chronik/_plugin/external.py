@@ -103,10 +103,11 @@ class ExternalCluster(Records):
         config: Mapping[str, options.ConfigValue] | None = None,
     ) -> None:
         """Creates a topic, and waits until every partition has a leader."""
-        self.track_topic(name)
         factor = min(3, len(self.nodes)) if replication_factor is None else replication_factor
         with Connection(self.controller().bootstrap_servers) as connection:
             connection.create_topic(name, partitions, factor, options.config("config", config))
+        # Track the topic only now: if the request failed because it exists, it is not this test's to delete.
+        self.track_topic(name)
         wait_for(lambda: self._has_leaders(name, partitions), 30, f"leaders of topic {name}")
 
     def delete_topic(self, name: str) -> None:
