@@ -232,6 +232,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     def __enter__(self) -> Cluster:
         try:
             return self.start()
+        except ClusterStateError:
+            # The cluster was already running, and other code may still be using it.
+            raise
         except BaseException:
             # If Ctrl-C arrives after the start but before the block is entered, `__exit__` does not run.
             self.stop()
@@ -625,7 +628,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         # Internal topics are omitted, because they are not relevant to a test.
         leaders = [partition for partition in engine.leaders() if not partition.topic.startswith("__")]
         shown = [
-            f"{partition.topic}/{partition.partition}->{partition.leader or '?'}"
+            f"{partition.topic}/{partition.partition}->{'?' if partition.leader is None else partition.leader}"
             for partition in leaders[:_REPR_LEADERS_MAX]
         ]
         more = [f"and {len(leaders) - len(shown)} more"] if len(leaders) > len(shown) else []

@@ -154,6 +154,19 @@ def test_starting_a_running_cluster_or_using_a_stopped_cluster_raises():
         cluster.create_topic("t")
 
 
+def test_entering_a_running_cluster_fails_without_stopping_it():
+    with chronik.Cluster(1) as cluster:
+        with pytest.raises(chronik.ClusterStateError, match="already running"), cluster:
+            pass
+        assert cluster.is_running
+
+
+def test_repr_shows_node_zero_as_a_leader():
+    with chronik.Cluster(1, first_node_id=0) as cluster:
+        cluster.create_topic("t")
+        assert "t/0->0" in repr(cluster)
+
+
 def test_the_other_threads_run_while_a_call_waits(chronik_cluster: chronik.Cluster, chronik_topic: str):
     """Cluster calls release the GIL, so this thread can count while another thread waits for a leader."""
     chronik_cluster.create_topic(chronik_topic)
