@@ -48,7 +48,7 @@ def test_closed_pipe_causes_no_traceback_and_keeps_the_exit_code(line: str, clos
     code, _, errors = run(line, stdout=closed_pipe)
     assert code == COMMANDS[line]
     assert "Traceback" not in errors
-    assert "broken invariant" not in errors
+    assert "internal error in chronik" not in errors
     assert run(line, stderr=closed_pipe)[0] == COMMANDS[line]
 
 
