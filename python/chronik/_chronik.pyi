@@ -29,16 +29,16 @@ __all__ = [
     "encode_columns",
     "encode_records",
     "encode_request",
-    "end_of_markers",
+    "end_offset_if_only_markers",
     "error_name",
-    "expect_forks",
     "first_response",
-    "forget_parent",
+    "install_fork_handlers",
     "kafka_names",
-    "leave_running",
     "log_lines_dropped",
+    "mark_interpreter_exiting",
     "next_log_lines",
     "read_snapshot",
+    "reset_after_fork",
     "run_server",
     "subscribe_logs",
     "timeline_page",
@@ -454,7 +454,7 @@ def decode_records(
     it is a transaction marker.
     """
 
-def end_of_markers(data: bytes) -> int | None:
+def end_offset_if_only_markers(data: bytes) -> int | None:
     """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""
 
 def encode_request(api: str, version: int, fields: dict[str, object]) -> tuple[int, bytes]:
@@ -466,13 +466,13 @@ def decode_response(api: str, version: int, body: bytes) -> dict[str, Any]:
 def decode_membership(metadata: bytes, assignment: bytes) -> Membership:
     """Decodes the subscription and the assignment of a member of a classic consumer group."""
 
-def expect_forks() -> None:
+def install_fork_handlers() -> None:
     """Installs the extension's fork handlers. Must be called before the first cluster starts."""
 
-def forget_parent() -> None:
+def reset_after_fork() -> None:
     """Closes the sockets and files that the child of a fork has inherited from its parent's clusters."""
 
-def leave_running() -> None:
+def mark_interpreter_exiting() -> None:
     """Called at interpreter exit. From then on, dropping a cluster does not stop it; it ends with the process."""
 
 def subscribe_logs() -> None:

@@ -29,7 +29,7 @@ def install_hooks() -> None:
     if not _installed:
         _installed = True
         atexit.register(_at_exit)
-        _chronik.expect_forks()
+        _chronik.install_fork_handlers()
         os.register_at_fork(after_in_child=_after_fork_in_child)
 
 
@@ -43,12 +43,12 @@ def check_process(pid: int) -> None:
 
 
 def _after_fork_in_child() -> None:
-    _chronik.forget_parent()
+    _chronik.reset_after_fork()
     logs.forget_after_fork()
 
 
 def _at_exit() -> None:
     global is_exiting
     is_exiting = True
-    _chronik.leave_running()
+    _chronik.mark_interpreter_exiting()
     logs.shut_down()

@@ -101,7 +101,7 @@ pub(crate) fn decode_records(data: Bytes) -> Result<Vec<DecodedRecord>, BindingE
 ///
 /// Returns `None` if there is no complete batch, or if a batch contains data records or is invalid.
 #[pyfunction]
-pub(crate) fn end_of_markers(data: Bytes) -> Option<i64> {
+pub(crate) fn end_offset_if_only_markers(data: Bytes) -> Option<i64> {
     let mut end = None;
     for batch in complete_batches(data) {
         let header = *batch.ok()?.header();

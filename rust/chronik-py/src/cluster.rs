@@ -138,7 +138,7 @@ static IS_EXITING: AtomicBool = AtomicBool::new(false);
 
 /// Makes dropped clusters keep running until the process exits. Called at interpreter exit.
 #[pyfunction]
-pub(crate) fn leave_running() {
+pub(crate) fn mark_interpreter_exiting() {
     IS_EXITING.store(true, Ordering::Relaxed);
 }
 

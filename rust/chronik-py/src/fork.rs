@@ -28,7 +28,7 @@ thread_local! {
 
 /// Installs the `fork` handlers. Must be called before the first cluster starts.
 #[pyfunction]
-pub(crate) fn expect_forks() {
+pub(crate) fn install_fork_handlers() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
         // SAFETY: the handlers live as long as the process, and they only acquire and release locks.
@@ -55,7 +55,7 @@ extern "C" fn unlock_after_fork() {
 /// Closes the descriptors of the parent's clusters, and forgets their calls and log queue. Called in the
 /// child of a `fork`.
 #[pyfunction]
-pub(crate) fn forget_parent() {
+pub(crate) fn reset_after_fork() {
     lifecycle_calls().lock().clear();
     // Leak the receiver, as `take_claims` leaks the sender: the channel has internal locks that another
     // thread may have held during the fork.

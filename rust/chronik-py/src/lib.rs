@@ -40,7 +40,7 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<snapshot::SnapshotFile>()?;
     module.add_function(wrap_pyfunction!(settings::broker_settings, module)?)?;
     module.add_function(wrap_pyfunction!(snapshot::read_snapshot, module)?)?;
-    module.add_function(wrap_pyfunction!(cluster::leave_running, module)?)?;
+    module.add_function(wrap_pyfunction!(cluster::mark_interpreter_exiting, module)?)?;
     module.add_class::<interception::Interception>()?;
     module.add_function(wrap_pyfunction!(interception::kafka_names, module)?)?;
     module.add_class::<in_process::PendingResponse>()?;
@@ -49,13 +49,13 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(logs::unsubscribe_logs, module)?)?;
     module.add_function(wrap_pyfunction!(logs::next_log_lines, module)?)?;
     module.add_function(wrap_pyfunction!(logs::log_lines_dropped, module)?)?;
-    module.add_function(wrap_pyfunction!(fork::expect_forks, module)?)?;
-    module.add_function(wrap_pyfunction!(fork::forget_parent, module)?)?;
+    module.add_function(wrap_pyfunction!(fork::install_fork_handlers, module)?)?;
+    module.add_function(wrap_pyfunction!(fork::reset_after_fork, module)?)?;
     module.add_function(wrap_pyfunction!(batch::encode_batch, module)?)?;
     module.add_function(wrap_pyfunction!(batch::encode_records, module)?)?;
     module.add_function(wrap_pyfunction!(batch::encode_columns, module)?)?;
     module.add_function(wrap_pyfunction!(batch::decode_records, module)?)?;
-    module.add_function(wrap_pyfunction!(batch::end_of_markers, module)?)?;
+    module.add_function(wrap_pyfunction!(batch::end_offset_if_only_markers, module)?)?;
     module.add_function(wrap_pyfunction!(messages::encode_request, module)?)?;
     module.add_function(wrap_pyfunction!(messages::decode_response, module)?)?;
     module.add_function(wrap_pyfunction!(messages::decode_membership, module)?)?;

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from .. import limits
 from ..exceptions import raise_for_error
-from ..protocol.batch import end_of_markers
+from ..protocol.batch import end_offset_if_only_markers
 from ..protocol.messages import EARLIEST, LATEST
 from .brokers import Brokers
 from .coordinator import GroupState
@@ -55,4 +55,4 @@ def _has_only_markers(brokers: Brokers, leader: int, key: TopicPartition, positi
     )
     raise_for_error(response.get("error_code", 0), f"reading {topic}/{partition_id}")
     results = [result for topic in response["responses"] for result in topic["partitions"]]
-    return any(end_of_markers(result["records"] or b"") == end for result in results)
+    return any(end_offset_if_only_markers(result["records"] or b"") == end for result in results)

@@ -213,6 +213,6 @@ def decode_records(data: bytes, topic: str = "", partition: int = -1) -> list[Re
     ]
 
 
-def end_of_markers(data: bytes) -> int | None:
+def end_offset_if_only_markers(data: bytes) -> int | None:
     """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""
-    return _chronik.end_of_markers(data)
+    return _chronik.end_offset_if_only_markers(data)
