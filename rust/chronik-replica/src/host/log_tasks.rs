@@ -202,7 +202,7 @@ impl LogTaskScheduler {
             self.last_indexed = Some(key);
             match replicas.with(key, |replica, shared| replica.take_segment_job(shared.env.level)).flatten() {
                 Some(job) if job.is_verification() => {
-                    drop(replicas.shared.queues.unverified_segments.insert(key))
+                    replicas.shared.queues.unverified_segments.insert(key);
                 }
                 Some(job) => return Some(self.begin(key, LogJob::Segment(job))),
                 None => {}
