@@ -16,7 +16,7 @@ use chronik_replica::{Host, Index, MemberId, Membership, Replica, ReplicaMessage
 use chronik_splitmix::mix;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use durability::DurabilityChecker;
+use durability::{DurabilityChecker, RemovedReplica};
 
 /// Maximum number of violations that are kept. Later ones are usually consequences of the first.
 const VIOLATIONS_MAX: usize = 20;
@@ -48,7 +48,7 @@ pub(crate) struct Auditor {
     /// checked, because the other nodes remove theirs as soon as they learn of the deletion.
     deleted: BTreeSet<PartitionKey>,
     /// Replicas of deleted topics that a node has removed and must not create again.
-    removed: BTreeSet<(NodeId, PartitionKey)>,
+    removed: BTreeMap<(NodeId, PartitionKey), RemovedReplica>,
     violations: Vec<String>,
     /// Number of terms that had a leader, over all groups.
     pub(crate) terms_led: u64,
@@ -63,8 +63,9 @@ impl Auditor {
     /// incarnation still has the votes and acknowledged entries of earlier incarnations.
     pub(crate) fn before_turn(&mut self, node: NodeId, incarnation: u64, host: &Host) {
         for replica in running_replicas(host) {
-            let is_empty = replica.log().last_index() == Index::ZERO;
-            if is_empty && self.removed.remove(&(node, replica.key())) {
+            let removed = self.removed.get(&(node, replica.key()));
+            if removed.is_some_and(|removed| removed.is_recreated_as(replica, incarnation)) {
+                self.removed.remove(&(node, replica.key()));
                 self.report_violation(format!(
                     "{:?}: node {node} recreated the replica of a deleted topic",
                     replica.key()
@@ -85,9 +86,9 @@ impl Auditor {
     /// deleted.
     pub(crate) fn forget_removed(&mut self, node: NodeId, incarnation: u64, host: &Host, image: &MetaImage) {
         let removed = self.durability.forget_removed(node, incarnation, |key| host.replica(key).is_some());
-        for key in removed.into_iter().filter(|key| image.topic_by_id(key.topic).is_none()) {
+        for (key, replica) in removed.into_iter().filter(|(key, _)| image.topic_by_id(key.topic).is_none()) {
             self.deleted.insert(key);
-            self.removed.insert((node, key));
+            self.removed.insert((node, key), replica);
         }
     }
 

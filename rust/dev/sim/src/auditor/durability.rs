@@ -27,6 +27,23 @@ struct DurableState {
     applied: Index,
 }
 
+/// The durable state that a replica had when its node removed it.
+#[derive(Clone, Debug)]
+pub(super) struct RemovedReplica(DurableState);
+
+impl RemovedReplica {
+    /// Whether `replica` was created again after the removal.
+    ///
+    /// A crash can undo a removal, and the node then reopens the old files. That replica has an empty log only
+    /// if the removed one had acknowledged no entry, and it still has its vote.
+    pub(super) fn is_recreated_as(&self, replica: &Replica, incarnation: u64) -> bool {
+        let (old, log) = (&self.0, replica.log());
+        let had_entries = old.applied > Index::ZERO || old.acknowledged.is_some();
+        let has_lost_vote = old.vote.is_some_and(|(term, _)| log.hard_state().term < term);
+        log.last_index() == Index::ZERO && (incarnation == old.incarnation || had_entries || has_lost_vote)
+    }
+}
+
 /// Tracks the votes and acknowledgements of all replicas.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DurabilityChecker {
@@ -151,13 +168,14 @@ impl DurabilityChecker {
         node: NodeId,
         incarnation: u64,
         is_hosted: impl Fn(PartitionKey) -> bool,
-    ) -> Vec<PartitionKey> {
+    ) -> Vec<(PartitionKey, RemovedReplica)> {
         let is_gone = |key: PartitionKey, owner: NodeId, expected: &DurableState| {
             owner == node && expected.incarnation == incarnation && !is_hosted(key)
         };
         let removed = self.expected.iter().filter(|((key, owner), expected)| is_gone(*key, *owner, expected));
-        let removed: Vec<PartitionKey> = removed.map(|((key, _), _)| *key).collect();
-        self.expected.retain(|(key, owner), _| *owner != node || !removed.contains(key));
+        let removed: Vec<_> =
+            removed.map(|((key, _), expected)| (*key, RemovedReplica(expected.clone()))).collect();
+        self.expected.retain(|(key, owner), expected| !is_gone(*key, *owner, expected));
         removed
     }
 
