@@ -13,6 +13,7 @@ use chronik_replica::EndMarker;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use chronik_wire::messages::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use chronik_wire::messages::delete_topics::DeleteTopicsRequest;
 use chronik_wire::messages::end_txn::EndTxnRequest;
 use chronik_wire::messages::find_coordinator::{FindCoordinatorRequest, GROUP, TRANSACTION};
 use chronik_wire::messages::init_producer_id::InitProducerIdRequest;
@@ -292,6 +293,20 @@ fn transaction_survives_coordinator_failover() {
     assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
     assert_eq!(cluster.produce_in_transaction(&mut producer, 0, "w"), ErrorCode::NONE);
     assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
+}
+
+#[test]
+fn transaction_completes_after_its_topic_is_recreated_with_fewer_partitions() {
+    let mut cluster = cluster();
+    let mut producer = cluster.init_producer();
+    assert_eq!(cluster.add_partitions(&producer, &[1]), ErrorCode::NONE);
+    assert_eq!(cluster.produce_in_transaction(&mut producer, 1, "v"), ErrorCode::NONE);
+    let deletion =
+        DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 5_000, ..Default::default() };
+    assert_eq!(cluster.call(NodeId(1), 5, &deletion).responses[0].error_code, ErrorCode::NONE);
+    cluster.create_topic("t", 1, &[]);
+    assert_eq!(cluster.end_transaction(&producer, true), ErrorCode::NONE);
+    assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE, "the next transaction begins");
 }
 
 #[test]

@@ -104,9 +104,12 @@ async fn try_write_markers(
     if !unknown.is_empty()
         && shard.controller.pass_metadata_gate(shard.runtime.now_ms() + limits::MARKER_CALL_MS).await.is_ok()
     {
-        // The metadata is now current, so a topic that is still unknown was deleted and needs no marker.
+        // The metadata is now current, so a partition that is still unknown was deleted and needs no marker.
+        // Its topic may exist, if it was created again with fewer partitions.
         let image = shard.metadata.image();
-        done.extend(unknown.into_iter().filter(|(topic, _)| image.topic(topic).is_none()));
+        done.extend(unknown.into_iter().filter(|(topic, partition)| {
+            image.topic(topic).is_none_or(|topic| partition.0 as usize >= topic.partitions.len())
+        }));
     }
     for (leader, partitions) in by_leader {
         let request = build_write_txn_markers_request(epoch, marker_request, &partitions);
