@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_broker::{ControllerError, RaiseError};
 use chronik_log::{StoredLevels, read_levels};
@@ -12,6 +14,7 @@ use chronik_wire::batch::BatchBuilder;
 use chronik_wire::level::Level;
 use chronik_wire::messages::FindCoordinatorRequest;
 use chronik_wire::types::{NodeId, PartitionKey};
+use tracing::{Dispatch, Event, Metadata, Subscriber, span};
 
 use crate::harness::{Options, TestCluster};
 
@@ -83,6 +86,43 @@ fn level_is_raised_only_on_request_and_with_current_support_from_every_node() {
     cluster.raise_level(TWO).unwrap();
     cluster.wait_for("all nodes to be at level 2", |cluster| is_at_level(cluster, Level::V2));
     assert_eq!(cluster.raise_level(THREE), Ok(()), "a repeated request changes nothing");
+}
+
+/// Counts the errors that the module `cluster::levels` logs.
+struct LevelErrorCounter(Arc<AtomicUsize>);
+
+impl Subscriber for LevelErrorCounter {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        *metadata.level() == tracing::Level::ERROR && metadata.target() == "chronik_broker::cluster::levels"
+    }
+
+    fn event(&self, _: &Event<'_>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn new_span(&self, _: &span::Attributes<'_>) -> span::Id {
+        span::Id::from_u64(1)
+    }
+
+    fn record(&self, _: &span::Id, _: &span::Record<'_>) {}
+    fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
+    fn enter(&self, _: &span::Id) {}
+    fn exit(&self, _: &span::Id) {}
+}
+
+#[test]
+fn failure_to_store_the_level_is_logged_once() {
+    let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
+    cluster.advance_ms(500);
+    cluster.node(THREE).disk.limit_open_files(Some(0));
+    let errors = Arc::new(AtomicUsize::new(0));
+    // With a single subscriber, `tracing` caches whether a call site is enabled for the first thread that
+    // reaches it, which may be that of another test.
+    let _second = Dispatch::new(LevelErrorCounter(Arc::default()));
+    tracing::subscriber::with_default(LevelErrorCounter(Arc::clone(&errors)), || {
+        assert_eq!(cluster.raise_level(ONE), Err(RaiseError::TimedOut(Level::V2)));
+    });
+    assert_eq!(errors.load(Ordering::Relaxed), 1);
 }
 
 #[test]

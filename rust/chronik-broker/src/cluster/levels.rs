@@ -32,7 +32,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
-use super::{Cluster, LevelNotice};
+use super::Cluster;
 use crate::internal_rpc::level_report::LevelReport;
 use crate::limits;
 
@@ -125,7 +125,7 @@ impl Cluster {
             return;
         }
         if let Some(supported) = self.supported_level().filter(|supported| *supported > level)
-            && self.level_notice.replace(Some(LevelNotice::CanBeRaised)).is_none()
+            && !self.has_logged_raisable_level.replace(true)
         {
             tracing::info!(
                 node = self.config.node.0,
@@ -154,7 +154,7 @@ impl Cluster {
     /// Stores `levels` and logs a failure instead of returning it. The next heartbeat causes a retry.
     fn store_levels_or_log(&self, levels: StoredLevels) {
         if let Err(error) = self.store_levels(levels)
-            && self.level_notice.replace(Some(LevelNotice::CannotStore)) != Some(LevelNotice::CannotStore)
+            && !self.has_logged_level_store_error.replace(true)
         {
             tracing::error!(node = self.config.node.0, %error, "cannot store the cluster level; retrying");
         }

@@ -34,13 +34,6 @@ use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
 use crate::shard_context::ShardContext;
 
-/// A condition of the cluster level that is logged when it first occurs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum LevelNotice {
-    CanBeRaised,
-    CannotStore,
-}
-
 /// Runs the cluster protocols of this node. Each shard has an instance; the one on shard 0 receives the
 /// messages of other nodes and does the periodic work.
 pub(crate) struct Cluster {
@@ -57,8 +50,10 @@ pub(crate) struct Cluster {
     replied_unknown_peers: RefCell<BTreeSet<NodeId>>,
     /// Whether the task that recovers from a disk rollback is running.
     is_recovery_running: Cell<bool>,
-    /// The last condition of the cluster level that was noticed, used to suppress repeated log lines.
-    level_notice: Cell<Option<LevelNotice>>,
+    /// Whether this node has logged that the cluster level can be raised.
+    has_logged_raisable_level: Cell<bool>,
+    /// Whether this node has logged that it cannot store the cluster level.
+    has_logged_level_store_error: Cell<bool>,
 }
 
 impl Cluster {
@@ -76,7 +71,8 @@ impl Cluster {
             runtime,
             replied_unknown_peers: RefCell::default(),
             is_recovery_running: Cell::new(false),
-            level_notice: Cell::new(None),
+            has_logged_raisable_level: Cell::new(false),
+            has_logged_level_store_error: Cell::new(false),
         })
     }
 
