@@ -17,7 +17,7 @@ use chronik_wire::messages::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use chronik_wire::messages::sync_group::{SyncGroupRequest, SyncGroupRequestAssignment};
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey, TopicId};
 
 const GROUP: &str = "readers";
 const JOIN_VERSION: i16 = 5;
@@ -234,6 +234,29 @@ fn deposed_coordinator_does_not_return_stale_offsets() {
     cluster.heal_links();
     let again = cluster.await_group_coordinator(node);
     assert_eq!(cluster.fetch_offset(again, "t", 0), (ErrorCode::NONE, 2));
+}
+
+#[test]
+fn offset_fetch_reports_an_unknown_topic_id_only_with_current_metadata() {
+    let mut cluster = cluster();
+    let node = cluster.await_group_coordinator(NodeId(1));
+    let topic = OffsetFetchRequestTopics {
+        topic_id: TopicId(0xabc),
+        partition_indexes: vec![0],
+        ..Default::default()
+    };
+    let group = OffsetFetchRequestGroup {
+        group_id: GROUP.to_owned(),
+        topics: Some(vec![topic]),
+        ..Default::default()
+    };
+    let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
+    let confirmed = cluster.call(node, 10, &request).groups.remove(0);
+    assert_eq!(confirmed.topics[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
+    cluster.cut_group(PartitionKey::META);
+    let unconfirmed = cluster.call(node, 10, &request).groups.remove(0);
+    assert_eq!(unconfirmed.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    assert!(unconfirmed.topics.is_empty(), "{unconfirmed:?}");
 }
 
 #[test]

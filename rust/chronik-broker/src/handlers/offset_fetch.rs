@@ -73,7 +73,7 @@ async fn fetch_group_offsets(
     require_stable: bool,
 ) -> OffsetFetchResponseGroup {
     let by_id = context.version >= BY_ID_FROM;
-    let unknown = if by_id { resolve_topic_ids(context, &mut group).await } else { Vec::new() };
+    let unknown = if by_id { resolve_topic_ids(context, &mut group).await } else { Some(Vec::new()) };
     let name = group.group_id.clone();
     let call = |metadata_is_current| GroupCall::OffsetFetch {
         group: group.clone(),
@@ -98,6 +98,15 @@ async fn fetch_group_offsets(
             topics: Vec::new(),
         },
     };
+    let Some(unknown) = unknown else {
+        // The topics may exist, so return a retriable error. An error of the coordinator takes precedence,
+        // because NOT_COORDINATOR makes the client leave this node.
+        if response.error_code.is_none() {
+            response.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
+        }
+        response.topics.clear();
+        return response;
+    };
     if by_id {
         let image = context.broker.node.image();
         // Omit deleted topics, because they have no id for the response.
@@ -108,19 +117,19 @@ async fn fetch_group_offsets(
 }
 
 /// Sets the names of the topics that are requested by id. Removes the unknown topics from `group` and returns
-/// their error results.
+/// their error results, or `None` if the metadata read gate could not confirm that they do not exist.
 async fn resolve_topic_ids(
     context: &Context,
     group: &mut OffsetFetchRequestGroup,
-) -> Vec<OffsetFetchResponseTopics> {
-    let Some(topics) = &mut group.topics else { return Vec::new() };
+) -> Option<Vec<OffsetFetchResponseTopics>> {
+    let Some(topics) = &mut group.topics else { return Some(Vec::new()) };
     let knows_all = |image: &MetaImage, topics: &[OffsetFetchRequestTopics]| {
         topics.iter().all(|topic| image.topic_by_id(topic.topic_id).is_some())
     };
+    let mut has_gate_failed = false;
     if !knows_all(&context.broker.node.image(), topics) {
-        // Catch up with the metadata log. Even if the gate fails, topics that are still missing are reported
-        // as unknown.
-        let _ = context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await;
+        has_gate_failed =
+            context.broker.controller.pass_metadata_gate(context.gate_deadline_ms()).await.is_err();
     }
     let image = context.broker.node.image();
     let mut unknown = Vec::new();
@@ -134,7 +143,7 @@ async fn resolve_topic_ids(
             false
         }
     });
-    unknown
+    (unknown.is_empty() || !has_gate_failed).then_some(unknown)
 }
 
 fn unknown_topic_result(topic: &OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {

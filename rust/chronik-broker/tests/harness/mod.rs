@@ -74,6 +74,8 @@ pub struct TestCluster {
     time: Rc<SteppedTime>,
     tasks: Vec<(NodeId, LocalFuture<()>)>,
     cut_links: BTreeSet<(NodeId, NodeId)>,
+    /// The Raft groups whose messages are dropped on all links.
+    cut_groups: BTreeSet<PartitionKey>,
     frozen: BTreeSet<NodeId>,
     /// The links on which delivery is paused, with their in-flight messages.
     held_links: BTreeMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
@@ -109,6 +111,7 @@ impl TestCluster {
             time,
             tasks: Vec::new(),
             cut_links: BTreeSet::new(),
+            cut_groups: BTreeSet::new(),
             frozen: BTreeSet::new(),
             held_links: BTreeMap::new(),
             down: absent.iter().map(|id| (*id, MemDisk::new())).collect(),
@@ -250,9 +253,15 @@ impl TestCluster {
         }
     }
 
-    /// Restores all links that were cut.
+    /// Drops all further messages between the replicas of one Raft group. Other groups are not affected.
+    pub fn cut_group(&mut self, key: PartitionKey) {
+        self.cut_groups.insert(key);
+    }
+
+    /// Restores all links and groups that were cut.
     pub fn heal_links(&mut self) {
         self.cut_links.clear();
+        self.cut_groups.clear();
     }
 
     /// Pauses a node until [`TestCluster::thaw`] is called. Messages to it are queued.
@@ -447,7 +456,9 @@ impl TestCluster {
             out.extend(messages.into_iter().map(|(to, message)| (to, PeerMessage::Node(message))));
             progressed |= !out.is_empty();
             for (to, message) in out {
-                if self.cut_links.contains(&(id, to)) {
+                if self.cut_links.contains(&(id, to))
+                    || matches!(&message, PeerMessage::Replica(key, _) if self.cut_groups.contains(key))
+                {
                     continue;
                 }
                 // Encode and decode each message, as a real link would.
