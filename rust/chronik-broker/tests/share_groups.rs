@@ -23,7 +23,7 @@ use chronik_wire::messages::share_group_describe::{DescribedGroup, ShareGroupDes
 use chronik_wire::messages::share_group_heartbeat::{
     ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey};
 
 const GROUP: &str = "sharers";
 const BOOTSTRAP_NODE: NodeId = NodeId(1);
@@ -186,6 +186,18 @@ fn first_heartbeat_returns_the_assignment() {
     assert_eq!(cluster.describe_share_offsets(other, None).error_code, ErrorCode::NOT_COORDINATOR);
     let starts = cluster.start_offsets_and_lags(node, &[0, 1, 2]);
     assert_eq!(starts, [(-1, -1); 3], "start offsets are unset before the first fetch");
+}
+
+#[test]
+fn describing_offsets_reports_an_unknown_topic_only_with_current_metadata() {
+    let mut cluster = cluster();
+    let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
+    cluster.join_share_group(node, "a");
+    let topics: &[(&str, &[i32])] = &[("absent", &[0])];
+    assert_eq!(cluster.describe_share_offsets(node, Some(topics)).error_code, ErrorCode::NONE);
+    cluster.cut_group(PartitionKey::META);
+    let unconfirmed = cluster.describe_share_offsets(node, Some(topics));
+    assert_eq!(unconfirmed.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
 }
 
 #[test]

@@ -31,6 +31,7 @@ use futures_util::stream::{self, StreamExt};
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
 use crate::limits;
+use crate::metadata::lookup::PartitionLookupError;
 use crate::share_groups::initialize::UNSET_START_OFFSET;
 use crate::share_groups::initialize::call_share_coordinators;
 
@@ -70,8 +71,12 @@ async fn describe_group(
         GroupReply::ShareListInitialized(initialized) => initialized,
         _ => Err(ErrorCode::UNKNOWN_SERVER_ERROR),
     };
-    let initialized = match initialized {
-        Ok(initialized) => initialized,
+    let requested = match (initialized, group.topics) {
+        (Ok(_), Some(topics)) => resolve_topics(context, topics).await,
+        (initialized, _) => initialized,
+    };
+    let requested = match requested {
+        Ok(requested) => requested,
         Err(error_code) => {
             let error_message = error_code.name().map(str::to_owned);
             return DescribeShareGroupOffsetsResponseGroup {
@@ -81,10 +86,6 @@ async fn describe_group(
                 ..Default::default()
             };
         }
-    };
-    let requested = match group.topics {
-        None => initialized,
-        Some(topics) => resolve_topics(context, topics).await,
     };
     let exists = |topic: &&ShareTopicPartitions| topic.topic_id != TopicId::ZERO;
     let existing: Vec<ShareTopicPartitions> = requested.iter().filter(exists).cloned().collect();
@@ -106,23 +107,29 @@ async fn describe_group(
     DescribeShareGroupOffsetsResponseGroup { group_id, topics, ..Default::default() }
 }
 
-/// Adds the topic ids to the requested topics. A topic that is not found gets `TopicId::ZERO`.
+/// Adds the topic ids to the requested topics. A topic that does not exist gets `TopicId::ZERO`.
+///
+/// # Errors
+/// COORDINATOR_LOAD_IN_PROGRESS if the metadata read gate could not confirm that a topic does not exist.
 async fn resolve_topics(
     context: &Context,
     topics: Vec<DescribeShareGroupOffsetsRequestTopic>,
-) -> Vec<ShareTopicPartitions> {
+) -> Result<Vec<ShareTopicPartitions>, ErrorCode> {
     // Look up partition 0, which exists in every topic.
     let names: Vec<_> =
         topics.iter().map(|topic| (TopicNameOrId::Name(topic.topic_name.clone()), 0)).collect();
     let deadline_ms = context.gate_deadline_ms();
     let found = context.broker.lookup.find(deadline_ms, &names, |_, _, target| target.key.topic).await;
+    if found.contains(&Err(PartitionLookupError::Unconfirmed)) {
+        return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
+    }
     let topic =
         |(topic, found): (DescribeShareGroupOffsetsRequestTopic, Result<TopicId, _>)| ShareTopicPartitions {
             topic_id: found.unwrap_or(TopicId::ZERO),
             topic_name: topic.topic_name,
             partitions: topic.partitions,
         };
-    topics.into_iter().zip(found).map(topic).collect()
+    Ok(topics.into_iter().zip(found).map(topic).collect())
 }
 
 /// The number of records whose delivery is not complete, keyed by topic id and partition index.
