@@ -97,9 +97,6 @@ impl Replica {
                 self.request_snapshot_job(shared);
             }
             Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
-            Err(error) if error.is_transient() => {
-                tracing::warn!(key = ?member.key(), node = %member.node(), %error, "segment maintenance postponed");
-            }
             Err(error) => self.stop_on_log_error("maintenance of a closed segment failed", &error, shared),
         }
     }
