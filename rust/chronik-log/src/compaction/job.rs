@@ -163,7 +163,7 @@ impl CompactionJob {
     }
 
     fn run_step(&mut self, bytes: u64) -> Result<CompactionProgress, LogError> {
-        let target_bytes = self.processed_bytes + bytes;
+        let target_bytes = self.processed_bytes.saturating_add(bytes);
         while self.processed_bytes < target_bytes {
             let outcome = match &self.stage {
                 Stage::CollectKeys => self.collect_next_keys()?,

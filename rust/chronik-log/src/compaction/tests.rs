@@ -474,6 +474,18 @@ fn full_disk_fails_the_compaction_but_leaves_the_log_intact() {
 }
 
 #[test]
+fn unbounded_step_finishes_a_job_that_has_already_begun() {
+    let history = sample_history();
+    let [plan, _] = two_plans(&history);
+    let disk = MemDisk::new();
+    let mut log = open(&disk, &config(700, 0));
+    fill(&mut log, &history, history.entries.len());
+    let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
+    assert!(matches!(job.step(1).unwrap(), CompactionProgress::Working));
+    assert!(matches!(job.step(u64::MAX).unwrap(), CompactionProgress::Done(_)));
+}
+
+#[test]
 fn descriptor_exhaustion_fails_the_compaction_but_leaves_the_log_intact() {
     let history = sample_history();
     let [plan, _] = two_plans(&history);
