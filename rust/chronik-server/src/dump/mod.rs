@@ -105,7 +105,7 @@ pub(crate) enum DumpError {
 }
 
 /// Prints the data at `path` as `options` specify. It is not an error if the reader closes the output early,
-/// as `head` does.
+/// as `head` does; the outcome then covers the corruption that was reported up to that point.
 pub(crate) fn dump(
     options: &DumpOptions,
     path: &Path,
@@ -113,11 +113,10 @@ pub(crate) fn dump(
 ) -> Result<DumpOutcome, DumpError> {
     let mut dump = Dumper { options, out, error_count: 0, reported_errors: BTreeSet::new() };
     match dump.print_path(path).and_then(|()| Ok(dump.out.flush()?)) {
-        Err(DumpError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => Ok(DumpOutcome::Clean),
-        Err(error) => Err(error),
-        Ok(()) if dump.error_count == 0 => Ok(DumpOutcome::Clean),
-        Ok(()) => Ok(DumpOutcome::Corrupt(dump.error_count)),
+        Err(DumpError::Output(error)) if error.kind() == ErrorKind::BrokenPipe => {}
+        result => result?,
     }
+    Ok(if dump.error_count == 0 { DumpOutcome::Clean } else { DumpOutcome::Corrupt(dump.error_count) })
 }
 
 /// The state of a dump in progress.
@@ -188,6 +187,16 @@ impl Dumper<'_> {
             ))),
             _ => Ok(selected),
         }
+    }
+
+    /// Prints a table and then the errors that were found while building it. The errors are reported even if
+    /// the table cannot be written, so that a closed pipe does not make the outcome clean.
+    fn print_table_and_errors(&mut self, table: &str, errors: &[LogError]) -> Result<(), DumpError> {
+        let written = self.out.write_all(table.as_bytes());
+        for error in errors {
+            self.report_corruption(error)?;
+        }
+        Ok(written?)
     }
 
     /// Prints and counts a corruption or another error in a file, unless the same error was already reported.

@@ -63,10 +63,7 @@ impl Dumper<'_> {
                 Err(error) => errors.push(error),
             }
         }
-        write!(self.out, "{}", text::format_table(&COLUMNS, &rows))?;
-        for error in &errors {
-            self.report_corruption(error)?;
-        }
+        self.print_table_and_errors(&text::format_table(&COLUMNS, &rows), &errors)?;
         let topics: BTreeSet<_> = replicas.iter().map(|replica| &replica.topic).collect();
         let size = text::format_size(size_bytes);
         let (topics, partitions) = (topics.len(), replicas.len());

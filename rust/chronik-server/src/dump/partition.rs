@@ -48,10 +48,7 @@ impl Dumper<'_> {
                 rows.push(segment_row(&segment));
             }
         }
-        write!(self.out, "{}", text::format_table(&COLUMNS, &rows))?;
-        for error in &errors {
-            self.report_corruption(error)?;
-        }
+        self.print_table_and_errors(&text::format_table(&COLUMNS, &rows), &errors)?;
         for index in files.snapshots() {
             match files.snapshot(*index) {
                 Ok(snapshot) => writeln!(

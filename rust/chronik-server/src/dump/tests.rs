@@ -227,3 +227,30 @@ fn closed_output_pipe_is_not_an_error() {
         DumpOutcome::Clean
     );
 }
+
+#[test]
+fn closed_output_pipe_does_not_hide_corruption() {
+    /// A pipe that rejects every write that contains the given text.
+    struct PipeClosedAt(&'static str);
+    impl Write for PipeClosedAt {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            if String::from_utf8_lossy(bytes).contains(self.0) {
+                return Err(io::ErrorKind::BrokenPipe.into());
+            }
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+    let data_dir = create_data_directory();
+    let path = orders_segment_path(data_dir.path());
+    let mut bytes = fs::read(&path).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(&path, &bytes).unwrap();
+    // The pipe closes at the heading of the table, or at the error that follows the table.
+    for text in ["snapshot", "is corrupt"] {
+        let outcome = dump(&DumpOptions::default(), data_dir.path(), &mut PipeClosedAt(text)).unwrap();
+        assert_eq!(outcome, DumpOutcome::Corrupt(1), "closed at {text:?}");
+    }
+}
