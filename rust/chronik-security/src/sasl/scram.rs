@@ -214,7 +214,7 @@ impl ScramExchange {
         let user = fields.next().and_then(|field| field.strip_prefix("n=")).ok_or(MALFORMED)?;
         let nonce = fields.next().and_then(|field| field.strip_prefix("r=")).ok_or(MALFORMED)?;
         let user = unescape_name(user).filter(|user| !user.is_empty()).ok_or(MALFORMED)?;
-        if nonce.is_empty() {
+        if nonce.is_empty() || !(authorization_id.is_empty() || authorization_id.starts_with("a=")) {
             return Err(MALFORMED);
         }
         let authorization_id = authorization_id.strip_prefix("a=").map(unescape_name);
@@ -391,9 +391,17 @@ mod tests {
     #[test]
     fn malformed_messages_are_rejected() {
         let users = TestCredentials::default();
-        for first in
-            ["", "n,", "y,,n=a,r=b", "n,,n=,r=b", "n,,n=a,r=", "n,,r=b,n=a", "n,a=b,n=a,r=c", "n,,n=a=b,r=c"]
-        {
+        for first in [
+            "",
+            "n,",
+            "y,,n=a,r=b",
+            "n,,n=,r=b",
+            "n,,n=a,r=",
+            "n,,r=b,n=a",
+            "n,a=b,n=a,r=c",
+            "n,b,n=a,r=c",
+            "n,,n=a=b,r=c",
+        ] {
             let result =
                 ScramExchange::new(Mechanism::ScramSha256, "x".to_owned()).step(first.as_bytes(), &users);
             assert!(matches!(result, Err(AuthenticationError::Malformed(_))), "{first}: {result:?}");
