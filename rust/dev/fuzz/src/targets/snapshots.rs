@@ -12,6 +12,7 @@ use chronik_replica::{
     Host, HostConfig, Index, ReplicaCounters, ReplicaError, ReplicaSpec, StateMachine, StateMachineError,
     Term, TopicSettings,
 };
+use chronik_wire::codec::put_unsigned_varlong;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::FuzzOutcome;
@@ -170,15 +171,36 @@ pub fn seeds() -> Vec<Vec<u8>> {
         prefix: Bytes::new(),
     };
     let controller = Controller::new().snapshot();
-    // Replica states written by hand. The first byte is the format version, and the producer table follows.
-    let empty = [1, 0, 0, 0, 0];
-    let producers = [1, 8, 1, 2, 2, 0, 5, 1, 9, 1, 0, 4, 6, 4, 2, 6, 0, 0, 0, 0];
-    let with_controller = [&[1, 0, 0, 0, 1, controller.len() as u8][..], &controller].concat();
+    // The input of `start_replica` up to the state: the length of the members, node 1 as the only voter, and
+    // no joining members. The Raft id of node 1 is 2.
+    let members: &[u8] = &[1, 3, 1, 2, 0];
+    // The parts of a replica state, written by hand. A producer table begins with a clock, a flag and a count.
+    let version: &[u8] = &[3];
+    let version_with_checksum: &[u8] = &[4, 0, 0, 0, 0, 0, 0, 0, 7];
+    let no_producers: &[u8] = &[0, 0, 0];
+    let one_producer: &[u8] = &[0, 0, 1, 14, 4, 1, 0, 1, 1, 0, 1, 0, 0, 0];
+    let no_aborts_or_compaction: &[u8] = &[0, 1, 0, 0, 1, 0];
+    let no_controller: &[u8] = &[0];
+    let mut with_controller = BytesMut::from(&[1_u8][..]);
+    put_unsigned_varlong(&mut with_controller, controller.len() as u64);
+    with_controller.extend_from_slice(&controller);
     vec![
         [&[0][..], &snapshot.encode()].concat(),
-        [&[1, 0][..], &empty].concat(),
-        [&[1, 0][..], &producers].concat(),
-        [&[1, 0][..], &with_controller].concat(),
-        [&[1, 2, 1, 1][..], &empty].concat(),
+        [members, version, no_producers, no_aborts_or_compaction, no_controller].concat(),
+        [members, version, one_producer, no_aborts_or_compaction, no_controller].concat(),
+        [members, version, no_producers, no_aborts_or_compaction, &with_controller[..]].concat(),
+        [members, version_with_checksum, no_producers, no_aborts_or_compaction, no_controller].concat(),
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_seed_is_accepted() {
+        for seed in seeds() {
+            assert!(matches!(run(&seed), FuzzOutcome::Accepted), "{seed:?}");
+        }
+    }
 }
