@@ -41,7 +41,7 @@ impl Cluster {
         });
         let entries = vec![EntryData { entity, ops: ops.collect() }];
         let change = AlterClientQuotasRequest { entries, validate_only: false };
-        let response = execute_request(&self.shards, &change, ALTER_VERSION, "set a quota")?;
+        let response = execute_request(&self.shards, &change, ALTER_VERSION, "an AlterClientQuotas request")?;
         match response.entries.into_iter().find(|entry| entry.error_code != ErrorCode::NONE) {
             Some(entry) => {
                 Err(kafka_error("setting a quota".to_owned(), entry.error_code, entry.error_message))
