@@ -83,7 +83,7 @@ impl ClusterAccess {
         let has_tls = protocols.iter().any(|protocol| protocol.has_tls());
         let has_key_set = config.keys().any(|name| name.ends_with(KEY_SET_URL));
         let issuer = if protocols.iter().any(|protocol| protocol.has_sasl()) && !has_key_set {
-            let issuer = TokenIssuer::new().ok_or_else(|| generation_error(&NO_RANDOMNESS))?;
+            let issuer = TokenIssuer::new().ok_or_else(|| randomness_error("a signing key for tokens"))?;
             config.insert(KEY_SET_URL.to_owned(), format!("data:,{}", issuer.key_set()));
             // A listener that expects no audience rejects tokens that name one.
             let expects_audience =
@@ -164,7 +164,7 @@ impl ClusterAccess {
                 "the cluster has no token issuer of its own; pass security=\"SASL_SSL\" or \"SASL_PLAINTEXT\"";
             ClusterError::InvalidOption(text.to_owned())
         })?;
-        issuer.issue_token(user, from_ms, to_ms).ok_or_else(|| generation_error(&NO_RANDOMNESS))
+        issuer.issue_token(user, from_ms, to_ms).ok_or_else(|| randomness_error("a token"))
     }
 
     /// Makes all nodes present a valid certificate again, if the cluster has its own CA.
@@ -197,7 +197,11 @@ fn require_client_auth_if_truststore_is_set(config: &mut BTreeMap<String, String
     }
 }
 
-const NO_RANDOMNESS: &str = "the system's random number generator failed";
+fn randomness_error(what: &str) -> ClusterError {
+    ClusterError::InvalidOption(format!(
+        "cannot generate {what}: the system's random number generator failed"
+    ))
+}
 
 /// Checks that a default listener with SASL enables PLAIN. The Python package authenticates with PLAIN when
 /// it connects to the nodes as a client.
