@@ -186,9 +186,9 @@ pub fn frozen_node_responds_after_thaw(setup: ScenarioSetup) {
     let mut reader = Client::connect_to_node(&cluster, follower);
     reader.latest_offset("t").unwrap().unwrap();
     cluster.freeze(follower).unwrap();
+    let before = stat(&cluster, follower, "requests");
     reader.send(&fetch_request("t", 0, 0), FETCH_VERSION);
     let offset = produce_acked(&cluster, "t", b"while frozen");
-    let before = stat(&cluster, follower, "requests");
     assert_eq!(stat(&cluster, follower, "requests"), before, "a frozen node handled a request");
     cluster.thaw(follower).unwrap();
     let (_, response) = reader.receive::<chronik_wire::messages::fetch::FetchRequest>(FETCH_VERSION).unwrap();
