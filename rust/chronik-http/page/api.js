@@ -1,11 +1,11 @@
 // Requests to the node that serves the web UI.
 
-const ANSWER_WAIT_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 
 /** @typedef {Record<string, string | number | null | undefined>} Query */
 
 export class ApiError extends Error {
-  /** @param {string} message @param {number} status of HTTP, or 0 without an answer */
+  /** @param {string} message @param {number} status the HTTP status, or 0 if there was no response */
   constructor(message, status) {
     super(message);
     this.status = status;
@@ -15,7 +15,7 @@ export class ApiError extends Error {
 /** @param {unknown} error */
 export const messageOf = (error) => (error instanceof Error ? error.message : String(error));
 
-/** A path with the parameters that have a value. @param {string} path @param {Query} query */
+/** Appends the non-empty query parameters to a path. @param {string} path @param {Query} query */
 export function withQuery(path, query) {
   const pairs = Object.entries(query).flatMap(([name, value]) =>
     value == null || value === "" ? [] : `${encodeURIComponent(name)}=${encodeURIComponent(value)}`,
@@ -23,11 +23,11 @@ export function withQuery(path, query) {
   return pairs.length ? `${path}?${pairs.join("&")}` : path;
 }
 
-/** @param {string} path below api/ @param {Query} query */
-export async function ask(path, query = {}) {
-  // The page's own address may hold a user and password, which fetch refuses.
+/** @param {string} path relative to api/ @param {Query} query */
+export async function fetchJson(path, query = {}) {
+  // The page's URL may contain a user name and password, which fetch rejects.
   const url = new URL(withQuery(`api/${path}`, query), location.origin + location.pathname);
-  const response = await fetch(url, { signal: AbortSignal.timeout(ANSWER_WAIT_MS) }).catch(() => {
+  const response = await fetch(url, { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) }).catch(() => {
     throw new ApiError("the node is not responding; check that it is running", 0);
   });
   const body = await response.json().catch(() => null);

@@ -1,4 +1,4 @@
-// Shows the view that the address names and keeps it up to date.
+// Renders the view that the URL selects and refreshes it periodically.
 
 import { ApiError, messageOf } from "./api.js";
 import { configs, quotas } from "./configs.js";
@@ -11,9 +11,9 @@ import { topic, topics } from "./topics.js";
 
 const REFRESH_MS = 2000;
 const MAX_REFRESH_MS = 15_000;
-/** A slow node rests this many times as long as it took to answer. */
-const REST_FACTOR = 4;
-const TYPING_MS = 200;
+/** To spare a slow node, the next refresh waits this many times as long as the last one took. */
+const BACKOFF_FACTOR = 4;
+const INPUT_DEBOUNCE_MS = 200;
 
 const VIEWS = new Map(Object.entries({ "": overview, topics, topic, records, groups, group, quotas, configs }));
 const SECTIONS = new Map(Object.entries({ topic: "topics", records: "topics", group: "groups" }));
@@ -25,8 +25,8 @@ let isPaused = false;
 /** The view, and the topic or group, that `main` shows. */
 let shown = "";
 
-/** Why the page must not change under the user now. */
-function reasonToHold() {
+/** Returns the status text if automatic refresh is paused, otherwise null. */
+function pauseReason() {
   if (isPaused || document.hidden) return "Paused";
   if (getSelection()?.isCollapsed === false) return "Paused: text selected";
   return main.querySelector(".record[open], .record :focus-visible") && "Paused: record selected";
@@ -44,20 +44,20 @@ function setPaused(paused) {
   find("#pause").textContent = paused ? "Resume" : "Pause";
 }
 
-/** @param {boolean} byUser whether the user asked for it, not the timer */
+/** @param {boolean} byUser true if the user triggered the refresh, false if the timer did */
 async function refresh(byUser) {
   clearTimeout(timer);
   const [request, began] = [++newestRequest, performance.now()];
-  const mayChange = () => request === newestRequest && (byUser || !reasonToHold());
+  const mayRender = () => request === newestRequest && (byUser || !pauseReason());
   const { view, choices } = route();
   const subject = address(view, { kind: choices.kind, name: choices.name });
   if (byUser) main.ariaBusy = "true";
   try {
     const load = VIEWS.get(view);
     if (!load) throw new ApiError("page not found; select a section above", 404);
-    if (mayChange()) {
+    if (mayRender()) {
       const content = await load(choices);
-      if (mayChange()) show(subject, content);
+      if (mayRender()) show(subject, content);
     }
   } catch (error) {
     if (!(error instanceof ApiError)) reportError(error);
@@ -65,9 +65,9 @@ async function refresh(byUser) {
   }
   if (request !== newestRequest) return;
   main.ariaBusy = null;
-  setStatus(reasonToHold() ?? (find("#error").hidden ? "Live" : "Retrying"));
-  const rest = Math.min(MAX_REFRESH_MS, REST_FACTOR * (performance.now() - began));
-  timer = setTimeout(refresh, Math.max(REFRESH_MS, rest), false);
+  setStatus(pauseReason() ?? (find("#error").hidden ? "Live" : "Retrying"));
+  const backoff = Math.min(MAX_REFRESH_MS, BACKOFF_FACTOR * (performance.now() - began));
+  timer = setTimeout(refresh, Math.max(REFRESH_MS, backoff), false);
 }
 
 /** @param {string} subject @param {import("./dom.js").Child} content */
@@ -99,12 +99,12 @@ function navigate() {
   const { view, choices } = route();
   const section = address(SECTIONS.get(choices.kind ?? view) ?? view);
   for (const link of find("nav").querySelectorAll("a")) link.ariaCurrent = link.hash === section ? "page" : null;
-  // The fields follow the address again, not what was typed into them.
+  // Discard typed input, so that the fields show the values from the URL.
   for (const form of document.forms) form.reset();
   refresh(true);
 }
 
-// A field with a name sets that choice in the address, and drops the choices in its `data-resets`.
+// A named field sets the URL parameter of that name and clears the parameters listed in its `data-resets`.
 main.addEventListener("input", (event) => {
   const field = /** @type {HTMLInputElement} */ (event.target);
   if (field.name) {
@@ -117,7 +117,7 @@ main.addEventListener("input", (event) => {
   }
   newestRequest++;
   clearTimeout(timer);
-  timer = setTimeout(refresh, TYPING_MS, true);
+  timer = setTimeout(refresh, INPUT_DEBOUNCE_MS, true);
 });
 main.addEventListener("submit", (event) => event.preventDefault());
 

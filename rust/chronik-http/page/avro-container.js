@@ -1,4 +1,4 @@
-// Avro's object container files, which carry their own schema.
+// Decodes Avro object container files, which embed their schema.
 
 import { parseSchema } from "./avro.js";
 import { hex, LimitReached, Reader } from "./bytes.js";
@@ -7,12 +7,12 @@ export const CONTAINER_MAGIC = new TextEncoder().encode("Obj\x01");
 const SYNC_BYTES = 16;
 const CHECKSUM_BYTES = 4;
 const MAX_BLOCKS = 64;
-/** Of all blocks of a file together. */
-const MAX_UNPACKED_BYTES = 1 << 20;
-/** Deflate grows by a factor of 1,000 at most, so this keeps one step within the bound above. */
+/** The limit for all blocks of a file combined. */
+const MAX_DECOMPRESSED_BYTES = 1 << 20;
+/** Deflate expands data by a factor of about 1,000 at most, so one step stays near the limit above. */
 const INFLATE_STEP_BYTES = 1024;
 
-const tooLarge = () => new LimitReached(`the file decompresses to more than ${MAX_UNPACKED_BYTES >> 20} MiB`);
+const tooLarge = () => new LimitReached(`the file decompresses to more than ${MAX_DECOMPRESSED_BYTES >> 20} MiB`);
 
 /** @param {Uint8Array} bytes @param {import("./avro.js").Decoder} decoder */
 export async function readContainer(bytes, decoder) {
@@ -24,30 +24,33 @@ export async function readContainer(bytes, decoder) {
     throw new Error(`unsupported codec ${codec}; read the record with a consumer`);
   }
   const sync = hex(file.take(SYNC_BYTES));
-  let [room, values] = [MAX_UNPACKED_BYTES, 0];
-  for (let blocks = 0; file.left; blocks++) {
+  let [capacity, values] = [MAX_DECOMPRESSED_BYTES, 0];
+  for (let blocks = 0; file.remaining; blocks++) {
     if (blocks === MAX_BLOCKS) throw new LimitReached(`the file has more than ${MAX_BLOCKS} blocks`);
-    const [count, packed] = [file.int(), file.bytes()];
-    const block = new Reader(codec === "null" ? packed : await (codec === "snappy" ? unsnappy : inflate)(packed, room));
-    room -= block.left;
+    const [count, compressed] = [file.int(), file.bytes()];
+    const block = new Reader(
+      codec === "null" ? compressed : await (codec === "snappy" ? unsnappy : inflate)(compressed, capacity),
+    );
+    capacity -= block.remaining;
     for (let index = 0; index < count; index++) {
       decoder.write(values++ ? ", " : "[");
       decoder.value(schema, block);
     }
-    if (block.left || hex(file.take(SYNC_BYTES)) !== sync) throw new Error("a block is corrupt");
+    if (block.remaining || hex(file.take(SYNC_BYTES)) !== sync) throw new Error("a block is corrupt");
   }
   decoder.write(values ? "]" : "[]");
 }
 
-/** @param {Uint8Array} packed @param {number} room */
-async function inflate(packed, room) {
+/** @param {Uint8Array} compressed @param {number} capacity */
+async function inflate(compressed, capacity) {
   const stream = new DecompressionStream("deflate-raw");
   const [writer, reader] = [stream.writable.getWriter(), stream.readable.getReader()];
-  // Python's writers leave up to four bytes of a checksum behind the data, at which browsers drop what is not yet read.
-  // So the last bytes go in one by one and errors only end the stream: a damaged block fails when it is decoded.
-  for (let at = 0, step = 0; at < packed.length; at += step) {
-    step = Math.max(1, Math.min(INFLATE_STEP_BYTES, packed.length - at - CHECKSUM_BYTES));
-    writer.write(packed.slice(at, at + step)).catch(() => {});
+  // Python's Avro writers leave up to four checksum bytes after the data. Browsers treat them as an error and discard
+  // unread output. The last bytes are therefore written one at a time, and an error only ends the stream. A corrupt
+  // block fails later, when it is decoded.
+  for (let at = 0, step = 0; at < compressed.length; at += step) {
+    step = Math.max(1, Math.min(INFLATE_STEP_BYTES, compressed.length - at - CHECKSUM_BYTES));
+    writer.write(compressed.slice(at, at + step)).catch(() => {});
   }
   writer.close().catch(() => {});
   const chunks = [];
@@ -57,34 +60,34 @@ async function inflate(packed, room) {
     if (!chunk) break;
     chunks.push({ chunk, at: length });
     length += chunk.length;
-    if (length > room) throw tooLarge();
+    if (length > capacity) throw tooLarge();
   }
-  const unpacked = new Uint8Array(length);
-  for (const { chunk, at } of chunks) unpacked.set(chunk, at);
-  return unpacked;
+  const decompressed = new Uint8Array(length);
+  for (const { chunk, at } of chunks) decompressed.set(chunk, at);
+  return decompressed;
 }
 
-/** @param {Uint8Array} packed @param {number} room */
-function unsnappy(packed, room) {
-  const reader = new Reader(packed.subarray(0, -CHECKSUM_BYTES));
+/** @param {Uint8Array} compressed @param {number} capacity */
+function unsnappy(compressed, capacity) {
+  const reader = new Reader(compressed.subarray(0, -CHECKSUM_BYTES));
   /** @param {number} bytes */
   const littleEndian = (bytes) => reader.take(bytes).reduceRight((value, byte) => value * 256 + byte, 0);
   const size = Number(reader.varint());
-  if (size > room) throw tooLarge();
-  const unpacked = new Uint8Array(size);
+  if (size > capacity) throw tooLarge();
+  const decompressed = new Uint8Array(size);
   for (let at = 0; at < size; ) {
     const tag = reader.byte();
     const [kind, upper] = [tag & 3, tag >> 2];
     if (kind === 0) {
       const literal = reader.take(1 + (upper < 60 ? upper : littleEndian(upper - 59)));
-      unpacked.set(literal, at);
+      decompressed.set(literal, at);
       at += literal.length;
     } else {
       const end = at + (kind === 1 ? 4 + (upper & 7) : 1 + upper);
       const back = kind === 1 ? (upper >> 3) * 256 + reader.byte() : littleEndian(kind === 2 ? 2 : 4);
       if (back === 0 || back > at || end > size) throw new Error("a block is corrupt");
-      for (; at < end; at++) unpacked[at] = unpacked[at - back];
+      for (; at < end; at++) decompressed[at] = decompressed[at - back];
     }
   }
-  return unpacked;
+  return decompressed;
 }

@@ -1,5 +1,5 @@
-// Turns Avro's binary encoding into the text of JSON, so that a long keeps all its digits.
-// Schema and data may be hostile: every value writes some text, so the bound on the text bounds the work.
+// Converts Avro's binary encoding directly to JSON text, so that a long keeps all its digits. The schema and the data
+// are untrusted. Every value produces some text, so limiting the text also limits the work.
 
 import { hex, LimitReached } from "./bytes.js";
 
@@ -74,18 +74,18 @@ export function parseSchema(text) {
 
 export class Decoder {
   /** @type {string[]} */
-  pieces = [];
-  room = MAX_CHARACTERS;
+  chunks = [];
+  capacity = MAX_CHARACTERS;
 
   get text() {
-    return this.pieces.join("");
+    return this.chunks.join("");
   }
 
   /** @param {string} text */
   write(text) {
-    this.pieces.push(text.slice(0, this.room));
-    this.room -= text.length;
-    if (this.room < 0) throw new LimitReached(`the value decodes to more than ${MAX_CHARACTERS >> 10} KiB of text`);
+    this.chunks.push(text.slice(0, this.capacity));
+    this.capacity -= text.length;
+    if (this.capacity < 0) throw new LimitReached(`the value decodes to more than ${MAX_CHARACTERS >> 10} KiB of text`);
   }
 
   /** @param {Schema} schema @param {Reader} reader */
@@ -139,7 +139,7 @@ function scalar({ type, names, size = 0, logicalType = "", scale = 0 }, reader) 
   }
 }
 
-/** The fewest digits that give the same 32 bits. @param {number} value */
+/** Formats a float with just enough digits to round-trip as 32 bits. @param {number} value */
 function float(value) {
   const rounded = [6, 7, 8, 9].map((digits) => Number(value.toPrecision(digits)));
   return String(rounded.find((short) => Math.fround(short) === value) ?? value);
@@ -154,7 +154,11 @@ function decimal(bytes, scale) {
   return (value < 0 ? "-" : "") + (scale ? `${digits.slice(0, -scale)}.${digits.slice(-scale)}` : digits);
 }
 
-/** Dates and times in ISO 8601; one that is out of range stays a number. @param {bigint} value @param {string} type */
+/**
+ * Formats dates and times as ISO 8601. Other integers and out-of-range values stay numbers.
+ * @param {bigint} value
+ * @param {string} type
+ */
 function integer(value, type) {
   const [, kind, unit] = /^(time|timestamp|local-timestamp)-(millis|micros|nanos)$/.exec(type) ?? [];
   const day = type === "date" && new Date(Number(value) * DAY_SECONDS * 1000).toJSON();

@@ -1,4 +1,4 @@
-// Reads bytes that anyone may have written.
+// A bounds-checked reader for untrusted bytes.
 
 const MAX_VARINT_BITS = 70n;
 const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -19,14 +19,14 @@ export class Reader {
     this.view = new DataView(data.buffer, data.byteOffset, data.length);
   }
 
-  get left() {
+  get remaining() {
     return this.data.length - this.at;
   }
 
-  /** @param {number} length @returns {number} where the skipped bytes begin */
+  /** @param {number} length @returns {number} the position of the first skipped byte */
   skip(length) {
     if (length < 0) throw new Error("a length is negative");
-    if (length > this.left) throw new EndOfData("unexpected end of data");
+    if (length > this.remaining) throw new EndOfData("unexpected end of data");
     this.at += length;
     return this.at - length;
   }

@@ -1,6 +1,6 @@
-// What is set: the configuration of a node, topic or group with the source of each value, and quotas.
+// Views of quotas and of the configuration of a node, topic or group, with the source of each value.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { element, tag } from "./dom.js";
 import { groupHeading } from "./groups.js";
 import { address } from "./session.js";
@@ -34,13 +34,13 @@ export async function configs({ kind = "broker", name = "", search: part = "", c
   let heading = (kind === "group" ? groupHeading : topicHeading)(name, "Configuration");
   if (kind === "broker") {
     /** @type {import("./overview.js").Cluster} */
-    const { node, nodes } = await ask("cluster");
+    const { node, nodes } = await fetchJson("cluster");
     name ||= String(node);
     const addresses = nodes.map(({ id }) => [`Node ${id}`, address("configs", { name: id, search: part, changed })]);
     heading = [tag("h1", "Configuration"), tabs(`Node ${name}`, Object.fromEntries(addresses))];
   }
   /** @type {{configs: Config[]}} */
-  const { configs } = await ask("configs", { kind, name });
+  const { configs } = await fetchJson("configs", { kind, name });
   const rows = configs
     .filter((config) => config.name.includes(part.toLowerCase()) && (!changed || isSet(config)))
     .sort((a, b) => Number(isSet(b)) - Number(isSet(a)) || a.name.localeCompare(b.name));
@@ -56,7 +56,7 @@ export async function configs({ kind = "broker", name = "", search: part = "", c
   ];
 }
 
-/** Synonyms come by precedence: the first is in force and overrides the others. @param {Config} config */
+/** Synonyms are ordered by precedence: the first overrides the others. @param {Config} config */
 function source(config) {
   const [first, ...overridden] = config.synonyms;
   return [
@@ -70,7 +70,7 @@ function source(config) {
 /** @type {import("./session.js").View} */
 export async function quotas({ start }) {
   /** @type {{total: number, quotas: Quota[]}} */
-  const { total, quotas } = await ask("quotas", { start });
+  const { total, quotas } = await fetchJson("quotas", { start });
   return [
     tag("h1", "Quotas"),
     pager(quotas.length, total),

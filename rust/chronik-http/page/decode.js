@@ -1,4 +1,4 @@
-// Finds out what the bytes of a key or value are: Avro, JSON, text, or none of these.
+// Detects the format of a key or value (Avro, JSON, text or binary) and decodes it.
 
 import { messageOf } from "./api.js";
 import { Decoder } from "./avro.js";
@@ -6,7 +6,7 @@ import { CONTAINER_MAGIC, readContainer } from "./avro-container.js";
 import { EndOfData, hex, LimitReached, Reader } from "./bytes.js";
 
 /** @import { Schema } from "./avro.js" */
-/** @typedef {{size: number, base64: string}} Payload its whole size, and its first bytes */
+/** @typedef {{size: number, base64: string}} Payload the full size and the leading bytes */
 /** @typedef {{format: string, text: string, isJson?: boolean, problem?: string}} Decoded */
 
 export const FORMATS = ["auto", "text", "hex"];
@@ -22,14 +22,16 @@ export function bytesOf({ base64 }) {
   return new Uint8Array(characters.length).map((_, index) => characters.charCodeAt(index));
 }
 
-/** @param {Uint8Array} bytes @param {boolean} isCut @param {string} format @returns {Decoded} */
-function withoutSchema(bytes, isCut, format) {
+/** @param {Uint8Array} bytes @param {boolean} isTruncated @param {string} format @returns {Decoded} */
+function withoutSchema(bytes, isTruncated, format) {
   const binary = { format: "hex", text: hex(bytes.subarray(0, PREVIEW_BYTES), " ") };
   if (format === "hex") return binary;
   let text;
   try {
-    // As a stream, a character that was cut in two is no error.
-    text = new TextDecoder("utf-8", { fatal: format !== "text", ignoreBOM: true }).decode(bytes, { stream: isCut });
+    // In streaming mode, a character that was split by truncation is not an error.
+    text = new TextDecoder("utf-8", { fatal: format !== "text", ignoreBOM: true }).decode(bytes, {
+      stream: isTruncated,
+    });
   } catch {
     return binary;
   }
@@ -38,9 +40,9 @@ function withoutSchema(bytes, isCut, format) {
   try {
     if (/^\s*[[{]/.test(text) && JSON.parse(text)) return { format: "JSON", text, isJson: true };
   } catch {
-    // Text that only begins like JSON.
+    // The text starts like JSON but is not valid JSON.
   }
-  return { format: text || isCut ? "text" : "empty", text };
+  return { format: text || isTruncated ? "text" : "empty", text };
 }
 
 /** @param {?Payload} payload @returns {Decoded} */
@@ -53,34 +55,34 @@ export function decodePlain(payload, format = "auto") {
 /**
  * @param {?Payload} payload
  * @param {string} format one of FORMATS
- * @param {?Schema} chosen the schema that the user gave
+ * @param {?Schema} chosen the schema that the user provided
  * @param {(id: number) => Promise<Schema>} lookUp
  * @returns {Promise<Decoded>}
  */
 export async function decode(payload, format, chosen, lookUp) {
   if (!payload || format !== "auto") return decodePlain(payload, format);
   const bytes = bytesOf(payload);
-  const isCut = bytes.length < payload.size;
+  const isTruncated = bytes.length < payload.size;
   /** @type {[format: string, read: (decoder: Decoder) => unknown][]} */
   const attempts = [];
   /** @type {(header: number, schema: Schema, decoder: Decoder) => void} */
   const readAfter = (header, schema, decoder) => {
     const reader = new Reader(bytes.subarray(header));
     decoder.value(schema, reader);
-    if (reader.left || isCut) throw new Error("unexpected trailing bytes; provide the writer's schema");
+    if (reader.remaining || isTruncated) throw new Error("unexpected trailing bytes; provide the writer's schema");
   };
   if (CONTAINER_MAGIC.every((byte, index) => bytes[index] === byte)) {
     attempts.push(["Avro file", (decoder) => readContainer(bytes, decoder)]);
   }
   const id = bytes.length >= CONFLUENT_HEADER && bytes[0] === 0 ? new DataView(bytes.buffer).getInt32(1) : 0;
   if (id > 0) {
-    const body = withoutSchema(bytes.subarray(CONFLUENT_HEADER), isCut, format);
+    const body = withoutSchema(bytes.subarray(CONFLUENT_HEADER), isTruncated, format);
     if (body.isJson && body.text.startsWith("{")) return { ...body, format: `JSON, schema ${id}` };
     attempts.push([`Avro, schema ${id}`, async (decoder) => readAfter(CONFLUENT_HEADER, await lookUp(id), decoder)]);
   }
   if (chosen) {
     const header = id > 0 ? CONFLUENT_HEADER : bytes[0] === 0xc3 && bytes[1] === 1 ? SINGLE_OBJECT_HEADER : 0;
-    // Data without a header may happen to begin like one.
+    // Data without a header may start with the same bytes by chance, so also try from the first byte.
     for (const skip of new Set([header, 0])) attempts.push(["Avro", (decoder) => readAfter(skip, chosen, decoder)]);
   }
   let problem;
@@ -90,11 +92,11 @@ export async function decode(payload, format, chosen, lookUp) {
       await read(decoder);
       return { format, text: decoder.text, isJson: true };
     } catch (error) {
-      if (decoder.pieces.length && (error instanceof LimitReached || (isCut && error instanceof EndOfData))) {
+      if (decoder.chunks.length && (error instanceof LimitReached || (isTruncated && error instanceof EndOfData))) {
         return { format, text: decoder.text, isJson: true, problem: `Only the beginning is shown: ${error.message}` };
       }
       problem = `Cannot decode as ${format}: ${messageOf(error)}`;
     }
   }
-  return { ...withoutSchema(bytes, isCut, format), problem };
+  return { ...withoutSchema(bytes, isTruncated, format), problem };
 }

@@ -1,4 +1,4 @@
-// Makes elements and brings shown ones up to date. A string only ever becomes a text node or an attribute's value.
+// Creates DOM elements and updates rendered ones. Strings become text nodes or attribute values, never HTML.
 
 /** @typedef {Node | string | number | false | null | undefined | Child[]} Child */
 /** @typedef {Record<string, string | number | boolean | null | undefined>} Attributes */
@@ -10,18 +10,18 @@
  */
 export function element(name, attributes, ...children) {
   const [tagName, ...classes] = name.split(".");
-  const made = document.createElement(tagName);
-  made.classList.add(...classes);
+  const created = document.createElement(tagName);
+  created.classList.add(...classes);
   for (const [key, value] of Object.entries(attributes)) {
-    if (value != null && value !== false) made.setAttribute(key, value === true ? "" : String(value));
+    if (value != null && value !== false) created.setAttribute(key, value === true ? "" : String(value));
   }
   /** @param {Child} child */
   const add = (child) => {
     if (Array.isArray(child)) child.forEach(add);
-    else if (child || child === 0) made.append(child instanceof Node ? child : String(child));
+    else if (child || child === 0) created.append(child instanceof Node ? child : String(child));
   };
   add(children);
-  return made;
+  return created;
 }
 
 /** @type {(name: string, ...children: Child[]) => HTMLElement} */
@@ -30,7 +30,7 @@ export const tag = (name, ...children) => element(name, {}, ...children);
 /** @param {string} selector of an element in index.html */
 export const find = (selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
 
-/** Children by their `data-key`, or else by their tag, first class and order. @param {Element} parent */
+/** Indexes child nodes by tag, `data-key` (or else first class) and order of occurrence. @param {Element} parent */
 function keyed(parent) {
   const seen = new Map();
   return new Map(
@@ -43,13 +43,13 @@ function keyed(parent) {
 }
 
 /**
- * Changes only what differs, so that focus, scroll positions and what was typed stay.
- * An element with `data-fixed` is left alone for as long as its key is the same.
+ * Updates only the nodes that differ, which preserves focus, scroll positions and typed input.
+ * An element with `data-fixed` is not updated while its key stays the same.
  * @param {Element} shown
- * @param {Element} wanted
+ * @param {Element} desired
  */
-export function patch(shown, wanted) {
-  const [before, after] = [keyed(shown), keyed(wanted)];
+export function patch(shown, desired) {
+  const [before, after] = [keyed(shown), keyed(desired)];
   for (const [key, node] of before) if (!after.has(key)) node.remove();
   let next = shown.firstChild;
   for (const [key, node] of after) {
@@ -61,10 +61,10 @@ export function patch(shown, wanted) {
   }
 }
 
-/** @param {Element} shown @param {Element} wanted */
-function update(shown, wanted) {
-  if (shown.hasAttribute("data-fixed") || shown.isEqualNode(wanted)) return;
-  for (const name of shown.getAttributeNames()) if (!wanted.hasAttribute(name)) shown.removeAttribute(name);
-  for (const { name, value } of wanted.attributes) shown.setAttribute(name, value);
-  patch(shown, wanted);
+/** @param {Element} shown @param {Element} desired */
+function update(shown, desired) {
+  if (shown.hasAttribute("data-fixed") || shown.isEqualNode(desired)) return;
+  for (const name of shown.getAttributeNames()) if (!desired.hasAttribute(name)) shown.removeAttribute(name);
+  for (const { name, value } of desired.attributes) shown.setAttribute(name, value);
+  patch(shown, desired);
 }

@@ -1,9 +1,9 @@
-// The list of groups, and the members and offsets of one.
+// Views of the group list and of one group's members and offsets.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { tag } from "./dom.js";
 import { address } from "./session.js";
-import { badge, cards, leftOut, link, number, pager, search, table, tabs } from "./widgets.js";
+import { badge, cards, link, number, omittedNote, pager, search, table, tabs } from "./widgets.js";
 
 /**
  * @typedef {{name: string, type: string, state: string, lag: ?number}} Group
@@ -20,7 +20,7 @@ const state = ({ state }) => badge(state, state === "Stable" ? "good" : state ==
 /** @type {import("./session.js").View} */
 export async function groups(choices) {
   /** @type {{total: number, groups: (Group & {members: ?number})[], note: ?string}} */
-  const { total, groups, note } = await ask("groups", choices);
+  const { total, groups, note } = await fetchJson("groups", choices);
   return [
     tag("h1", "Groups"),
     note && tag("p.banner.warn", note),
@@ -47,7 +47,7 @@ export const groupHeading = (name, tab) => [
 /** @type {import("./session.js").View} */
 export async function group({ name = "", start }) {
   /** @type {Group & {coordinator: number, members_total: number, members: Member[], total: number, offsets: Offset[]}} */
-  const found = await ask("group", { name, start });
+  const found = await fetchJson("group", { name, start });
   return [
     groupHeading(name, "Members and lag"),
     cards(
@@ -64,7 +64,7 @@ export async function group({ name = "", start }) {
       Host: (member) => member.host,
       Assignment: assignment,
     }),
-    leftOut(found.members.length, found.members_total, "member"),
+    omittedNote(found.members.length, found.members_total, "member"),
     tag("h2", "Committed offsets"),
     pager(found.offsets.length, found.total),
     table("committed offsets", found.offsets, {
@@ -81,8 +81,8 @@ export async function group({ name = "", start }) {
 function assignment({ assignment }) {
   const lines = assignment.slice(0, MAX_MEMBER_TOPICS).map(({ topic, partitions }) => {
     const listed = partitions.slice(0, MAX_MEMBER_PARTITIONS);
-    const rest = leftOut(listed.length, partitions.length, "partition");
+    const rest = omittedNote(listed.length, partitions.length, "partition");
     return tag("div", link(topic, "topic", { name: topic }), ` ${listed.join(", ")}`, rest);
   });
-  return lines.length ? [lines, leftOut(lines.length, assignment.length, "topic")] : "–";
+  return lines.length ? [lines, omittedNote(lines.length, assignment.length, "topic")] : "–";
 }

@@ -1,8 +1,8 @@
-// The cluster at a glance: its health, its nodes, and the progress of background tasks.
+// The overview: cluster health, nodes, and the progress of background tasks.
 
-import { ApiError, ask, messageOf } from "./api.js";
+import { ApiError, fetchJson, messageOf } from "./api.js";
 import { element, tag } from "./dom.js";
-import { badge, cards, leftOut, link, note, number, size, table } from "./widgets.js";
+import { badge, cards, link, note, number, omittedNote, size, table } from "./widgets.js";
 
 /**
  * @typedef {{id: number, host: string, port: number, rack: ?string, alive: boolean, leaders: number,
@@ -19,14 +19,14 @@ const KINDS = { opening: "Opening logs", moving: "Reassigning", catching_up: "Ca
 /** @type {import("./session.js").View} */
 export async function overview() {
   /** @type {Promise<{total: number, work: Work[]}>} */
-  const tasks = ask("progress");
+  const tasks = fetchJson("progress");
   const work = tasks.then(progress, (error) => note(`Cannot load background tasks: ${messageOf(error)}`));
-  /** A node that starts knows nothing of the cluster's health yet, only how far it is. @param {string} text */
+  /** A starting node can report only its own progress, not the cluster's health. @param {string} text */
   const starting = async (text) => [tag("h1", "Overview"), tag("p.banner.warn", text), await work];
   /** @type {Cluster} */
   let cluster;
   try {
-    cluster = await ask("cluster");
+    cluster = await fetchJson("cluster");
   } catch (error) {
     if (!(error instanceof ApiError && error.status === 503)) throw error;
     return starting(error.message);
@@ -73,7 +73,7 @@ export async function overview() {
 const internal = (amount) =>
   amount > 0 && tag("small", " ", link(`+ ${number(amount)} internal`, "topics", { internal: "true" }));
 
-/** @param {{total: number, work: Work[]}} answer */
+/** @param {{total: number, work: Work[]}} response */
 function progress({ total, work }) {
   return [
     tag("h2", "Background tasks"),
@@ -90,6 +90,6 @@ function progress({ total, work }) {
       "#Done": ({ done, total, unit }) =>
         unit === "bytes" ? `${size(done)} of ${size(total)}` : `${number(done)} of ${number(total)} ${unit}`,
     }),
-    leftOut(work.length, total, "task"),
+    omittedNote(work.length, total, "task"),
   ];
 }

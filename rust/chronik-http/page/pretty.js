@@ -1,4 +1,4 @@
-// Lays out JSON and bytes for reading.
+// Pretty-prints JSON and formats hex dumps.
 
 import { hex } from "./bytes.js";
 import { tag } from "./dom.js";
@@ -30,7 +30,7 @@ export function indentedJson(text) {
     depth += change;
     return `\n${"  ".repeat(Math.min(depth, MAX_INDENT))}`;
   };
-  const pieces = tokens.map((token, index) => {
+  const chunks = tokens.map((token, index) => {
     if (token === "{" || token === "[") return token + newLine(1);
     if (token === "}" || token === "]") return newLine(-1) + token;
     if (token === ",") return token + newLine(0);
@@ -38,7 +38,7 @@ export function indentedJson(text) {
     if (!isColoured || tokens[index + 1] === ":") return token;
     return tag(token.startsWith('"') ? "bdi.good" : "span.literal", token);
   });
-  return isColoured ? pieces : pieces.join("");
+  return isColoured ? chunks : chunks.join("");
 }
 
 /** @param {Uint8Array} bytes */

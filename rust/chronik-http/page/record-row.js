@@ -4,7 +4,7 @@ import { bytesOf, decode, decodePlain } from "./decode.js";
 import { element, tag } from "./dom.js";
 import { hexDump, indentedJson, unescapeUnicode } from "./pretty.js";
 import { chosenSchema, registry } from "./schemas.js";
-import { badge, leftOut, note, size } from "./widgets.js";
+import { badge, note, omittedNote, size } from "./widgets.js";
 
 /** @import { Decoded, Payload } from "./decode.js" */
 /**
@@ -40,7 +40,7 @@ export async function decodeRecords(records, { name = "", key = "auto", value = 
 /** @param {Row[]} rows @param {string} decoding identifies the settings that the rows were decoded with */
 export function recordTable(rows, decoding) {
   const headings = ["Offset", "Partition", "Time (UTC)", "Key", "Value"].map((heading) => tag("span", heading));
-  return tag("div.panel", tag("div.columns", headings), ...rows.map((one) => row(one, decoding)));
+  return tag("div.panel", tag("div.columns", headings), ...rows.map((decoded) => row(decoded, decoding)));
 }
 
 /** @param {Decoded} decoded */
@@ -59,18 +59,18 @@ function row({ record, key, value }, decoding) {
     tag(
       "code.value",
       badge(record.marker ? `${record.marker} marker` : value.format, value.problem ? "warn" : "plain"),
-      cutOff(record.value),
+      truncationBadge(record.value),
       preview(value),
     ),
   );
   const identity = [decoding, record.partition, record.offset, record.timestamp, key.format, value.format].join();
-  const made = element("details.record", { "data-key": identity, "data-fixed": true }, summary);
-  made.addEventListener("toggle", () => made.append(tag("div", details(record, key, value))), { once: true });
-  return made;
+  const created = element("details.record", { "data-key": identity, "data-fixed": true }, summary);
+  created.addEventListener("toggle", () => created.append(tag("div", details(record, key, value))), { once: true });
+  return created;
 }
 
 /** @param {?Payload} payload */
-function cutOff(payload) {
+function truncationBadge(payload) {
   if (!payload) return null;
   const shown = atob(payload.base64).length;
   return shown < payload.size && badge(`first ${size(shown)} of ${size(payload.size)}`, "warn");
@@ -83,14 +83,20 @@ function details(record, key, value) {
     part("Key", record.key, key),
     part("Value", record.value, value),
     record.headers.map((header) => part(`Header ${header.name}`, header.value, decodePlain(header.value))),
-    leftOut(0, record.headers_left_out, "header"),
+    omittedNote(0, record.headers_left_out, "header"),
   ];
 }
 
 /** @param {string} title @param {?Payload} payload @param {Decoded} decoded */
 function part(title, payload, { format, text, isJson, problem }) {
   return [
-    tag("h2", tag("bdi", title), " ", badge(format), payload && (cutOff(payload) || badge(size(payload.size)))),
+    tag(
+      "h2",
+      tag("bdi", title),
+      " ",
+      badge(format),
+      payload && (truncationBadge(payload) || badge(size(payload.size))),
+    ),
     problem && tag("p.banner.warn", problem),
     payload && text && tag("pre", format === "hex" ? hexDump(bytesOf(payload)) : isJson ? indentedJson(text) : text),
   ];

@@ -1,6 +1,6 @@
 // The records of a topic: the form, and paging through one partition by offset. scan.js merges and searches partitions.
 
-import { ask, messageOf } from "./api.js";
+import { fetchJson, messageOf } from "./api.js";
 import { FORMATS } from "./decode.js";
 import { element, tag } from "./dom.js";
 import { decodeRecords, recordTable } from "./record-row.js";
@@ -23,7 +23,7 @@ import { count, field, note, number, step } from "./widgets.js";
 const PAGE_RECORDS = 50;
 /** Records may be large, so they are read again only if the start or end of a log has moved, or after this time. */
 const MAX_AGE_MS = 30_000;
-/** A position among the pages, which is meaningless once the selection of records changes. */
+/** The pagination parameters, which become invalid when the record selection changes. */
 const PAGING = "cursor back";
 
 /** @type {{state: string, at: number, page: Page, rows: Row[]} | undefined} */
@@ -33,7 +33,7 @@ let last;
 export async function records(choices) {
   const { name = "", start, key = "auto", value = "auto" } = choices;
   /** @type {Topic} */
-  const topic = await ask("topic", { name, start: choices.partition ?? start });
+  const topic = await fetchJson("topic", { name, start: choices.partition ?? start });
   // An offset belongs to one partition. Without a partition it refers to partition 0, as in the HTTP API.
   const partition = choices.partition ?? (choices.offset || topic.total === 1 ? "0" : undefined);
   const formats = Object.fromEntries(FORMATS.map((format) => [format, format]));
@@ -90,7 +90,7 @@ async function list({ id, partitions }, choices) {
 /** @param {Choices} choices @param {number} [timestamp] @returns {Promise<Page>} */
 async function readPartition({ name, partition, offset, time }, timestamp) {
   /** @type {Fetched} */
-  const fetched = await ask("records", { topic: name, partition, offset, timestamp });
+  const fetched = await fetchJson("records", { topic: name, partition, offset, timestamp });
   const isNewest = !offset && !time;
   const records = fetched.records.map((record) => ({ ...record, partition: Number(partition) }));
   const hasMore = fetched.next_offset < fetched.end_offset;
@@ -106,7 +106,7 @@ async function readPartition({ name, partition, offset, time }, timestamp) {
 
 /**
  * @param {string} label @param {string} name @param {Record<string, string>} labels by value
- * @param {string} chosen @param {string} resets the choices that a change drops
+ * @param {string} chosen @param {string} resets the URL parameters that a change clears
  */
 function dropDown(label, name, labels, chosen, resets = "") {
   const options = Object.entries(labels).map(([value, text]) =>

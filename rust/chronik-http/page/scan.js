@@ -1,6 +1,6 @@
 // One page of records that the node has merged from several partitions, or found by a search.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { tag } from "./dom.js";
 import { count, note, number, step } from "./widgets.js";
 
@@ -24,7 +24,7 @@ export async function scan(choices, timestamp) {
   const order = readsForward ? "oldest" : "newest";
   const query = { topic, partition, start, offset, timestamp, search, in: choices.in, cursor, order };
   /** @type {Scanned} */
-  const found = await ask("scan", query);
+  const found = await fetchJson("scan", query);
   const onward = found.cursor ? { cursor: found.cursor, back } : false;
   const reverse = found.reverse_cursor ? { cursor: found.reverse_cursor, back: back ? null : "true" } : false;
   const reset = { offset: null, time: null, cursor: null, back: null };

@@ -1,6 +1,6 @@
-// Where Avro schemas come from: the user, or the topic of an external schema registry.
+// Provides Avro schemas, either from the user or from the topic of an external schema registry.
 
-import { ask, messageOf } from "./api.js";
+import { fetchJson, messageOf } from "./api.js";
 import { parseSchema } from "./avro.js";
 import { element, tag } from "./dom.js";
 import { stored } from "./session.js";
@@ -9,7 +9,7 @@ import { note, size } from "./widgets.js";
 /** @import { Schema } from "./avro.js" */
 
 const MAX_SCHEMA_BYTES = 1 << 20;
-/** Binary data can look as if each record named another schema. */
+/** Limits lookups, because arbitrary binary data can appear to have a different schema ID in every record. */
 const MAX_IDS_PER_PAGE = 16;
 const MAX_CACHED_SCHEMAS = 64;
 const MAX_AGE_MS = 30_000;
@@ -17,18 +17,18 @@ const MAX_AGE_MS = 30_000;
 /** @type {Map<number, {at: number, schema: Promise<Schema>}>} */
 const cache = new Map();
 
-/** Counts the user's changes, after each of which records are decoded again. */
+/** The number of schema edits so far. Each edit causes the records to be decoded again. */
 export let schemaEdits = 0;
 
 /** @param {number} id */
 async function fetchSchema(id) {
-  const { schema } = await ask("schema", { id }).catch((error) => {
+  const { schema } = await fetchJson("schema", { id }).catch((error) => {
     throw error.status === 404 ? new Error('unknown schema ID; provide the schema under "Avro schemas"') : error;
   });
   return parseSchema(schema);
 }
 
-/** Looks up the schemas of one page of records. @returns {(id: number) => Promise<Schema>} */
+/** Returns a schema lookup function for one page of records. @returns {(id: number) => Promise<Schema>} */
 export function registry() {
   const ids = new Set();
   return (id) => {
@@ -71,24 +71,24 @@ function editor(topic, part) {
   const picker = /** @type {HTMLInputElement} */ (
     element("input", { type: "file", "aria-label": `Schema file for ${part}s` })
   );
-  const verdict = tag("output.bad");
+  const validationMessage = tag("output.bad");
   const tooLarge = `it exceeds ${size(MAX_SCHEMA_BYTES)}; provide a schema (.avsc), not a data file`;
   text.addEventListener("input", () => {
     schemaEdits++;
     delete stored[subject];
-    verdict.textContent = "";
+    validationMessage.textContent = "";
     if (!text.value.trim()) return;
     try {
       if (text.value.length > MAX_SCHEMA_BYTES) throw new Error(tooLarge);
       parseSchema(text.value);
       stored[subject] = text.value;
     } catch (error) {
-      verdict.textContent = `Invalid schema: ${messageOf(error)}`;
+      validationMessage.textContent = `Invalid schema: ${messageOf(error)}`;
     }
   });
   picker.addEventListener("change", async () => {
     const file = picker.files?.[0];
-    if (file && file.size > MAX_SCHEMA_BYTES) verdict.textContent = `Invalid schema: ${tooLarge}`;
+    if (file && file.size > MAX_SCHEMA_BYTES) validationMessage.textContent = `Invalid schema: ${tooLarge}`;
     else if (file) {
       const bytes = new Uint8Array(await file.arrayBuffer());
       const encoding = { 255: "utf-16le", 254: "utf-16be" }[bytes[0]] ?? "utf-8";
@@ -96,5 +96,5 @@ function editor(topic, part) {
       text.dispatchEvent(new Event("input", { bubbles: true }));
     }
   });
-  return tag("div", tag("label", part === "key" ? "Key schema" : "Value schema", text), picker, verdict);
+  return tag("div", tag("label", part === "key" ? "Key schema" : "Value schema", text), picker, validationMessage);
 }

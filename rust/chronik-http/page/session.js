@@ -1,4 +1,4 @@
-// What the user has chosen: the view is in the address, theme and schemas are in the storage of the browser's tab.
+// UI state. The URL holds the view and its parameters; session storage holds the theme and the schemas.
 
 import { withQuery } from "./api.js";
 
@@ -15,7 +15,7 @@ export function route() {
 /** @param {string} view @param {Query} choices */
 export const address = (view, choices = {}) => withQuery(`#/${view}`, choices);
 
-/** The address of this view with other choices. @param {Query} changes */
+/** Returns the URL of the current view with some parameters changed. @param {Query} changes */
 export const changed = (changes) => address(route().view, { ...route().choices, ...changes });
 
 /** @type {Record<string, string | undefined>} */
@@ -23,7 +23,7 @@ export const stored = (() => {
   try {
     return sessionStorage;
   } catch {
-    // A browser that blocks cookies blocks this too; choices then last until the page is loaded again.
+    // A browser that blocks cookies also blocks session storage. Values then last until the page is reloaded.
     return {};
   }
 })();

@@ -1,6 +1,6 @@
-// The list of topics, and the partitions of one.
+// Views of the topic list and of one topic's partitions.
 
-import { ask } from "./api.js";
+import { fetchJson } from "./api.js";
 import { tag } from "./dom.js";
 import { address } from "./session.js";
 import { badge, checkbox, count, link, note, number, pager, search, size, table, tabs } from "./widgets.js";
@@ -16,7 +16,7 @@ import { badge, checkbox, count, link, note, number, pager, search, size, table,
 /** @type {import("./session.js").View} */
 export async function topics(choices) {
   /** @type {{total: number, topics: TopicSummary[]}} */
-  const { total, topics } = await ask("topics", choices);
+  const { total, topics } = await fetchJson("topics", choices);
   return [
     tag("h1", "Topics"),
     tag("form", search(), checkbox("Internal topics", "internal"), pager(topics.length, total)),
@@ -50,7 +50,7 @@ export const topicHeading = (name, tab) => [
 /** @type {import("./session.js").View} */
 export async function topic({ name = "", start }) {
   /** @type {Topic} */
-  const { id, total, partitions } = await ask("topic", { name, start });
+  const { id, total, partitions } = await fetchJson("topic", { name, start });
   return [
     topicHeading(name, "Partitions"),
     note(`${count(total, "partition")} · topic ID ${id}`),

@@ -1,11 +1,11 @@
-// The parts that views are made of.
+// UI components and formatters shared by the views.
 
 import { element, tag } from "./dom.js";
 import { address, changed, route } from "./session.js";
 
 /** @import { Attributes, Child } from "./dom.js" */
 
-/** The node gives this many rows of a list at once. */
+/** The node returns this many list rows per request. */
 const PAGE_ROWS = 100;
 const NUMBERS = new Intl.NumberFormat("en");
 
@@ -43,7 +43,7 @@ export function tabs(current, addresses) {
   return element("nav.tabs", { "aria-label": "Views" }, links);
 }
 
-/** A field for one choice of the address. @param {string} label @param {string} name @param {Attributes} attributes */
+/** An input bound to a URL parameter. @param {string} label @param {string} name @param {Attributes} attributes */
 export const field = (label, name, attributes) =>
   tag("label", label, element("input", { name, value: route().choices[name], autocomplete: "off", ...attributes }));
 
@@ -58,7 +58,8 @@ export const checkbox = (label, name) =>
  * @template Row
  * @param {string} noun what the rows are, in the plural
  * @param {Row[]} rows
- * @param {Record<string, (row: Row) => Child>} columns by heading, with "#" before one of figures; the first names a row
+ * @param {Record<string, (row: Row) => Child>} columns cell renderers by heading. A "#" prefix marks a numeric
+ *   column. The first column identifies the row.
  */
 export function table(noun, rows, columns) {
   if (!rows.length) return tag("p.panel.empty", `No ${noun}${route().choices.search ? " match the search" : ""}.`);
@@ -73,11 +74,19 @@ export function table(noun, rows, columns) {
   return element("table.panel", { "aria-label": noun, "data-key": noun }, tag("thead", head), tag("tbody", body));
 }
 
-/** A link to other rows of this view. @param {string} label @param {import("./api.js").Query | false} changes */
+/**
+ * A pagination link, disabled if `changes` is false.
+ * @param {string} label
+ * @param {import("./api.js").Query | false} changes
+ */
 export const step = (label, changes) =>
   element("a.button", { href: changed(changes || {}), "aria-disabled": !changes && "true" }, label);
 
-/** Says which part of a list is shown, unless all is. @param {number} shown @param {number} total */
+/**
+ * Renders the row range and pagination links, or nothing if the whole list is shown.
+ * @param {number} shown
+ * @param {number} total
+ */
 export function pager(shown, total) {
   const start = Number(route().choices.start ?? 0);
   if (shown >= total && !start) return null;
@@ -89,6 +98,11 @@ export function pager(shown, total) {
   );
 }
 
-/** For lists without further pages. @param {number} shown @param {number} total @param {string} noun */
-export const leftOut = (shown, total, noun) =>
+/**
+ * Reports how many items a list without pagination omits.
+ * @param {number} shown
+ * @param {number} total
+ * @param {string} noun
+ */
+export const omittedNote = (shown, total, noun) =>
   total > shown && note(`${count(total - shown, `more ${noun}`)} not shown.`);

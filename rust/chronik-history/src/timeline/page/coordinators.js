@@ -1,4 +1,4 @@
-// Members and rebalances of groups, and transactions, as spans.
+// Builds spans for group memberships, rebalances and transactions.
 /** @import { Item, Kinds } from "./types" */
 import { clientName, end, eventsOf, itemAt, requests } from "./events.js";
 import { count, groupBy, seconds } from "./helpers.js";
@@ -53,10 +53,10 @@ function readGroup(events, group) {
     const label =
       "epoch" in event ? `epoch ${event.epoch}` : `generation ${event.generation}, ${count(present.size, "member")}`;
     if (label === known) continue;
-    const asked = (joins.get(group) ?? []).filter((join) => settled < join.from && join.from <= event.at_us);
-    const from = asked[0]?.from ?? event.at_us;
+    const joinRequests = (joins.get(group) ?? []).filter((join) => settled < join.from && join.from <= event.at_us);
+    const from = joinRequests[0]?.from ?? event.at_us;
     rebalances.push(
-      itemAt(event, "group", `${group} rebalances: ${label}`, { from, label, group, parts: () => asked }),
+      itemAt(event, "group", `${group} rebalances: ${label}`, { from, label, group, parts: () => joinRequests }),
     );
     [settled, known] = [event.at_us, label];
   }

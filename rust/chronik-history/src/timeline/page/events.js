@@ -1,4 +1,4 @@
-// Reads the events, and makes items of those that stand for themselves.
+// Parses the events and builds the items for requests, outages, anomalies, marks, logs and faults.
 /** @import { Exchange, Item, Kinds } from "./types" */
 import { byId, count, groupBy, inOrder } from "./helpers.js";
 
@@ -33,24 +33,25 @@ export const partitionName = (of) => (typeof of.partition === "number" ? `${of.t
 /** @param {string} [id] */
 export const clientName = (id) => id || "(no client ID)";
 
-/** The spans in which a node does not run. */
+/** The spans during which a node is not running. */
 export const outages = [...groupBy(eventsOf("node"), (event) => event.node).values()].flatMap((events) =>
-  events.flatMap((event, place) => {
+  events.flatMap((event, index) => {
     const { node, state, text } = event;
     if (state === "running") return [];
-    const to = events[place + 1]?.at_us ?? end;
+    const to = events[index + 1]?.at_us ?? end;
     return itemAt(event, "fault", `node ${node} is ${state}`, { to, label: state, facts: [["cause", text]] });
   }),
 );
 
-/** Errors that are steps of the protocol, and reads that clients leave behind whenever they close a connection. */
+/** Errors that are a normal part of the protocol and are not shown as failures. */
 const ROUTINE_ERRORS = [
   "JoinGroup MEMBER_ID_REQUIRED",
   "Heartbeat REBALANCE_IN_PROGRESS",
   "ApiVersions UNSUPPORTED_VERSION",
 ];
+/** Read requests that clients routinely abandon when they close a connection. */
 const ROUTINE_READS = /Fetch|Metadata|FindCoordinator|Telemetry/;
-/** A node drops its requests just before it is known to be down. */
+/** A stopping node drops its requests up to this long before it is recorded as down. */
 const STOPPING_US = 50_000;
 /** What `timeline/request_trace.rs` records for an abandoned request. Any other reason means that the broker closed it. */
 const ABANDONED = "the connection ended or the node stopped";
@@ -114,7 +115,11 @@ const recorded = groupBy(
   (item) => item.request?.api,
 );
 
-/** An operation of a history joins the request that a node recorded of it, if that is beyond doubt. @param {Exchange} operation */
+/**
+ * Merges a history operation into the request that a node recorded for it, if the match is unambiguous. Otherwise adds
+ * the operation as a separate request.
+ * @param {Exchange} operation
+ */
 function proofItem(operation) {
   const own = requestItem(operation);
   const [same, other] = (recorded.get(operation.api) ?? []).filter(
@@ -133,7 +138,10 @@ function proofItem(operation) {
   return same;
 }
 
-/** One operation may prove several anomalies. @type {Map<string, Item>} */
+/**
+ * Evidence items by operation, because one operation may be evidence for several anomalies.
+ * @type {Map<string, Item>}
+ */
 const proofs = new Map();
 export const anomalies = eventsOf("anomaly").map((event) => {
   const proof = event.proof.map((request) => {
@@ -155,12 +163,15 @@ export const logs = eventsOf("log").map((event) => {
   return itemAt(event, colour, `${event.level} ${event.text}`);
 });
 
-/** A delay or a loss ends with the next one of its link. @param {Kinds["fault"]} fault */
+/**
+ * Identifies a link's delay or loss setting. Such a fault ends when the same setting changes again.
+ * @param {Kinds["fault"]} fault
+ */
 const settingOf = ({ text, nodes = [] }) => /^(delay|loss) /.exec(text)?.[0].concat([...nodes].sort().join());
 
-export const faults = eventsOf("fault").map((event, place, all) => {
+export const faults = eventsOf("fault").map((event, index, all) => {
   const setting = settingOf(event);
   const endsIt = (/** @type {Kinds["fault"]} */ later) => later.heals || (setting && setting === settingOf(later));
-  const until = event.lasts ? (all.slice(place + 1).find(endsIt)?.at_us ?? end) : event.at_us;
+  const until = event.lasts ? (all.slice(index + 1).find(endsIt)?.at_us ?? end) : event.at_us;
   return itemAt(event, event.heals ? "produce" : "fault", event.text, { to: event.end_us ?? until });
 });

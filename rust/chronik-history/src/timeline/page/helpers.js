@@ -1,9 +1,9 @@
-// Words for numbers, lists by key, and elements.
+// Helpers for formatting numbers, grouping lists and creating elements.
 /** @import { Item } from "./types" */
 
-/** @param {number} number @param {string} one */
-export function count(number, one, many = `${one}s`) {
-  return `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
+/** @param {number} number @param {string} singular */
+export function count(number, singular, plural = `${singular}s`) {
+  return `${number.toLocaleString("en")} ${number === 1 ? singular : plural}`;
 }
 
 /** @param {number} us */
@@ -23,13 +23,13 @@ export const byName = new Intl.Collator("en", { numeric: true }).compare;
 /** @param {Item[]} items */
 export const inOrder = (items) => items.sort((a, b) => a.from - b.from);
 
-/** @template T, K @param {T[]} things @param {(thing: T) => K} keyOf @returns {Map<K, T[]>} */
-export function groupBy(things, keyOf) {
+/** @template T, K @param {T[]} values @param {(value: T) => K} keyOf @returns {Map<K, T[]>} */
+export function groupBy(values, keyOf) {
   const groups = new Map();
-  for (const thing of things) {
-    const key = keyOf(thing);
+  for (const value of values) {
+    const key = keyOf(value);
     if (!groups.has(key)) groups.set(key, []);
-    groups.get(key).push(thing);
+    groups.get(key).push(value);
   }
   return groups;
 }
@@ -39,7 +39,7 @@ export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(
 
 /** Strings become text, never HTML. @param {string} tag @param {(Node | string)[]} children */
 export function element(tag, ...children) {
-  const made = document.createElement(tag);
-  made.append(...children);
-  return made;
+  const created = document.createElement(tag);
+  created.append(...children);
+  return created;
 }

@@ -3,17 +3,17 @@
 import { canvas, chart, itemUnder, overview, repaint, timeOf, view } from "./draw.js";
 import { end } from "./events.js";
 import { byId, clamp, element, seconds } from "./helpers.js";
-import { storyOf } from "./story.js";
+import { renderDetails } from "./story.js";
 
 const VIEW_US_MIN = 50;
 const DRAG_PX_MIN = 4;
 const tip = byId("tip");
-/** A request is in two tracks; the keys go on in this one. @type {Track | undefined} */
+/** A request appears in several tracks. Keyboard navigation continues in this one. @type {Track | undefined} */
 let currentTrack;
 
-/** @param {number} from @param {number} wanted the length */
-export function showRange(from, wanted = view.to - view.from) {
-  const length = clamp(wanted, VIEW_US_MIN, end);
+/** @param {number} from @param {number} requestedLength in microseconds */
+export function showRange(from, requestedLength = view.to - view.from) {
+  const length = clamp(requestedLength, VIEW_US_MIN, end);
   view.from = clamp(from, 0, end - length);
   view.to = view.from + length;
   byId("range").textContent = [view.from, view.to].map((time) => seconds(time, length < 1e4 ? 6 : 3)).join(" – ");
@@ -21,7 +21,7 @@ export function showRange(from, wanted = view.to - view.from) {
   repaint();
 }
 
-/** @param {number} factor @param {number} [at] the time that stays in its place */
+/** @param {number} factor @param {number} [at] the time that keeps its position on the screen */
 function zoom(factor, at = view.selected[0]?.from) {
   const { from, to } = view;
   const fixed = at >= from && at <= to ? at : (from + to) / 2;
@@ -39,7 +39,7 @@ export function zoomToSelected() {
 
 const allTracks = () => view.lanes.flatMap((lane) => lane.tracks);
 
-/** Tells the story of an item and brings it into view. @param {Item} [item] */
+/** Shows an item's details and scrolls it into view. @param {Item} [item] */
 export function select(item) {
   const story = byId("story");
   if (story.contains(document.activeElement)) canvas.focus({ preventScroll: true });
@@ -49,7 +49,7 @@ export function select(item) {
   if (!item) return;
   const button = element("button", "Zoom to selection");
   button.onclick = zoomToSelected;
-  story.append(...storyOf(item, select), button);
+  story.append(...renderDetails(item, select), button);
   if (item.to < view.from || item.from > view.to) showRange(item.from - (view.to - view.from) / 2);
   const tracks = allTracks().filter((track) => track.items.includes(item));
   currentTrack = tracks.find((track) => track === currentTrack) ?? tracks[0];
@@ -58,12 +58,12 @@ export function select(item) {
   chart.scrollTop = clamp(chart.scrollTop, top + rows.length * rowHeight - chart.clientHeight, top);
 }
 
-/** @param {number} along items of the track @param {number} across tracks */
+/** @param {number} along how many items to move within the track @param {number} across how many tracks to move */
 function stepBy(along, across) {
   const tracks = allTracks();
   const [item] = view.selected;
-  const place = currentTrack ? tracks.indexOf(currentTrack) : -1;
-  currentTrack = tracks[clamp(place + across, 0, tracks.length - 1)];
+  const index = currentTrack ? tracks.indexOf(currentTrack) : -1;
+  currentTrack = tracks[clamp(index + across, 0, tracks.length - 1)];
   if (!currentTrack) return;
   const { items } = currentTrack;
   const distance = (/** @type {Item} */ other) => Math.abs(other.from - (item?.from ?? view.from));
@@ -121,7 +121,7 @@ canvas.onpointermove = (event) => {
   canvas.style.cursor = item ? "pointer" : "grab";
   tip.hidden = !item;
   if (!item) return;
-  tip.replaceChildren(...storyOf(item, select));
+  tip.replaceChildren(...renderDetails(item, select));
   tip.style.left = `${clamp(event.clientX + 16, 0, innerWidth - tip.offsetWidth)}px`;
   tip.style.top = `${clamp(event.clientY + 16, 0, innerHeight - tip.offsetHeight)}px`;
 };

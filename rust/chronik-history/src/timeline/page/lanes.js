@@ -1,4 +1,4 @@
-// Which items pass a filter, and their places in lanes and in the list.
+// Filters the items and lays them out in lanes and in the event list.
 /** @import { Filter, Item, Lane, TopicActivity, Track } from "./types" */
 import { memberships, rebalances, transactions } from "./coordinators.js";
 import {
@@ -14,7 +14,7 @@ import {
   requests,
 } from "./events.js";
 import { byName, groupBy, inOrder } from "./helpers.js";
-import { elections, leaderships, leadershipsOf, summed } from "./leaders.js";
+import { aggregate, elections, leaderships, leadershipsOf } from "./leaders.js";
 import { topicActivities } from "./topics.js";
 
 export const HEADING_PX = 24;
@@ -23,32 +23,38 @@ const ROWS_MAX = 3;
 const SPAN_ROWS_MAX = 50;
 /** With more topics, writes, reads and errors share one row per topic. */
 const DETAILED_TOPICS_MAX = 5;
-/** About what a letter takes while the whole run is shown. */
-const LETTER_US = end / 120;
+/** The approximate width of a character, in microseconds, when the whole run is shown. */
+const CHARACTER_US = end / 120;
 
 export const nodeIds = [
   ...new Set([...eventsOf("node"), ...requests, ...leaderships, ...logs].flatMap((of) => of.node ?? [])),
 ].sort((a, b) => a - b);
 
-/** Bars have no labels; notes get room for theirs. @param {string} name @param {"bars" | "spans" | "notes"} look @param {Item[]} items @returns {Track} */
-function trackOf(name, look, items = []) {
+/**
+ * Distributes items over the rows of a track. Bars have no labels; notes reserve space for theirs.
+ * @param {string} name
+ * @param {"bars" | "spans" | "notes"} style
+ * @param {Item[]} items
+ * @returns {Track}
+ */
+function trackOf(name, style, items = []) {
   /** @type {Item[][]} */
   const rows = [];
   /** @type {number[]} */
   const ends = [];
   for (const item of inOrder(items)) {
-    const room = look === "notes" ? Math.min(end / 3, ((item.label ?? item.title).length + 2) * LETTER_US) : 0;
-    const goesLeft = item.from + room > end;
-    let row = ends.findIndex((taken) => taken <= item.from - (goesLeft ? room : 0));
+    const space = style === "notes" ? Math.min(end / 3, ((item.label ?? item.title).length + 2) * CHARACTER_US) : 0;
+    const goesLeft = item.from + space > end;
+    let row = ends.findIndex((taken) => taken <= item.from - (goesLeft ? space : 0));
     if (row < 0)
       row =
-        rows.length < (look === "spans" ? SPAN_ROWS_MAX : ROWS_MAX)
+        rows.length < (style === "spans" ? SPAN_ROWS_MAX : ROWS_MAX)
           ? rows.push([]) - 1
           : ends.indexOf(Math.min(...ends));
     rows[row].push(item);
-    ends[row] = Math.max(ends[row] ?? 0, item.to, item.from + (goesLeft ? 0 : room));
+    ends[row] = Math.max(ends[row] ?? 0, item.to, item.from + (goesLeft ? 0 : space));
   }
-  const hasLabels = look !== "bars";
+  const hasLabels = style !== "bars";
   return { name, items, rows, hasLabels, top: 0, rowHeight: hasLabels ? 18 : rows.length > 1 ? 8 : 16 };
 }
 
@@ -63,11 +69,11 @@ function topicTracks({ writes, reads, errors }, isDetailed) {
 
 /** @param {Filter} filter */
 function filtered({ topic, group, client, search, errors }) {
-  // A fetch names no group, so the requests of a group are also those of its clients.
+  // A Fetch request has no group ID, so all requests from a group's clients count as the group's.
   const members = new Set(
     [...memberships, ...requests].filter((item) => item.group === group).map((item) => item.client),
   );
-  const isFound = (/** @type {Item} */ item) =>
+  const matchesSearch = (/** @type {Item} */ item) =>
     (!errors || item.colour === "error") &&
     (!search || `${item.title} ${valuesOf(item.request)}`.toLowerCase().includes(search));
   const concerned = requests.filter(
@@ -80,9 +86,9 @@ function filtered({ topic, group, client, search, errors }) {
   const groups = new Set(memberships.filter((item) => item.client === client).map((item) => item.group));
   const ofGroup = (/** @type {Item} */ item) => (!group || item.group === group) && (!client || groups.has(item.group));
   return {
-    requests: concerned.filter(isFound),
-    logs: logs.filter(isFound),
-    elections: summed(elections.filter((item) => !topic || item.topic === topic)),
+    requests: concerned.filter(matchesSearch),
+    logs: logs.filter(matchesSearch),
+    elections: aggregate(elections.filter((item) => !topic || item.topic === topic)),
     memberships: memberships.filter(ofGroup),
     rebalances: rebalances.filter(ofGroup),
     transactions: transactions.filter((item) => !(topic || group || client) || ids.has(item.transaction)),
@@ -98,14 +104,14 @@ function repetitionKey({ title, request }) {
   return [title.replace(/\d+/g, ""), ...topics].join(" ");
 }
 
-/** What is worth a line in the list; what repeats is summed up. @param {ReturnType<typeof filtered>} shown */
+/** Returns the items for the event list, with repetitions aggregated. @param {ReturnType<typeof filtered>} shown */
 function notable(shown) {
-  const troubles = [
+  const problems = [
     ...anomalies,
     ...shown.requests.filter((item) => item.colour === "error"),
     ...[...shown.logs, ...shown.transactions].filter((item) => ["error", "fault"].includes(item.colour)),
   ];
-  const sums = [...groupBy(troubles, repetitionKey).values()].flatMap((same) => summed(inOrder(same), end / 5));
+  const sums = [...groupBy(problems, repetitionKey).values()].flatMap((same) => aggregate(inOrder(same), end / 5));
   return [...failures, ...marks, ...faults, ...shown.elections, ...shown.rebalances, ...sums];
 }
 

@@ -1,12 +1,12 @@
-// Who led what from when to when, and the elections; summed up where partitions are many.
+// Builds leadership spans and elections, and aggregates them when there are many partitions.
 /** @import { Item } from "./types" */
 import { end, eventsOf, itemAt, partitionName } from "./events.js";
 import { count, duration, groupBy, seconds } from "./helpers.js";
 
 export const METADATA = "__cluster_metadata";
-const PARTITIONS_APART_MAX = 9;
-const TOPICS_APART_MAX = 4;
-/** Changes this close to each other are summed up as one. */
+const SEPARATE_PARTITIONS_MAX = 9;
+const SEPARATE_TOPICS_MAX = 4;
+/** Changes within this interval are aggregated into one item. */
 const BURST_US = end / 100;
 
 /** @type {Item[]} */
@@ -64,18 +64,18 @@ function readLeaders() {
 }
 readLeaders();
 
-/** @template {{from: number}} T @param {T[]} things in the order of time */
-function bursts(things, length = BURST_US) {
+/** @template {{from: number}} T @param {T[]} values in chronological order */
+function bursts(values, length = BURST_US) {
   let begin = -Infinity;
-  const beginOf = (/** @type {T} */ thing) => {
-    if (thing.from - begin > length) begin = thing.from;
+  const beginOf = (/** @type {T} */ value) => {
+    if (value.from - begin > length) begin = value.from;
     return begin;
   };
-  return [...groupBy(things, beginOf).values()];
+  return [...groupBy(values, beginOf).values()];
 }
 
-/** One item for those that come close together. @param {Item[]} items @returns {Item[]} */
-export function summed(items, length = BURST_US) {
+/** Merges items that are close in time into one item. @param {Item[]} items @returns {Item[]} */
+export function aggregate(items, length = BURST_US) {
   return bursts(items, length).map((parts) => {
     if (parts.length === 1) return parts[0];
     const { colour, title } = parts.find((part) => !isInternal(part)) ?? parts[0];
@@ -84,8 +84,13 @@ export function summed(items, length = BURST_US) {
   });
 }
 
-/** A span for each number of partitions that one node led. @param {Item[]} spans @param {string} name @returns {Item[]} */
-function counted(spans, name) {
+/**
+ * Returns a span for each period in which one node led a constant number of partitions.
+ * @param {Item[]} spans
+ * @param {string} name
+ * @returns {Item[]}
+ */
+function partitionCountSpans(spans, name) {
   const edges = spans.flatMap((span) => [
     { from: span.from, step: 1 },
     { from: span.to, step: -1 },
@@ -93,19 +98,19 @@ function counted(spans, name) {
   const { node, colour } = spans[0];
   let led = 0;
   return bursts(edges.filter((edge) => edge.from < end).sort((a, b) => a.from - b.from)).flatMap(
-    (burst, place, all) => {
+    (burst, index, all) => {
       for (const edge of burst) led += edge.step;
       if (!led) return [];
       const settled = burst[burst.length - 1].from;
       const parts = () => spans.filter((span) => span.from <= settled && settled < span.to);
       const label = `${count(led, "partition")} of ${name}`;
-      const to = all[place + 1]?.[0].from ?? end;
+      const to = all[index + 1]?.[0].from ?? end;
       return { from: burst[0].from, to, node, colour, label, title: `node ${node} leads ${label}`, parts };
     },
   );
 }
 
-/** The spans for the lanes of nodes. @param {string} topic the only one, or "" */
+/** Returns the leadership spans for the node lanes. @param {string} topic the topic filter, or "" */
 export function leadershipsOf(topic) {
   const spans = leaderships.filter((span) => !topic || span.topic === topic);
   const own = spans.filter((span) => topic || !isInternal(span));
@@ -114,10 +119,10 @@ export function leadershipsOf(topic) {
   const sums = groupBy(spans, (span) => {
     if (span.topic === METADATA) return "";
     if (!topic && isInternal(span)) return "internal topics";
-    if (partitions <= PARTITIONS_APART_MAX) return "";
-    return topics <= TOPICS_APART_MAX ? span.topic : "all topics";
+    if (partitions <= SEPARATE_PARTITIONS_MAX) return "";
+    return topics <= SEPARATE_TOPICS_MAX ? span.topic : "all topics";
   });
   return [...sums].flatMap(([name, all]) =>
-    name ? [...groupBy(all, (span) => span.node).values()].flatMap((some) => counted(some, name)) : all,
+    name ? [...groupBy(all, (span) => span.node).values()].flatMap((some) => partitionCountSpans(some, name)) : all,
   );
 }

@@ -1,4 +1,4 @@
-// Fills the page: heading, filters, names of lanes, the list, and what is left out.
+// Renders the heading, the filters, the lane labels, the event list and the note about omitted data.
 /** @import { Lane } from "./types" */
 import { memberships, rebalances } from "./coordinators.js";
 import { chart, repaint, view } from "./draw.js";
@@ -7,7 +7,7 @@ import { byId, byName, count, duration, element, groupBy, inOrder } from "./help
 import { select, showRange, zoomToSelected } from "./input.js";
 import { layOut, nodeIds } from "./lanes.js";
 import { leaderships } from "./leaders.js";
-import { entryOf } from "./story.js";
+import { renderListEntry } from "./story.js";
 
 const LISTED_MAX = 400;
 
@@ -53,8 +53,8 @@ function fillFilters() {
   }
 }
 
-/** @param {Lane} lane @param {number} place @param {Lane[]} lanes */
-function laneLabel(lane, place, lanes) {
+/** @param {Lane} lane @param {number} index @param {Lane[]} lanes */
+function laneLabel(lane, index, lanes) {
   const names = lane.tracks.map((track) => {
     const name = element("small", track.name);
     name.style.height = `${track.rows.length * track.rowHeight + 2}px`;
@@ -65,24 +65,24 @@ function laneLabel(lane, place, lanes) {
   label.className = "lane";
   label.title = lane.name;
   label.style.height = `${lane.height}px`;
-  return lanes[place - 1]?.section === lane.section ? [label] : [element("h2", lane.section), label];
+  return lanes[index - 1]?.section === lane.section ? [label] : [element("h2", lane.section), label];
 }
 
 /** @param {number} lanes @param {number} entries */
-function leftOut(lanes, entries) {
-  /** @param {number | undefined} number @param {string} one @param {string} [many] */
-  const say = (number, one, many) => (number ? [count(number, one, many)] : []);
+function describeOmitted(lanes, entries) {
+  /** @param {number | undefined} number @param {string} singular @param {string} [plural] */
+  const countIfAny = (number, singular, plural) => (number ? [count(number, singular, plural)] : []);
   const parts = [
-    say(header.requests_left_out, "older request"),
-    say(header.changes_left_out, "older event"),
+    countIfAny(header.requests_left_out, "older request"),
+    countIfAny(header.changes_left_out, "older event"),
     ...eventsOf("history").flatMap((history) => [
-      say(history.operations_left_out, "operation", "operations (sampled evenly)"),
-      say(history.changes_left_out, "fault or leader change", "faults and leader changes"),
-      say(history.anomalies_left_out, "anomaly", "anomalies"),
+      countIfAny(history.operations_left_out, "operation", "operations (sampled evenly)"),
+      countIfAny(history.changes_left_out, "fault or leader change", "faults and leader changes"),
+      countIfAny(history.anomalies_left_out, "anomaly", "anomalies"),
     ]),
-    say(unreadable, "unreadable line"),
-    say(lanes, "lane", "lanes (use a filter)"),
-    say(entries, "list entry", "list entries (use a filter)"),
+    countIfAny(unreadable, "unreadable line"),
+    countIfAny(lanes, "lane", "lanes (use a filter)"),
+    countIfAny(entries, "list entry", "list entries (use a filter)"),
   ].flat();
   return parts.length ? `Not shown: ${parts.join("; ")}.` : "";
 }
@@ -97,8 +97,8 @@ function applyFilters() {
   byId("shown").textContent = count(layout.requests.length, "request");
   byId("listed").textContent =
     filter.search || filter.errors ? count(layout.listed.length, "match", "matches") : "Events";
-  byId("left-out").textContent = leftOut(layout.lanesLeftOut, layout.listed.splice(LISTED_MAX).length);
-  byId("list").replaceChildren(...inOrder(layout.listed).map((item) => entryOf(item, select)));
+  byId("left-out").textContent = describeOmitted(layout.lanesLeftOut, layout.listed.splice(LISTED_MAX).length);
+  byId("list").replaceChildren(...inOrder(layout.listed).map((item) => renderListEntry(item, select)));
   repaint();
 }
 

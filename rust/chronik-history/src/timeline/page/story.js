@@ -1,4 +1,4 @@
-// One item in words.
+// Renders an item as a list entry or as a detailed description.
 /** @import { Exchange, Fact, Item } from "./types" */
 import { faults, outages, partitionName } from "./events.js";
 import { count, duration, element, seconds } from "./helpers.js";
@@ -6,20 +6,24 @@ import { leaderships } from "./leaders.js";
 
 const FACTS_MAX = 60;
 const PARTS_MAX = 50;
-const ENTRY_LETTERS_MAX = 140;
+const ENTRY_CHARACTERS_MAX = 140;
 
 /** @param {string} tag @param {Item} item */
-function dotted(tag, item, text = item.title) {
-  const made = element(tag, text);
-  made.className = "dot";
-  made.style.setProperty("--colour", `var(--${item.colour})`);
-  return made;
+function withColourDot(tag, item, text = item.title) {
+  const created = element(tag, text);
+  created.className = "dot";
+  created.style.setProperty("--colour", `var(--${item.colour})`);
+  return created;
 }
 
-/** A line of a list. @param {Item} item @param {(item: Item) => void} choose */
-export function entryOf(item, choose) {
+/** Renders an item as a list entry. @param {Item} item @param {(item: Item) => void} choose */
+export function renderListEntry(item, choose) {
   const { title, request, client, node } = item;
-  const text = dotted("span", item, title.length > ENTRY_LETTERS_MAX ? `${title.slice(0, ENTRY_LETTERS_MAX)}…` : title);
+  const text = withColourDot(
+    "span",
+    item,
+    title.length > ENTRY_CHARACTERS_MAX ? `${title.slice(0, ENTRY_CHARACTERS_MAX)}…` : title,
+  );
   if (request) {
     const who = node === undefined ? client : `${client} at node ${node}`;
     text.append(element("br"), element("small", [who, request.asked, request.answered].filter(Boolean).join(" → ")));
@@ -31,14 +35,14 @@ export function entryOf(item, choose) {
 
 /** @param {Item} item @param {Exchange} request @returns {Generator<Fact>} */
 function* requestFacts(item, request) {
-  const isMeanwhile = (/** @type {Item} */ other) => other.from <= item.to && item.from <= other.to;
-  const leaders = leaderships.filter(isMeanwhile);
+  const isConcurrent = (/** @type {Item} */ other) => other.from <= item.to && item.from <= other.to;
+  const leaders = leaderships.filter(isConcurrent);
   yield ["request", request.asked];
   yield ["response", request.answered];
   for (const step of request.steps ?? []) yield [`after ${duration(step.at_us - request.at_us)}`, step.text];
-  const answer = typeof request.end_us === "number" ? `response: ${request.error ?? "success"}` : "still in flight";
-  const silence = request.closed ?? (request.facts?.acks === 0 && "none is sent for acks=0");
-  yield [`after ${duration(item.to - item.from)}`, silence ? `no response: ${silence}` : answer];
+  const outcome = typeof request.end_us === "number" ? `response: ${request.error ?? "success"}` : "still in flight";
+  const noResponseReason = request.closed ?? (request.facts?.acks === 0 && "none is sent for acks=0");
+  yield [`after ${duration(item.to - item.from)}`, noResponseReason ? `no response: ${noResponseReason}` : outcome];
   for (const part of request.partitions ?? []) {
     const name = partitionName(part);
     const leader = leaders
@@ -51,13 +55,13 @@ function* requestFacts(item, request) {
       "high watermark": part.high_watermark,
       leader,
     };
-    const told = Object.entries(values)
+    const details = Object.entries(values)
       .filter(isKnown)
       .map((fact) => fact.join(" "));
-    yield [name, [part.error ?? [], told].flat().join(", ") || "requested"];
+    yield [name, [part.error ?? [], details].flat().join(", ") || "requested"];
   }
   if (request.partitions_left_out) yield ["not shown", count(request.partitions_left_out, "partition")];
-  for (const other of [...faults, ...outages].filter(isMeanwhile)) yield ["concurrent fault", other.title];
+  for (const other of [...faults, ...outages].filter(isConcurrent)) yield ["concurrent fault", other.title];
   for (const [name, value] of Object.entries(request.facts ?? {})) yield [name.replaceAll("_", " "), value];
   yield* Object.entries({
     version: request.version,
@@ -70,16 +74,17 @@ function* requestFacts(item, request) {
 const isKnown = ([, value]) => (value ?? "") !== "";
 
 /** @param {Item} item @param {(item: Item) => void} choose */
-export function storyOf(item, choose) {
+export function renderDetails(item, choose) {
   const { from, to, client, node, group, transaction, request } = item;
   const time = seconds(from, 6) + (to > from ? `, for ${duration(to - from)}` : "");
   const own = request ? requestFacts(item, request) : (item.facts ?? []);
   const facts = [...Object.entries({ time, client, node, group, transaction }), ...own].filter(isKnown);
   const rows = facts.slice(0, FACTS_MAX).flatMap(([name, value]) => [element("dt", name), element("dd", `${value}`)]);
-  const story = [dotted("b", item), element("dl", ...rows)];
+  const story = [withColourDot("b", item), element("dl", ...rows)];
   if (item.text) story.push(element("pre", item.text));
   const parts = item.parts?.() ?? [];
-  if (parts.length) story.push(element("ol", ...parts.slice(0, PARTS_MAX).map((part) => entryOf(part, choose))));
+  if (parts.length)
+    story.push(element("ol", ...parts.slice(0, PARTS_MAX).map((part) => renderListEntry(part, choose))));
   const more = Math.max(0, parts.length - PARTS_MAX) + Math.max(0, facts.length - FACTS_MAX);
   if (more) story.push(element("small", `and ${count(more, "more line")}`));
   return story;

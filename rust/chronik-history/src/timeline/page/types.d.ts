@@ -1,13 +1,13 @@
-// The events of a timeline, and what the page makes of them. This file is not part of the page.
+// Types of the timeline's input events and of the page's data model. This file is used only for type checking.
 
-/** Times are microseconds since the timeline began. Lines come in any order; `null` is as good as absent. */
+/** Times are microseconds since the start of the timeline. Events may be in any order; `null` means absent. */
 interface Timed {
   at_us: number;
   end_us?: number;
   node?: number;
 }
 
-/** A request and its answer; without `end_us` it is still unanswered. */
+/** A request and its response. Without `end_us`, the request is still in flight. */
 export interface Exchange extends Timed {
   client: string;
   api: string;
@@ -15,9 +15,9 @@ export interface Exchange extends Timed {
   connection?: number;
   group?: string;
   transaction?: string;
-  /** Kafka's name of the first error in the answer. */
+  /** Kafka's name of the first error in the response. */
   error?: string;
-  /** Why there was no answer. */
+  /** Why there was no response. */
   closed?: string;
   facts?: Record<string, number | string>;
   partitions?: {
@@ -30,7 +30,7 @@ export interface Exchange extends Timed {
   }[];
   partitions_left_out?: number;
   steps?: { at_us: number; text: string }[];
-  /** Of an operation of a history: its number there, and its content in words. */
+  /** Set for an operation from a history: its number there, and descriptions of its request and response. */
   number?: number;
   asked?: string;
   answered?: string;
@@ -38,20 +38,23 @@ export interface Exchange extends Timed {
 
 /** The fields of a line, by its `kind`. */
 export interface Kinds {
-  /** Several of these add up to one. */
+  /** Multiple `timeline` events are merged into one. */
   timeline: { title?: string; unix_ms?: number; end_us?: number; requests_left_out?: number; changes_left_out?: number };
   history: { operations_left_out: number; changes_left_out: number; anomalies_left_out: number };
   request: Exchange;
-  /** What a node says of itself, again when `in_sync` changes. Without `epoch`: concluded from acknowledged writes. */
+  /**
+   * A node's report of its own leadership, repeated when the ISR changes. Without `epoch`, the leadership was inferred
+   * from acknowledged writes.
+   */
   leader: Timed & { topic: string; partition: number; leads: boolean; epoch?: number; in_sync?: number[] };
   node: Timed & { state: "running" | "frozen" | "down" | "removed"; text: string };
-  /** A rebalance of a classic group has settled with these members. */
+  /** A rebalance of a classic group has completed with these members. */
   members: Timed & { group: string; generation: number; members: { id: string; client?: string }[] };
-  /** In the newer protocols members come and go one by one, and a new epoch begins a rebalance. */
+  /** In the newer group protocols, members join and leave individually, and a new epoch starts a rebalance. */
   member: Timed & { group: string; id: string; client?: string; present: boolean };
   group_epoch: Timed & { group: string; epoch: number };
   transaction: Timed & { transaction: string; state: string; producer_id: number; producer_epoch: number };
-  /** One that `lasts` ends with the next that `heals`. */
+  /** A fault with `lasts` set ends at the next fault event with `heals` set. */
   fault: Timed & { text: string; nodes?: number[]; lasts?: boolean; heals?: boolean };
   mark: Timed & { text: string };
   log: Timed & { level: string; text: string };
@@ -65,14 +68,14 @@ export type Fact = [name: string, value: string | number | undefined];
 export interface Item {
   from: number;
   to: number;
-  /** The name of a variable of the style sheet. */
+  /** The name of a CSS custom property, without the leading dashes. */
   colour: string;
   title: string;
-  /** What the lane shows, if not the title. */
+  /** The text shown in the lane. Defaults to the title. */
   label?: string;
   text?: string;
   facts?: Fact[];
-  /** The items that it sums up, or that prove it. */
+  /** The items that this item aggregates, or the evidence for an anomaly. */
   parts?: () => Item[];
   request?: Exchange;
   node?: number;
@@ -82,7 +85,7 @@ export interface Item {
   transaction?: string;
 }
 
-/** Items of one sort in a lane, spread over rows so that few overlap. */
+/** Items of one kind within a lane, distributed over rows to reduce overlap. */
 export interface Track {
   name: string;
   items: Item[];
