@@ -1,5 +1,5 @@
 # promtool test rules alerts-test.yml
-# In each case all is well for half an hour and then goes wrong.
+# In each test, the cluster is healthy for 30 minutes before the problem begins.
 rule_files: [alerts.yml]
 tests:
   - name: ChronikNodeDown

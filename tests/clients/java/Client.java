@@ -40,7 +40,7 @@ import org.apache.kafka.common.errors.NotLeaderOrFollowerException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The program of the Java client; with the system property group.protocol=consumer its groups speak KIP-848. */
+/** Test driver for the Java client. With the system property group.protocol=consumer, its groups use KIP-848. */
 public final class Client {
     private static final Duration POLL = Duration.ofMillis(50);
 
@@ -115,7 +115,7 @@ public final class Client {
         }
     }
 
-    /** Says what is assigned after every rebalance. */
+    /** Reports the assignment after every rebalance. */
     private record Listener(KafkaConsumer<String, String> consumer) implements ConsumerRebalanceListener {
         @Override
         public void onPartitionsRevoked(Collection<TopicPartition> revoked) {
@@ -166,9 +166,9 @@ public final class Client {
     }
 
     /**
-     * Where nothing was acknowledged, because another node leads by now or another member has the partition: this client
-     * keeps to itself what is said of partitions that were taken from it after the poll, and calls it by the same error.
-     * Those records come again, when their time is over at the latest.
+     * Returns the partitions whose acknowledgements failed with NotLeaderOrFollowerException. Either the leader has
+     * changed, or the partition was reassigned to another member after the poll; the client then does not send them.
+     * The records are redelivered, at the latest when their acquisition locks expire.
      */
     private static Set<Integer> partitionsThatMoved(Map<TopicIdPartition, Optional<KafkaException>> outcomes) {
         Set<Integer> moved = new HashSet<>();
@@ -261,7 +261,7 @@ public final class Client {
             try (Reader file = Files.newBufferedReader(Path.of(named.get("folder"), topic))) {
                 user.settings.load(file);
             }
-            // The client takes tokens only from where its JVM allows.
+            // The client fetches tokens only from the URLs that this system property allows.
             System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls",
                 user.settings.getProperty("sasl.oauthbearer.token.endpoint.url", ""));
             try {
@@ -308,7 +308,7 @@ public final class Client {
             "group.id", named.get("group"),
             "group.protocol", protocol,
             "isolation.level", "read_committed"));
-        if (protocol.equals("classic")) { // in the other the broker says how often
+        if (protocol.equals("classic")) { // with KIP-848, the broker sets the interval
             options.put("heartbeat.interval.ms", "200");
         }
         return options;
@@ -321,7 +321,7 @@ public final class Client {
         return properties;
     }
 
-    /** Is set when the standard input ends: a member shall leave. */
+    /** Returns a flag that is set when standard input closes, which signals a consumer to leave its group. */
     private static AtomicBoolean inputEnded() {
         AtomicBoolean ended = new AtomicBoolean();
         Thread listener = new Thread(() -> {
@@ -347,7 +347,7 @@ public final class Client {
         say("assigned", "\"partitions\":[" + partitions + "]");
     }
 
-    /** One line of JSON; nothing that is said here needs escaping. */
+    /** Prints an event as one line of JSON. None of the values needs escaping. */
     private static synchronized void say(String event, String fields) {
         System.out.println("{\"event\":\"" + event + "\"" + (fields.isEmpty() ? "" : "," + fields) + "}");
     }

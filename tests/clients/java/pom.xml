@@ -16,7 +16,7 @@
       <artifactId>slf4j-simple</artifactId>
       <version>1.7.36</version>
     </dependency>
-    <!-- The client reads tokens with these, and does not bring them. -->
+    <!-- The client needs these libraries to parse tokens, but does not declare them as dependencies. -->
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>

@@ -1,10 +1,10 @@
-// The program of kafkajs.
+// Test driver for the kafkajs client.
 'use strict'
 
 const { readFileSync } = require('node:fs')
 const { Kafka, ConfigResourceTypes, logLevel } = require('kafkajs')
 
-// A consumer tells the group that it lives, and hears of a rebalance, between two fetches.
+// A consumer sends heartbeats, and so learns of a rebalance, only between fetches. Keep both intervals short.
 const QUICK = { heartbeatInterval: 200, maxWaitTimeInMs: 200 }
 const TRANSACTIONS = [['kept', true], ['dropped', false], ['last', true]]
 
@@ -27,7 +27,7 @@ async function produce(named) {
   await producer.disconnect()
 }
 
-// There is no reading without a group in kafkajs: it takes one of its own and commits nothing.
+// kafkajs cannot consume without a group, so this uses a unique group and commits nothing.
 async function read(named) {
   const consumer = client(named).consumer({
     groupId: `${named.topic}-${process.pid}-reader`,
@@ -163,7 +163,7 @@ async function login(named) {
     const options = optionsOf(JSON.parse(readFileSync(`${named.folder}/${topic}`)))
     const user = { ...named, options, topic, partitions: 1, values: topic, count: 1 }
     try {
-      // It takes a refused token for a lost connection, and would try again for ten seconds.
+      // kafkajs treats a rejected token as a lost connection and would otherwise retry for ten seconds.
       await produce({ ...user, options: { ...options, retry: { initialRetryTime: 20 } } })
       await read(user)
     } catch (error) {
@@ -173,7 +173,7 @@ async function login(named) {
 }
 
 const optionsOf = settings => ({
-  connectionTimeout: 10_000, // by default a second, with the handshake of TLS
+  connectionTimeout: 10_000, // the default of one second includes the TLS handshake
   ssl: { ca: settings['ssl.ca.pem'], cert: settings['ssl.certificate.pem'], key: settings['ssl.key.pem'] },
   sasl: settings['sasl.mechanism'] && {
     mechanism: settings['sasl.mechanism'].toLowerCase(),

@@ -1,4 +1,4 @@
-// The program of franz-go.
+// Test driver for the franz-go client.
 package main
 
 import (
@@ -43,7 +43,7 @@ func produce(arguments Arguments) {
 	}
 }
 
-// A producer whose login is refused tries again and again; a ping tells at once.
+// A producer keeps retrying when authentication fails, whereas a ping returns the error immediately.
 func pingAndProduce(arguments Arguments) {
 	connected := client(arguments)
 	defer connected.Close()
@@ -119,7 +119,7 @@ func member(arguments Arguments) {
 func share(arguments Arguments) {
 	ended := UntilInputEnds()
 	released := arguments["release"]
-	// Set when what was said of records did not count.
+	// Receives an error if acknowledging records failed.
 	failed := make(chan error, 1)
 	consumer := client(arguments, kgo.ShareGroup(arguments["group"]), kgo.ConsumeTopics(arguments["topic"]),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
@@ -228,7 +228,7 @@ func admin(arguments Arguments) {
 	sayListed(arguments)
 }
 
-// A client of its own, because a client answers for some time from the metadata it has.
+// Uses a new client, because an existing one would return cached metadata.
 func sayListed(arguments Arguments) {
 	connected := client(arguments)
 	defer connected.Close()

@@ -10,7 +10,7 @@ import (
 	. "chronik/clients/speech"
 )
 
-// The settings of a user, if the arguments have any.
+// Returns the TLS and SASL options that the arguments specify, if any.
 func security(arguments Arguments) (options []kgo.Opt) {
 	if config := arguments.TLS(); config != nil {
 		options = append(options, kgo.DialTLSConfig(config))

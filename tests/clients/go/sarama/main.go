@@ -1,4 +1,4 @@
-// The program of sarama.
+// Test driver for the sarama client.
 package main
 
 import (
@@ -20,7 +20,7 @@ func main() {
 	})
 }
 
-// The version is that of the protocol sarama may use, which it asks its user for; it has no way to find out.
+// Returns the base configuration. sarama requires its user to set the protocol version.
 func configuration() *sarama.Config {
 	config := sarama.NewConfig()
 	config.Version = sarama.MaxVersion
@@ -88,7 +88,7 @@ func member(arguments Arguments) {
 	Must(group.Close())
 }
 
-// Commits every message after it was said.
+// A consumer group handler that commits each message after reporting it.
 type committing struct{ topic string }
 
 func (handler *committing) Setup(session sarama.ConsumerGroupSession) error {
@@ -167,7 +167,7 @@ func copyInTransactions(arguments Arguments) {
 	Must(handler.producer.Close())
 }
 
-// Copies each message in a transaction of its own.
+// A consumer group handler that copies each message in a separate transaction.
 type copying struct {
 	arguments Arguments
 	producer  sarama.SyncProducer

@@ -9,7 +9,7 @@ import (
 	. "chronik/clients/speech"
 )
 
-// The configuration with the settings of a user, if the arguments have any.
+// Returns the configuration with the TLS and SASL settings that the arguments specify, if any.
 func secured(arguments Arguments) *sarama.Config {
 	config := configuration()
 	config.Net.TLS.Config = arguments.TLS()
@@ -17,7 +17,7 @@ func secured(arguments Arguments) *sarama.Config {
 	if arguments["sasl.mechanism"] == "" {
 		return config
 	}
-	// A refused login is tried four times, and a consumer ends only after its last fetch.
+	// Short waits: sarama tries a failed authentication four times, and a consumer closes only after its last fetch.
 	config.Metadata.Retry.Backoff, config.Consumer.MaxWaitTime = 20*time.Millisecond, 100*time.Millisecond
 	sasl := &config.Net.SASL
 	sasl.Enable, sasl.Mechanism = true, sarama.SASLMechanism(arguments["sasl.mechanism"])
@@ -38,7 +38,7 @@ func (text token) Token() (*sarama.AccessToken, error) {
 	return &sarama.AccessToken{Token: string(text)}, nil
 }
 
-// The steps of SCRAM, which sarama leaves to another library.
+// Implements the SCRAM exchange, which sarama delegates to another library.
 type conversation struct {
 	*scram.ClientConversation
 	hash scram.HashGeneratorFcn

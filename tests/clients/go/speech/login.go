@@ -9,7 +9,8 @@ import (
 	"path/filepath"
 )
 
-// Login makes the job login of two others, which find the settings of a user among their arguments.
+// Login builds the "login" job. For each topic, it loads a user's settings from a file, runs produce and read with
+// them, and reports any failure.
 func Login(produce, read func(Arguments)) func(Arguments) {
 	try := func(user Arguments) {
 		defer func() {
@@ -31,7 +32,7 @@ func Login(produce, read func(Arguments)) func(Arguments) {
 	}
 }
 
-// TLS is whom a user trusts and which certificate it shows; nil where nothing is encrypted.
+// TLS returns the trusted CA and the client certificate as a TLS configuration, or nil for a plaintext connection.
 func (arguments Arguments) TLS() *tls.Config {
 	if arguments["ssl.ca.pem"] == "" {
 		return nil

@@ -1,4 +1,4 @@
-// Package speech is how a program says what happened, and when it is told to end.
+// Package speech holds the code shared by the Go test drivers: arguments, JSON event output and the stop signal.
 package speech
 
 import (
@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// Event is one thing that happened, beside its name.
+// Event holds the fields of an event other than its name.
 type Event map[string]any
 
-// Say writes one line of JSON.
+// Say prints an event as one line of JSON.
 func Say(name string, event Event) {
 	if event == nil {
 		event = Event{}
@@ -25,7 +25,7 @@ func Say(name string, event Event) {
 	fmt.Println(string(line))
 }
 
-// Must ends the program when something went wrong.
+// Must panics if err is not nil.
 func Must(err error) {
 	if err != nil {
 		panic(err)
@@ -35,14 +35,14 @@ func Must(err error) {
 // Arguments are the named arguments of a job.
 type Arguments map[string]string
 
-// Number is an argument that is a number.
+// Number parses an argument as an integer.
 func (arguments Arguments) Number(name string) int {
 	number, err := strconv.Atoi(arguments[name])
 	Must(err)
 	return number
 }
 
-// List is an argument with commas between its parts.
+// List splits a comma-separated argument.
 func (arguments Arguments) List(name string) []string {
 	return strings.Split(arguments[name], ",")
 }
@@ -57,7 +57,8 @@ func Run(jobs map[string]func(Arguments)) {
 	jobs[os.Args[1]](arguments)
 }
 
-// UntilInputEnds is a context that ends with the standard input: a member shall leave.
+// UntilInputEnds returns a context that is cancelled when standard input closes, which signals a consumer to leave its
+// group.
 func UntilInputEnds() context.Context {
 	ended, cancel := context.WithCancel(context.Background())
 	go func() {
@@ -67,16 +68,16 @@ func UntilInputEnds() context.Context {
 	return ended
 }
 
-// A Transaction of the job transact: what its values are called, and whether it is committed.
+// Transaction describes one transaction of the "transact" job: the prefix of its values and whether it commits.
 type Transaction struct {
 	Name string
 	Kept bool
 }
 
-// Transactions are those of the job transact.
+// Transactions lists the transactions that the "transact" job runs.
 var Transactions = []Transaction{{"kept", true}, {"dropped", false}, {"last", true}}
 
-// How names the end of a transaction.
+// How returns "commit" or "abort".
 func How(kept bool) string {
 	if kept {
 		return "commit"

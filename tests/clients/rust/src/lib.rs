@@ -1,4 +1,4 @@
-//! How a program says what happened, and when it is told to end.
+//! Code shared by the Rust test drivers: arguments, JSON event output and the stop signal.
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -11,22 +11,23 @@ use serde_json::Value;
 pub struct Arguments(HashMap<String, String>);
 
 impl Arguments {
-    /// The argument of this name.
+    /// Returns a required argument. Panics if it is missing.
     pub fn get(&self, name: &str) -> &str {
         self.0.get(name).map_or_else(|| panic!("no argument {name}"), String::as_str)
     }
 
-    /// The argument of this name, or nothing.
+    /// Returns an optional argument.
     pub fn find(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
     }
 
-    /// An argument that is a number.
+    /// Parses a required argument as a number.
     pub fn number(&self, name: &str) -> usize {
         self.get(name).parse().unwrap_or_else(|_| panic!("{name} is no number"))
     }
 
-    /// What the job `login` tries in turn: the settings of a user, and the arguments to write and read one record.
+    /// Returns the arguments for each attempt of the `login` job: a user's settings, and the arguments to produce and
+    /// read one record.
     pub fn logins(&self) -> impl Iterator<Item = Self> {
         self.get("topics").split(',').map(|topic| {
             let file = std::fs::read(format!("{}/{topic}", self.get("folder"))).expect("a file");
@@ -38,13 +39,13 @@ impl Arguments {
         })
     }
 
-    /// Those that are settings of librdkafka.
+    /// Returns the arguments that are librdkafka settings, which are those with a dot in their name.
     pub fn settings(&self) -> impl Iterator<Item = (String, String)> {
         self.0.clone().into_iter().filter(|(name, _)| name.contains('.'))
     }
 }
 
-/// The job and its arguments, from the command line.
+/// Parses the job name and its arguments from the command line.
 pub fn arguments() -> (String, Arguments) {
     let mut given = std::env::args().skip(1);
     let job = given.next().expect("the first argument is the job");
@@ -54,19 +55,19 @@ pub fn arguments() -> (String, Arguments) {
     (job, Arguments(named.collect()))
 }
 
-/// Writes one line of JSON: the fields, and what happened.
+/// Prints an event and its fields as one line of JSON.
 pub fn say(event: &str, mut fields: Value) {
     fields["event"] = event.into();
     println!("{fields}");
 }
 
-/// Says that a record was read.
+/// Reports a consumed record.
 pub fn say_record(partition: i32, offset: i64, value: &[u8]) {
     let value = String::from_utf8_lossy(value);
     say("record", serde_json::json!({"partition": partition, "offset": offset, "value": value}));
 }
 
-/// Is set when the standard input ends: a member shall leave.
+/// Returns a flag that is set when standard input closes, which signals a consumer to leave its group.
 pub fn input_ended() -> Arc<AtomicBool> {
     let ended = Arc::new(AtomicBool::new(false));
     let told = Arc::clone(&ended);
@@ -77,5 +78,5 @@ pub fn input_ended() -> Arc<AtomicBool> {
     ended
 }
 
-/// The transactions of the job `transact`: what its values are called, and how it ends.
+/// The transactions of the `transact` job: the prefix of each one's values, and whether it commits or aborts.
 pub const TRANSACTIONS: [(&str, &str); 3] = [("kept", "commit"), ("dropped", "abort"), ("last", "commit")];

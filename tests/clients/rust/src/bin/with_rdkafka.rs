@@ -1,4 +1,4 @@
-//! The program of rdkafka.
+//! Test driver for the rdkafka client.
 
 use std::error::Error;
 use std::sync::OnceLock;
@@ -200,7 +200,7 @@ fn login(named: &Arguments) {
     }
 }
 
-/// Gives the client its token, and keeps what comes first: the offset of a record, or a refusal.
+/// A client context that supplies the OAuth token and keeps the first outcome: a record's offset or an error.
 struct User {
     token: String,
     outcome: OnceLock<Result<i64, String>>,

@@ -1,4 +1,4 @@
-//! The program of rskafka, which knows neither groups nor racks nor transactions.
+//! Test driver for the rskafka client, which does not support groups, racks or transactions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,7 +116,7 @@ async fn login(named: &Arguments) {
 }
 
 async fn try_login(user: &Arguments) -> Result<(), Error> {
-    // By default a client whose login is refused tries for ever.
+    // By default, the client retries a failed authentication indefinitely.
     let once = BackoffConfig { deadline: Some(Duration::ZERO), ..BackoffConfig::default() };
     builder(user).backoff_config(once).build().await?;
     produce(user).await?;
