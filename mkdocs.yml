@@ -1,4 +1,4 @@
-# The manual as a site: `make docs`.
+# `make docs` builds the manual's site from this file.
 site_name: chronik
 site_dir: target/site
 hooks: [tests/tools/manual/site.py]

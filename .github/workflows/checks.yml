@@ -35,7 +35,7 @@ jobs:
     strategy:
       matrix:
         checks: [bans licenses sources, advisories]
-    # An advisory comes when it comes, and is no fault of the change.
+    # A new advisory can appear at any time, so it must not fail an unrelated change.
     continue-on-error: ${{ matrix.checks == 'advisories' }}
     steps:
       - uses: actions/checkout@v6

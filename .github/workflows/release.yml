@@ -1,4 +1,4 @@
-# Everything that a release consists of, each piece installed and tried where it will run. A tag publishes it.
+# Builds every release artifact, and installs and tests each on its target platform. Pushing a tag publishes them.
 name: release
 
 on:
@@ -88,7 +88,7 @@ jobs:
     runs-on: ubuntu-24.04
     environment: pypi
     permissions:
-      # PyPI knows this workflow as a trusted publisher, so that there is no token to keep.
+      # This workflow is a trusted publisher on PyPI, so no API token is stored.
       id-token: write
     steps:
       - uses: actions/download-artifact@v7
