@@ -91,7 +91,7 @@ sim: check-tools ## simulate 2,000 one-minute schedules and check coverage of ra
 mutants: check-tools ## check that every mutant (injected bug) is detected and that the unmodified broker passes
 	$(CARGO) test --locked --quiet --target-dir target/mutants -p chronik-log -p chronik-replica -p chronik-coordinator \
 	  -p chronik-broker --features chronik-log/mutants,chronik-replica/mutants,chronik-coordinator/mutants,chronik-broker/mutants \
-	  the_scenarios_above_kill_their_bugs
+	  scenarios_kill_their_mutants
 	$(SIM) --features mutants --target-dir target/mutants -- mutants $(MUTANTS_ARGS)
 
 .PHONY: fuzz

@@ -331,7 +331,7 @@ fn clients_cannot_create_or_produce_to_consumer_offsets() {
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 

@@ -214,7 +214,7 @@ fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgra
 
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 

@@ -303,7 +303,7 @@ fn replica_is_replaced_when_a_fetch_or_timestamp_lookup_finds_a_segment_missing(
 /// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     crate::harness::assert_mutant_killed(

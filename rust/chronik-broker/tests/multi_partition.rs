@@ -237,7 +237,7 @@ fn pinned_address_returns_no_current_leader_hint() {
 /// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 

@@ -257,7 +257,7 @@ fn undetected_rollback_diverges_and_the_minority_is_replaced_but_keeps_its_files
 /// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
 

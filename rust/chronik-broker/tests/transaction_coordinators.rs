@@ -538,7 +538,7 @@ fn thousands_of_transactions_that_time_out_together_are_aborted_in_batches() {
 /// Checks that the scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     crate::harness::assert_mutant_killed(
         chronik_mutants::Mutant::MarkersBeforeDecision,
         no_marker_is_written_before_the_decision_is_committed,

@@ -232,9 +232,9 @@ fn power_cuts_kill_their_bugs() {
     use chronik_mutants::Mutant;
 
     for mutant in [Mutant::SegmentNamesNotSynced, Mutant::CacheNotTruncated] {
-        let planted = chronik_mutants::inject(mutant);
+        let mutant_guard = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(power_cut_at_any_point_loses_no_synced_state);
-        drop(planted);
+        drop(mutant_guard);
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }
 }

@@ -484,7 +484,7 @@ fn a_disk_that_fills_in_mid_write_stalls_the_replica_and_not_the_group() {
 /// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     assert_mutant_killed(Mutant::AckBeforeQuorum, no_ack_without_a_quorum_even_with_min_insync_one);

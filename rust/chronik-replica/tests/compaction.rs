@@ -453,7 +453,7 @@ mod mutants {
     use super::*;
 
     #[test]
-    fn the_scenarios_above_kill_their_bugs() {
+    fn scenarios_kill_their_mutants() {
         assert_mutant_killed(
             Mutant::TombstoneDroppedEarly,
             tombstones_expire_after_delete_retention_ms_without_new_writes,

@@ -228,7 +228,7 @@ fn at_level_1_a_conflict_with_a_committed_entry_stops_reads_and_changes_nothing(
 /// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     assert_mutant_killed(Mutant::DivergenceIgnored, a_diverged_follower_serves_no_read);

@@ -241,7 +241,7 @@ fn leadership_of_internal_partitions_moves_to_disks_with_reserve_left() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     assert_mutant_killed(
         chronik_mutants::Mutant::FullDiskKeepsLeadership,
         a_leader_with_a_full_disk_transfers_leadership_and_writes_continue,

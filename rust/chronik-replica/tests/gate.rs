@@ -452,7 +452,7 @@ fn random_faults_never_release_a_stale_read() {
 /// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     assert_mutant_killed(

@@ -315,7 +315,7 @@ fn hours_of_hibernation_do_not_expire_deadlines_or_shrink_the_isr() {
 /// Checks that the test fails with the mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     assert_mutant_killed(

@@ -167,7 +167,7 @@ fn a_log_start_write_that_fails_on_a_full_disk_is_retried() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     assert_mutant_killed(
         chronik_mutants::Mutant::MissingVoterHibernates,
         a_voter_whose_responses_are_lost_is_announced_as_in_sync,

@@ -526,7 +526,7 @@ mod mutants {
     }
 
     #[test]
-    fn the_scenarios_above_kill_their_bugs() {
+    fn scenarios_kill_their_mutants() {
         assert_mutant_killed(Mutant::RemovedKeepsVote, a_removed_member_does_not_count_toward_the_quorum);
         assert_mutant_killed(
             Mutant::RemovalIgnoresMajority,

@@ -145,6 +145,6 @@ fn level_1_reports_a_snapshot_that_is_too_large_and_level_2_sends_it() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     assert_mutant_killed(chronik_mutants::Mutant::SnapshotChunksUnordered, duplicated_chunks_are_ignored);
 }

@@ -866,7 +866,7 @@ fn a_leader_out_of_file_descriptors_retries_the_log_read() {
 /// Checks that each of these tests fails with the corresponding mutant enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     assert_mutant_killed(Mutant::AckBeforeSync, a_follower_acknowledges_only_after_its_sync);

@@ -380,7 +380,7 @@ mod mutants {
     use crate::harness::assert_mutant_killed;
 
     #[test]
-    fn the_scenarios_above_kill_their_bugs() {
+    fn scenarios_kill_their_mutants() {
         assert_mutant_killed(
             Mutant::OpenTransactionsVisible,
             super::open_records_are_hidden_and_a_commit_is_visible_at_every_replica,

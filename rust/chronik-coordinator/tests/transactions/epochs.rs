@@ -202,7 +202,7 @@ fn producer_never_gets_epoch_reserved_for_fencing() {
 /// Checks that the scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     let scenario = fenced_producer_end_txn_is_not_mistaken_for_a_retry;
     let guard = chronik_mutants::inject(chronik_mutants::Mutant::ZombieEndsTransaction);
     let outcome = std::panic::catch_unwind(scenario);

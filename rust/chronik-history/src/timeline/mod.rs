@@ -27,7 +27,7 @@ const SCRIPTS: &[&str] = &[
     include_str!("page/coordinators.js"),
     include_str!("page/topics.js"),
     include_str!("page/lanes.js"),
-    include_str!("page/story.js"),
+    include_str!("page/details.js"),
     include_str!("page/draw.js"),
     include_str!("page/input.js"),
     include_str!("page/main.js"),

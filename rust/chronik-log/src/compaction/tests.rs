@@ -774,11 +774,11 @@ fn compaction_candidate_respects_dirty_ratio_lags_and_limit() {
 /// Checks that the power cut test fails when its mutant (an injected bug) is active.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     let mutant = Mutant::OldFilesDeletedEarly;
-    let planted = chronik_mutants::inject(mutant);
+    let mutant_guard = chronik_mutants::inject(mutant);
     let outcome = std::panic::catch_unwind(a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one);
-    drop(planted);
+    drop(mutant_guard);
     assert!(outcome.is_err(), "{} survives", mutant.name());
 }

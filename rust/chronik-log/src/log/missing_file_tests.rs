@@ -178,16 +178,16 @@ fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     let scenarios: [(Mutant, fn()); 2] = [
         (Mutant::MissingManifestIgnored, open_fails_and_deletes_nothing_when_a_required_file_is_missing),
         (Mutant::LastSegmentUnrecorded, the_last_segment_is_required_as_soon_as_its_first_entry_is_synced),
     ];
     for (mutant, scenario) in scenarios {
-        let planted = chronik_mutants::inject(mutant);
+        let mutant_guard = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(scenario);
-        drop(planted);
+        drop(mutant_guard);
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }
 }

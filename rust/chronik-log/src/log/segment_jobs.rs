@@ -409,8 +409,8 @@ mod tests {
     /// Checks that the scenario fails when its mutant (injected bug) is enabled.
     #[cfg(feature = "mutants")]
     #[test]
-    fn the_scenarios_above_kill_their_bugs() {
-        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::IndexFileUnverified);
+    fn scenarios_kill_their_mutants() {
+        let _mutant_guard = chronik_mutants::inject(chronik_mutants::Mutant::IndexFileUnverified);
         let outcome = std::panic::catch_unwind(stale_index_file_of_replaced_entries_is_rejected);
         assert!(outcome.is_err(), "the mutant survives");
     }

@@ -255,8 +255,8 @@ mod tests {
     /// Checks that the scenario fails when its mutant (injected bug) is enabled.
     #[cfg(feature = "mutants")]
     #[test]
-    fn the_scenarios_above_kill_their_bugs() {
-        let _planted = chronik_mutants::inject(chronik_mutants::Mutant::SegmentsDeletedEarly);
+    fn scenarios_kill_their_mutants() {
+        let _mutant_guard = chronik_mutants::inject(chronik_mutants::Mutant::SegmentsDeletedEarly);
         let outcome = std::panic::catch_unwind(power_failure_during_segment_removal_loses_no_entry);
         assert!(outcome.is_err(), "the mutant survives");
     }

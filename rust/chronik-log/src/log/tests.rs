@@ -692,7 +692,7 @@ fn open_fails_without_the_snapshot_before_the_first_entry() {
 /// Checks that each scenario fails when its mutant (injected bug) is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     let scenarios: [(Mutant, fn()); 5] = [
         (Mutant::SegmentNamesNotSynced, segments_created_after_the_first_sync_survive_power_failure),
@@ -702,9 +702,9 @@ fn the_scenarios_above_kill_their_bugs() {
         (Mutant::PayloadsUnverified, read_detects_a_bit_flipped_while_the_log_is_open),
     ];
     for (mutant, scenario) in scenarios {
-        let planted = chronik_mutants::inject(mutant);
+        let mutant_guard = chronik_mutants::inject(mutant);
         let outcome = std::panic::catch_unwind(scenario);
-        drop(planted);
+        drop(mutant_guard);
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }
 }

@@ -10,5 +10,5 @@ mod selection;
 
 pub use mutant::Mutant;
 pub use selection::{AVAILABLE, is_injected};
-#[cfg(feature = "planted")]
+#[cfg(feature = "enabled")]
 pub use selection::{InjectionGuard, inject};

@@ -299,7 +299,7 @@ mutants! {
 impl Mutant {
     /// Whether random simulator schedules trigger this mutant too rarely, so that a directed test must detect
     /// it instead. The crate that contains the mutant names that test in
-    /// `the_scenarios_above_kill_their_bugs`.
+    /// `scenarios_kill_their_mutants`.
     pub fn needs_directed_test(self) -> bool {
         matches!(
             self,

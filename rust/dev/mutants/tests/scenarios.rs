@@ -8,7 +8,7 @@ use chronik_mutants::Mutant;
 
 /// The signature of the tests that run directed scenarios with a mutant injected. `make mutants` selects them
 /// by this name.
-const KILL_TEST_SIGNATURE: &str = "fn the_scenarios_above_kill_their_bugs()";
+const KILL_TEST_SIGNATURE: &str = "fn scenarios_kill_their_mutants()";
 
 fn collect_rust_files(folder: &Path, found: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {

@@ -386,7 +386,7 @@ fn oversized_assignment_fails_sync_and_group_rebalances() {
 /// Checks that each scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     super::assert_kills_mutant(
         Mutant::SessionsNeverEnd,

@@ -108,7 +108,7 @@ fn truncated_snapshot_or_corrupt_header_is_rejected() {
 /// Checks that each scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     super::assert_kills_mutant(
         Mutant::GroupSnapshotsForgetOffsets,

@@ -421,7 +421,7 @@ fn offset_with_unknown_topic_id_needs_current_metadata() {
 /// Checks that each scenario fails when its mutant is enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     super::assert_kills_mutant(
         Mutant::OldGenerationCommits,

@@ -78,7 +78,7 @@ fn existing_groups_accept_members_after_new_groups_are_rejected() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn the_scenarios_above_kill_their_bugs() {
-    let _planted = chronik_mutants::inject(chronik_mutants::Mutant::StateUnbounded);
+fn scenarios_kill_their_mutants() {
+    let _mutant_guard = chronik_mutants::inject(chronik_mutants::Mutant::StateUnbounded);
     assert!(std::panic::catch_unwind(new_offsets_are_rejected_at_the_limit_by_every_leader).is_err());
 }

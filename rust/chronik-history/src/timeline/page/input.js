@@ -3,7 +3,7 @@
 import { canvas, chart, itemUnder, overview, repaint, timeOf, view } from "./draw.js";
 import { end } from "./events.js";
 import { byId, clamp, element, seconds } from "./helpers.js";
-import { renderDetails } from "./story.js";
+import { renderDetails } from "./details.js";
 
 const VIEW_US_MIN = 50;
 const DRAG_PX_MIN = 4;

@@ -7,7 +7,7 @@ import { byId, byName, count, duration, element, groupBy, inOrder } from "./help
 import { select, showRange, zoomToSelected } from "./input.js";
 import { layOut, nodeIds } from "./lanes.js";
 import { leaderships } from "./leaders.js";
-import { renderListEntry } from "./story.js";
+import { renderListEntry } from "./details.js";
 
 const LISTED_MAX = 400;
 
