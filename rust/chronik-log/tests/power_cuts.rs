@@ -228,7 +228,7 @@ fn power_cut_at_any_point_loses_no_synced_state() {
 /// Checks that the power cut test fails when one of these mutants (injected bugs) is active.
 #[cfg(feature = "mutants")]
 #[test]
-fn power_cuts_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     for mutant in [Mutant::SegmentNamesNotSynced, Mutant::CacheNotTruncated] {

@@ -313,7 +313,7 @@ fn disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read() {
 /// Checks that the test above fails with each of these mutants enabled.
 #[cfg(feature = "mutants")]
 #[test]
-fn failing_disks_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
 
     for mutant in [Mutant::FollowerUngated, Mutant::PayloadsUnverified] {

@@ -72,7 +72,7 @@ fn read_gate_scripts_produce_different_traces_without_the_gate() {
 /// Checks that each of these mutants changes the trace of at least one script.
 #[cfg(feature = "mutants")]
 #[test]
-fn the_stories_kill_their_bugs() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     use harness::assert_mutant_killed;
 

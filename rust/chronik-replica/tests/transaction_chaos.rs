@@ -414,7 +414,7 @@ fn transactions_stay_atomic_under_random_faults() {
 
 #[cfg(feature = "mutants")]
 #[test]
-fn random_faults_detect_the_transaction_mutants() {
+fn scenarios_kill_their_mutants() {
     use chronik_mutants::Mutant;
     for mutant in [
         Mutant::OpenTransactionsVisible,
