@@ -25,12 +25,12 @@ _BAR_WIDTH = 10
 def describe(brokers: Brokers, options: Namespace) -> None:
     """Prints the state. With ``--watch``, prints it again whenever it changes, even across a cluster restart."""
     if not options.watch:
-        print_result(options.json, *_take_snapshot(brokers, options))
+        print_result(options.json, *_read_and_format(brokers, options))
         return
     previous = None
     while True:
         try:
-            state, lines = _take_snapshot(brokers, options)
+            state, lines = _read_and_format(brokers, options)
         except USAGE_ERRORS:
             raise
         except ChronikError as error:
@@ -48,7 +48,7 @@ def describe(brokers: Brokers, options: Namespace) -> None:
         time.sleep(limits.WATCH_SECONDS)
 
 
-def _take_snapshot(brokers: Brokers, options: Namespace) -> tuple[FieldDict, list[str]]:
+def _read_and_format(brokers: Brokers, options: Namespace) -> tuple[FieldDict, list[str]]:
     if options.url is not None:
         state = fetch_tasks_over_http(options.url, brokers.settings)
         return state, _format_tasks(state["work"], state["total"]) if state["work"] else ["no background tasks"]

@@ -49,7 +49,7 @@ class RecordWait:
     def step(self) -> list[Record] | None:
         """Returns the matching records if there are enough. Otherwise waits briefly for more, and returns None."""
         with self._lock:
-            failure = _transient_failure(self._reader.read)
+            failure = _catch_transient_error(self._reader.read)
             with RequireAwait("pass a function that is not async as where="):
                 self._filter_new_records()
             if failure is None and sum(len(filtered.matches) for filtered in self._filtered.values()) >= self._count:
@@ -58,7 +58,7 @@ class RecordWait:
             if remaining <= 0:
                 raise ClusterTimeoutError(self._describe_timeout(failure))
             seconds = min(remaining, _LONG_POLL_SECONDS)
-            if failure or _transient_failure(lambda: self._reader.wait_for_more(seconds)):
+            if failure or _catch_transient_error(lambda: self._reader.wait_for_more(seconds)):
                 clock.sleep(min(remaining, limits.BACKOFF_SECONDS_MIN))
             return None
 
@@ -91,7 +91,7 @@ class RecordWait:
         found = f"{len(records):,} arrived" + ("" if self._where is None else f", {len(self._matches()):,} matched")
         lines = [f"timed out after {self._timeout:g} s waiting for {expected} in topic {self._topic!r}; {found}"]
         lines += [f"  {line}" for line in summaries.last_records(records)]
-        failure = failure or _transient_failure(lambda: lines.extend(self._describe_topics()))
+        failure = failure or _catch_transient_error(lambda: lines.extend(self._describe_topics()))
         if failure is not None:
             lines.append(f"the last request failed: {failure}")
         return "\n".join(lines)
@@ -120,7 +120,7 @@ def _accepts(where: Callable[[Record], object], record: Record) -> bool:
     return bool(result)
 
 
-def _transient_failure(attempt: Callable[[], object]) -> ChronikError | None:
+def _catch_transient_error(attempt: Callable[[], object]) -> ChronikError | None:
     """Calls ``attempt`` and returns its error if that is transient, as during an election or a restart.
 
     Returns None on success, and raises any other error.

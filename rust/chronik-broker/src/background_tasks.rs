@@ -57,7 +57,7 @@ impl BackgroundTaskKind {
             .fold((0, 0, 0), |(count, done, total), work| (count + 1, done + work.done, total + work.total))
     }
 
-    pub(crate) fn progress(
+    pub(crate) fn build_progress(
         self,
         node: NodeId,
         (topic, partition): (&str, i32),
@@ -138,10 +138,10 @@ impl BackgroundTasks {
     pub fn progress(&self, node: NodeId, image: &MetaImage) -> Vec<WorkProgress> {
         let opening = self
             .opening_progress()
-            .map(|progress| BackgroundTaskKind::Opening.progress(node, ("", -1), progress));
+            .map(|progress| BackgroundTaskKind::Opening.build_progress(node, ("", -1), progress));
         let compactions = self.compactions.lock();
         let compactions = compactions.iter().filter_map(|(key, progress)| {
-            Some(BackgroundTaskKind::Compacting.progress(
+            Some(BackgroundTaskKind::Compacting.build_progress(
                 node,
                 (&image.topic_by_id(key.topic)?.name, key.partition.0),
                 *progress,

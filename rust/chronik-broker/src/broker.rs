@@ -201,7 +201,7 @@ impl Broker {
 
     /// Sends heartbeats to the other nodes, detects unresponsive ones and maintains the disk history. Must be
     /// called on shard 0 once per heartbeat interval.
-    pub fn on_heartbeat(&self, now_ms: u64) {
+    pub fn on_heartbeat_interval(&self, now_ms: u64) {
         self.parts.cluster.on_heartbeat_interval(now_ms);
         self.parts.cluster.maintain_disk_history();
     }
@@ -225,18 +225,18 @@ impl Broker {
     /// Handles the result of a background task on one of this shard's logs. If the task found corruption, the
     /// replica has stopped and is queued for replacement.
     pub fn on_log_task_done(&self, report: LogTaskReport) {
-        self.parts.damaged_replicas.on_log_task_done(report);
+        self.parts.corrupt_replicas.on_log_task_done(report);
     }
 
     /// Processes what this shard's replicas reported during a turn: corrupt replicas, completed reassignments
     /// and leadership changes. Leadership changes are announced to the other nodes, and start or stop
     /// coordinators. Must be called after each turn.
-    pub fn announce_leader_changes(&self) {
+    pub fn process_replica_reports(&self) {
         self.parts.cluster.check_disk_activity();
         if !self.parts.hosts.own().borrow().has_reports() {
             return;
         }
-        self.parts.damaged_replicas.replace_newly_corrupt();
+        self.parts.corrupt_replicas.replace_newly_corrupt();
         self.parts.reassignment_reports.report_completed();
         let changes = self.parts.hosts.own().borrow_mut().take_leader_changes();
         if changes.is_empty() {

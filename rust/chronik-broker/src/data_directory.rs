@@ -83,9 +83,9 @@ struct DataDirectory<'a> {
 impl DataDirectory<'_> {
     fn open(&self) -> Result<ReplicaRegistry, LogError> {
         let is_registry_stale = self.was_last_used_by_release_0_1()?;
-        let accepted = self.accepted_loss()?;
+        let accepted = self.read_accepted_loss()?;
         if let Some(accepted) = accepted
-            && (accepted == AcceptedLoss::All || self.node_count()? < REPLICAS_MIN)
+            && (accepted == AcceptedLoss::All || self.count_nodes()? < REPLICAS_MIN)
         {
             self.salvage(METADATA)?;
         }
@@ -115,7 +115,7 @@ impl DataDirectory<'_> {
         Ok(registry)
     }
 
-    fn accepted_loss(&self) -> Result<Option<AcceptedLoss>, LogError> {
+    fn read_accepted_loss(&self) -> Result<Option<AcceptedLoss>, LogError> {
         let (dir, name) = ACCEPT_DATA_LOSS;
         if !self.disk.list(dir)?.iter().any(|found| found == name) {
             return Ok(None);
@@ -143,7 +143,7 @@ impl DataDirectory<'_> {
 
     /// Returns the number of nodes in the cluster, according to the identity and the readable part of the
     /// metadata log.
-    fn node_count(&self) -> Result<usize, LogError> {
+    fn count_nodes(&self) -> Result<usize, LogError> {
         let mut nodes: BTreeSet<_> = self.membership.initial_members().into_keys().collect();
         match read_metadata(self.disk) {
             Ok(image) => {

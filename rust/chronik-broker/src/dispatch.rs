@@ -144,12 +144,12 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     };
     let is_offered = release.offers(header.api, header.version);
     if !is_offered && header.api == ApiKey::ApiVersions {
-        return unsupported_api_versions(release, header.correlation_id);
+        return reject_api_versions_request(release, header.correlation_id);
     }
     let Some(api) = APIS.iter().find(|api| api.key == header.api) else {
         return Err(CloseReason::Unsupported { api_key: header.api as i16, version: header.version });
     };
-    if !connection.auth.allows_request(header.api, arrived_ms) {
+    if !connection.auth.try_admit_request(header.api, arrived_ms) {
         return Err(CloseReason::NotAuthenticated(header.api));
     }
     let needs_access_check = !connection.is_authenticated()
@@ -266,7 +266,7 @@ pub(crate) fn request_class(frame: &Bytes) -> RequestClass {
 fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &HeaderError) -> DispatchResult {
     match *error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, correlation_id, .. } => {
-            unsupported_api_versions(release, correlation_id)
+            reject_api_versions_request(release, correlation_id)
         }
         HeaderError::UnsupportedVersion { api, version, .. } => {
             Err(CloseReason::Unsupported { api_key: api as i16, version })
@@ -279,7 +279,7 @@ fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &He
 }
 
 /// Builds the response that makes a client retry ApiVersions with a lower version.
-fn unsupported_api_versions(release: Release, correlation_id: i32) -> DispatchResult {
+fn reject_api_versions_request(release: Release, correlation_id: i32) -> DispatchResult {
     unsupported_version_chunks(correlation_id, fallback_versions(release)).map(Some).map_err(|_| UNENCODABLE)
 }
 

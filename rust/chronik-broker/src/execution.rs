@@ -62,7 +62,7 @@ where
     let observer = TimelineObserver::start(&context, &request, &|| request.requested_topics(header.version));
     let is_rejected = match &mut interceptor {
         Some(active) => {
-            active.rejects(&mut context, Q::KEY, &request, request.requested_topics(header.version)).await
+            active.apply_rules(&mut context, Q::KEY, &request, request.requested_topics(header.version)).await
         }
         None => false,
     };

@@ -173,7 +173,7 @@ mod tests {
         let senders: Vec<Arc<dyn ShardSender>> = vec![sent.clone(), sent.clone()];
         // The metadata is on shard 0.
         let hosts = Hosts::sharded(Rc::new(RefCell::new(host())), 1, senders);
-        let reply = hosts.with(PartitionKey::META, |host| assert!(host.is_dirty(), "deliberate panic"));
+        let reply = hosts.with(PartitionKey::META, |host| assert!(host.needs_turn(), "deliberate panic"));
         sent.0.lock().unwrap().drain(..).for_each(|task| task(&mut host()));
         let HostReply::Remote(mut reply) = reply else {
             panic!("expected the task to be sent to the other shard")

@@ -82,7 +82,7 @@ const _: () = assert!(chronik_metadata::limits::COMMAND_BYTES_MAX <= NODE_MESSAG
 /// Maximum size of a record batch, whatever `max.message.bytes` allows. A batch must fit into one log entry.
 pub const BATCH_BYTES_MAX: usize = chronik_log::limits::ENTRY_DATA_BYTES_MAX;
 const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_log::limits::IDENTITY_MEMBERS_MAX);
-const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_replica::limits::VOTERS_MAX);
+const _: () = assert!(chronik_metadata::limits::BROKERS_MAX <= chronik_replica::limits::RAFT_MEMBERS_MAX);
 /// Maximum groups in one request.
 pub const REQUEST_GROUPS_MAX: usize = 10_000;
 /// Timeout for finding a coordinator, including the creation of its topic, after which the client gets a

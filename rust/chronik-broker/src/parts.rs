@@ -72,7 +72,7 @@ pub(crate) struct BrokerParts {
     /// Reports completed reassignments to the controller.
     pub(crate) reassignment_reports: Rc<ReassignmentReports>,
     /// Requests the replacement of corrupt replicas.
-    pub(crate) damaged_replicas: Rc<CorruptReplicas>,
+    pub(crate) corrupt_replicas: Rc<CorruptReplicas>,
 }
 
 impl BrokerParts {
@@ -125,7 +125,7 @@ impl BrokerParts {
         ));
         let own_coordinators =
             Rc::new(Coordinators::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)));
-        let damaged_replicas = CorruptReplicas::new(context.clone(), Rc::clone(&controller));
+        let corrupt_replicas = CorruptReplicas::new(context.clone(), Rc::clone(&controller));
         BrokerParts {
             lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),
             topic_configs: TopicConfigs::default(),
@@ -147,7 +147,7 @@ impl BrokerParts {
                 context.clone(),
                 shard,
                 Rc::clone(&own_coordinators),
-                Rc::clone(&damaged_replicas),
+                Rc::clone(&corrupt_replicas),
             ),
             removal: Removal::new(context.clone(), Rc::clone(&controller)),
             reassignment_reports: ReassignmentReports::new(context, Rc::clone(&controller)),
@@ -163,7 +163,7 @@ impl BrokerParts {
             share_states,
             share_leaders,
             own_coordinators,
-            damaged_replicas,
+            corrupt_replicas,
         }
     }
 }

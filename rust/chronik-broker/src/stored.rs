@@ -32,7 +32,7 @@ pub fn read_metadata(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
     let metadata = Arc::new(MetadataState::default());
     let mut state_machine = MetadataStateMachine { state: Arc::clone(&metadata), max_level: Level::LATEST };
     let mut restored = files.snapshots().iter().rev().filter_map(|index| {
-        let snapshot = files.snapshot(*index).ok()?;
+        let snapshot = files.read_snapshot(*index).ok()?;
         let state = state_machine_snapshot(&snapshot).ok()??;
         state_machine.restore(&state).ok().map(|()| snapshot.next_offset)
     });

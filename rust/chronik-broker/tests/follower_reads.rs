@@ -103,11 +103,15 @@ fn read_at_deposed_leader(options: &Options) -> (PartitionData, (ErrorCode, i64)
     let key = cluster.key("t", 0);
     let others = followers.clone();
     cluster.wait_for("a new leader", |cluster| {
-        others.iter().any(|node| cluster.node(*node).host.borrow().view(key).is_ok_and(|view| view.confirmed))
+        others.iter().any(|node| {
+            cluster.node(*node).host.borrow().view(key).is_ok_and(|view| view.is_established_leader)
+        })
     });
     let new = *followers
         .iter()
-        .find(|node| cluster.node(**node).host.borrow().view(key).is_ok_and(|view| view.confirmed))
+        .find(|node| {
+            cluster.node(**node).host.borrow().view(key).is_ok_and(|view| view.is_established_leader)
+        })
         .expect("found");
     let written = cluster.produce(new, "t", crate::harness::client::single_record("new"));
     assert_eq!(written.error_code, ErrorCode::NONE);

@@ -133,7 +133,7 @@ fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
         cluster.restart(node);
         cluster.advance_ms(LONG_MS);
         assert!(
-            cluster.node(node).host.borrow().replica(key).is_some_and(|new| new.member().generation == 0)
+            cluster.node(node).host.borrow().replica(key).is_some_and(|new| new.member_id().generation == 0)
         );
         assert!(!cluster.node(node).disk.list(&directory(key)).expect("files").is_empty());
     }

@@ -79,10 +79,9 @@ fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, 
                 cluster.thaw(node);
             }
         }
-        let leader = NODES
-            .into_iter()
-            .filter(|node| !cluster.is_frozen(*node))
-            .find(|node| cluster.node(*node).host.borrow().view(key).is_ok_and(|view| view.confirmed));
+        let leader = NODES.into_iter().filter(|node| !cluster.is_frozen(*node)).find(|node| {
+            cluster.node(*node).host.borrow().view(key).is_ok_and(|view| view.is_established_leader)
+        });
         let Some(leader) = leader else {
             cluster.advance_ms(50);
             continue;

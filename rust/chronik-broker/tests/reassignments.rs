@@ -75,10 +75,9 @@ fn hosts_replica(cluster: &TestCluster, node: i32, key: PartitionKey) -> bool {
 /// Returns the voters of the metadata group as its leader has applied them, or an empty list if there is no
 /// leader.
 fn metadata_voters(cluster: &TestCluster) -> Vec<i32> {
-    let leader = cluster
-        .nodes
-        .values()
-        .find(|node| node.host.borrow().view(PartitionKey::META).is_ok_and(|view| view.confirmed));
+    let leader = cluster.nodes.values().find(|node| {
+        node.host.borrow().view(PartitionKey::META).is_ok_and(|view| view.is_established_leader)
+    });
     let Some(leader) = leader else { return Vec::new() };
     let host = leader.host.borrow();
     let voters =

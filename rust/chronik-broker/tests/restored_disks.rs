@@ -30,7 +30,7 @@ fn is_recovering(cluster: &TestCluster, node: NodeId) -> bool {
 
 fn stop_and_copy_disk(cluster: &mut TestCluster, node: NodeId) -> DiskImage {
     cluster.kill(node);
-    cluster.stopped_disk(node).image()
+    cluster.stopped_disk(node).capture_image()
 }
 
 fn stop_and_restore_disk(cluster: &mut TestCluster, node: NodeId, copy: &DiskImage) {
@@ -93,7 +93,7 @@ fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
 #[test]
 fn a_copy_of_a_running_node_is_detected_each_time_it_is_restored() {
     let mut cluster = cluster(3);
-    let copy = cluster.node(RESTORED).disk.image();
+    let copy = cluster.node(RESTORED).disk.capture_image();
     cluster.create_topic("later", 2, &[]);
     wait_and_produce(&mut cluster, RESTORED, "b");
     for _ in 0..2 {
@@ -135,7 +135,7 @@ fn a_disk_without_its_history_follows_no_leader_until_a_peer_has_checked_it() {
 fn a_restored_node_of_two_recovers() {
     for restored in [NodeId(1), NodeId(2)] {
         let mut cluster = cluster(2);
-        let copy = cluster.node(restored).disk.image();
+        let copy = cluster.node(restored).disk.capture_image();
         wait_and_produce(&mut cluster, restored, "b");
         cluster.advance_ms(LONG_MS);
         stop_and_restore_disk(&mut cluster, restored, &copy);
@@ -152,7 +152,7 @@ fn at_level_1_the_leader_reveals_a_rollback_and_no_history_is_written() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     cluster.advance_ms(LONG_MS);
-    let copy = cluster.node(RESTORED).disk.image();
+    let copy = cluster.node(RESTORED).disk.capture_image();
     wait_and_produce(&mut cluster, RESTORED, "b");
     stop_and_restore_disk(&mut cluster, RESTORED, &copy);
     cluster.restart(RESTORED);
@@ -182,7 +182,7 @@ fn a_power_failure_at_any_write_is_no_rollback() {
 #[test]
 fn restoring_all_nodes_to_one_instant_is_no_rollback_and_a_majority_can_start() {
     let mut cluster = cluster(3);
-    let copies = NODES.map(|node| cluster.node(node).disk.image());
+    let copies = NODES.map(|node| cluster.node(node).disk.capture_image());
     wait_and_produce(&mut cluster, RESTORED, "b");
     cluster.advance_ms(LONG_MS);
     NODES.into_iter().zip(&copies).for_each(|(node, copy)| stop_and_restore_disk(&mut cluster, node, copy));
@@ -200,7 +200,7 @@ fn nodes_restored_to_different_times_start_once_the_operator_accepts_data_loss()
     let copies = NODES.map(|node| {
         wait_and_produce(&mut cluster, node, "b");
         cluster.advance_ms(LONG_MS);
-        cluster.node(node).disk.image()
+        cluster.node(node).disk.capture_image()
     });
     NODES.into_iter().zip(&copies).for_each(|(node, copy)| stop_and_restore_disk(&mut cluster, node, copy));
     NODES.into_iter().for_each(|node| cluster.restart(node));
@@ -228,7 +228,7 @@ fn undetected_rollback_diverges_and_the_minority_is_replaced_but_keeps_its_files
     let key = cluster.key("t", 0);
     cluster.kill(NodeId(2));
     cluster.advance_ms(LONG_MS);
-    let copy = cluster.node(RESTORED).disk.image();
+    let copy = cluster.node(RESTORED).disk.capture_image();
     wait_and_produce(&mut cluster, RESTORED, "b");
     cluster.advance_ms(LONG_MS);
     cluster.kill(NodeId(1));
@@ -240,7 +240,7 @@ fn undetected_rollback_diverges_and_the_minority_is_replaced_but_keeps_its_files
     cluster.restart(NodeId(1));
     cluster.wait_for("a new replica", |cluster| {
         let host = cluster.node(NodeId(1)).host.borrow();
-        host.replica(key).is_some_and(|replica| replica.member().generation > 0)
+        host.replica(key).is_some_and(|replica| replica.member_id().generation > 0)
     });
     cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
     wait_and_produce(&mut cluster, RESTORED, "d");

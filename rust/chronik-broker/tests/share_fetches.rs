@@ -256,7 +256,8 @@ impl TestCluster {
     /// Returns the node of the share coordinator for the group's only partition.
     fn share_coordinator(&mut self) -> NodeId {
         let topic = self.key_at_running_node("t", 0);
-        let name = ShareKey { group: GROUP.into(), topic: topic.topic, partition: topic.partition }.name();
+        let name = ShareKey { group: GROUP.into(), topic: topic.topic, partition: topic.partition }
+            .to_coordinator_key();
         let partition = chronik_coordinator::coordinator::partition_for(&name, 2);
         let key = self.key_at_running_node("__share_group_state", partition);
         self.await_leader(key)

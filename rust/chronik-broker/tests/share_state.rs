@@ -50,7 +50,7 @@ impl TestCluster {
     fn await_state_coordinator(&mut self) -> NodeId {
         let key = ShareKey { group: GROUP.into(), topic: self.topic_id(), partition: PartitionIndex(0) };
         for _ in 0..1_000 {
-            let (code, node) = self.find_share_coordinator(&key.name());
+            let (code, node) = self.find_share_coordinator(&key.to_coordinator_key());
             if code == ErrorCode::NONE
                 && self.nodes.contains_key(&node)
                 && !RETRIABLE_ERRORS.contains(&self.read_state(node, -1).error_code)

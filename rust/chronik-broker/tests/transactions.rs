@@ -213,7 +213,7 @@ fn open_transaction_survives_leader_failover_before_its_marker() {
     let next_leader = |cluster: &TestCluster| {
         let nodes = cluster.nodes.values();
         let views = nodes.filter_map(|node| Some((node.id, node.host.borrow().view(key).ok()?)));
-        views.into_iter().find(|(_, view)| view.confirmed).map(|(node, _)| node)
+        views.into_iter().find(|(_, view)| view.is_established_leader).map(|(node, _)| node)
     };
     cluster.wait_for("another leader", |cluster| next_leader(cluster).is_some());
     let second = next_leader(&cluster).expect("a leader");

@@ -104,7 +104,7 @@ impl Event {
 
     /// Returns the time after which the operation can no longer take effect, or `u64::MAX` if its outcome is
     /// unknown.
-    pub fn settled_ns(&self) -> u64 {
+    pub fn latest_effect_ns(&self) -> u64 {
         match self.status {
             Status::Info => u64::MAX,
             Status::Ok | Status::Fail => self.returned_ns.unwrap_or(u64::MAX),

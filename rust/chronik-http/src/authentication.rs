@@ -23,7 +23,7 @@ pub(crate) async fn authenticate_client(
     settings: &Arc<SaslSettings>,
 ) -> Result<String, HttpError> {
     let credentials =
-        request.header("authorization").and_then(|header| sasl_token(header, &settings.mechanisms));
+        request.header("authorization").and_then(|header| to_sasl_message(header, &settings.mechanisms));
     let Some((mechanism, token)) = credentials else {
         return Err(Status::UNAUTHORIZED.with_message(
             "authentication required; send a Kafka user's name and password, or a bearer token",
@@ -46,7 +46,7 @@ pub(crate) async fn authenticate_client(
 
 /// Converts an `Authorization` header into the equivalent SASL mechanism and client message. Returns `None`
 /// if the header is malformed or no enabled mechanism supports its scheme.
-fn sasl_token(header: &str, enabled: &[Mechanism]) -> Option<(Mechanism, Vec<u8>)> {
+fn to_sasl_message(header: &str, enabled: &[Mechanism]) -> Option<(Mechanism, Vec<u8>)> {
     let (scheme, credentials) = header.split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") && enabled.contains(&Mechanism::OauthBearer) {
         return Some((

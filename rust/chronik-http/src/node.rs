@@ -31,7 +31,7 @@ pub trait LocalNode {
     /// Returns the time of the node's broker clock, in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> i64;
     /// Submits a task to the node's first shard. The shard drops the task if the node is not running on it.
-    fn run(&self, task: BrokerTask);
+    fn submit_task(&self, task: BrokerTask);
 }
 
 /// Runs `task` on the node's first shard and returns its result. Returns `None` if the node has stopped or
@@ -41,7 +41,7 @@ pub(crate) async fn run_on_shard<T: Send + 'static>(
     task: impl AsyncFnOnce(Rc<Broker>) -> T + Send + 'static,
 ) -> Option<T> {
     let (sender, result) = oneshot::channel();
-    node.run(Box::new(|broker| {
+    node.submit_task(Box::new(|broker| {
         Box::pin(async move {
             if !sender.is_closed() {
                 // The caller may have timed out while the task ran.

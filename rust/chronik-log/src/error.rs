@@ -35,12 +35,12 @@ pub enum LogError {
         log_end: Offset,
     },
     /// The disk is full. Nothing was appended, but a conflicting suffix may already have been truncated.
-    #[error("{}", .shortage.message(.file))]
+    #[error("{}", .cause.message(.file))]
     DiskFull {
         /// The file that could not grow.
         file: String,
         /// The resource that ran out.
-        shortage: DiskFullCause,
+        cause: DiskFullCause,
     },
     /// Persisted bytes are corrupt or missing. Returned when a log is opened or read.
     #[error("{file} is corrupt at byte {position}: {reason}; restore the partition from another replica")]
@@ -123,7 +123,7 @@ impl LogError {
 impl From<DiskError> for LogError {
     fn from(error: DiskError) -> LogError {
         match error {
-            DiskError::Full { file, cause } => LogError::DiskFull { file, shortage: cause },
+            DiskError::Full { file, cause } => LogError::DiskFull { file, cause },
             other => LogError::Disk(other),
         }
     }

@@ -86,7 +86,7 @@ impl Lineage {
     }
 
     /// Records a start of the node, identified by the random `token`.
-    pub fn start(&mut self, token: u64) {
+    pub fn record_start(&mut self, token: u64) {
         let previous = self.newest().unwrap_or_default();
         if self.0.len() >= HISTORY_STARTS_MAX {
             self.0.remove(0);
@@ -95,7 +95,7 @@ impl Lineage {
     }
 
     /// Advances the epoch of the current start.
-    pub fn step(&mut self) {
+    pub fn advance_epoch(&mut self) {
         if let Some(newest) = self.0.last_mut() {
             newest.step = newest.step.saturating_add(1);
         }
@@ -137,12 +137,12 @@ pub struct DiskHistory {
 
 impl DiskHistory {
     /// Returns the newest known epoch of a peer's disk.
-    pub fn seen(&self, directory: DirectoryId) -> Option<DiskEpoch> {
+    pub fn peer_epoch(&self, directory: DirectoryId) -> Option<DiskEpoch> {
         self.peers.iter().find(|(known, _)| *known == directory).map(|(_, epoch)| *epoch)
     }
 
     /// Records the newest epoch of another disk.
-    pub fn set_seen(&mut self, directory: DirectoryId, epoch: DiskEpoch) {
+    pub fn set_peer_epoch(&mut self, directory: DirectoryId, epoch: DiskEpoch) {
         self.peers.retain(|(known, _)| *known != directory);
         if self.peers.len() >= HISTORY_PEERS_MAX {
             self.peers.remove(0);
@@ -237,7 +237,7 @@ mod tests {
 
     fn lineage_with_starts(tokens: impl IntoIterator<Item = u64>) -> Lineage {
         let mut lineage = Lineage::default();
-        tokens.into_iter().for_each(|token| lineage.start(token));
+        tokens.into_iter().for_each(|token| lineage.record_start(token));
         lineage
     }
 
@@ -245,16 +245,16 @@ mod tests {
     fn restored_copy_lacks_later_epochs_after_any_number_of_restarts() {
         let copy = lineage_with_starts([1, 2]);
         let (mut stepped, mut restarted) = (copy.clone(), copy.clone());
-        stepped.step();
-        restarted.start(3);
+        stepped.advance_epoch();
+        restarted.record_start(3);
         for original in [stepped, restarted] {
             let seen = original.newest().unwrap();
             assert!(original.includes(seen) && original.includes(copy.newest().unwrap()));
             let mut restored = copy.clone();
             for token in 10..20 {
                 assert!(!restored.includes(seen));
-                restored.start(token);
-                restored.step();
+                restored.record_start(token);
+                restored.advance_epoch();
             }
             restored.supersede(seen, 20);
             assert!(restored.includes(seen));
@@ -273,7 +273,7 @@ mod tests {
         let lineage = lineage_with_starts(0..2 * HISTORY_STARTS_MAX as u64);
         let mut history = DiskHistory { lineage, is_recovering: true, peers: Vec::new() };
         for directory in 0..2 * HISTORY_PEERS_MAX as u128 {
-            history.set_seen(DirectoryId(directory), DiskEpoch::default());
+            history.set_peer_epoch(DirectoryId(directory), DiskEpoch::default());
         }
         let disk = MemDisk::new();
         assert_eq!(DiskHistory::load(&disk).unwrap(), DiskHistory::default());

@@ -153,8 +153,8 @@ impl NodeIdentity {
     }
 
     /// Returns the disks that the cluster was bootstrapped with. The map is empty until
-    /// [`set_members`](Self::set_members) has been called on this disk.
-    pub fn members(&self) -> &InitialMembers {
+    /// [`set_initial_members`](Self::set_initial_members) has been called on this disk.
+    pub fn initial_members(&self) -> &InitialMembers {
         &self.record.members
     }
 
@@ -179,7 +179,11 @@ impl NodeIdentity {
     ///
     /// # Errors
     /// The disk fails; the members count as unset then.
-    pub fn set_members(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
+    pub fn set_initial_members(
+        &mut self,
+        members: InitialMembers,
+        levels: StoredLevels,
+    ) -> Result<(), LogError> {
         assert!(self.record.members.is_empty(), "the initial members are already set");
         assert!(members.len() <= IDENTITY_MEMBERS_MAX, "too many initial members");
         self.replace(IdentityRecord {
@@ -369,22 +373,25 @@ mod tests {
         assert_eq!(open(&disk, 7).directory(), FRESH);
         disk.crash(UnsyncedPolicy::Drop);
         let mut identity = open(&disk, 8);
-        assert_eq!((identity.directory(), identity.members().len()), (FRESH, 0));
-        identity.set_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
+        assert_eq!((identity.directory(), identity.initial_members().len()), (FRESH, 0));
+        identity.set_initial_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
         disk.crash(UnsyncedPolicy::Drop);
         let identity = open(&disk, 9);
-        assert_eq!((identity.directory(), identity.members()), (FRESH, &members(IDENTITY_MEMBERS_MAX)));
+        assert_eq!(
+            (identity.directory(), identity.initial_members()),
+            (FRESH, &members(IDENTITY_MEMBERS_MAX))
+        );
     }
 
     #[test]
     fn wiped_disk_gets_a_new_identity() {
         let disk = MemDisk::new();
-        open(&disk, 7).set_members(members(3), LEVEL_1).unwrap();
+        open(&disk, 7).set_initial_members(members(3), LEVEL_1).unwrap();
         for dir in disk.list_dirs().unwrap() {
             disk.remove_dir(&dir).unwrap();
         }
         let identity = open(&disk, 8);
-        assert_eq!((identity.directory(), identity.members().len()), (DirectoryId(8), 0));
+        assert_eq!((identity.directory(), identity.initial_members().len()), (DirectoryId(8), 0));
     }
 
     #[test]
@@ -392,9 +399,9 @@ mod tests {
         let disk = MemDisk::new();
         let mut identity = open(&disk, 7);
         disk.create(DIR, TEMPORARY_FILE).unwrap();
-        identity.set_members(members(2), LEVEL_1).unwrap();
+        identity.set_initial_members(members(2), LEVEL_1).unwrap();
         assert_eq!(disk.list(DIR).unwrap(), [FILE]);
-        assert_eq!(open(&disk, 8).members(), &members(2));
+        assert_eq!(open(&disk, 8).initial_members(), &members(2));
     }
 
     #[test]
@@ -402,22 +409,22 @@ mod tests {
         let disk = MemDisk::new();
         let mut identity = open(&disk, 7);
         disk.set_quota(Some(disk.used_bytes()));
-        assert!(matches!(identity.set_members(members(3), LEVEL_1), Err(LogError::DiskFull { .. })));
-        assert!(identity.members().is_empty());
+        assert!(matches!(identity.set_initial_members(members(3), LEVEL_1), Err(LogError::DiskFull { .. })));
+        assert!(identity.initial_members().is_empty());
         disk.set_quota(None);
         assert_eq!(open(&disk, 8).directory(), FRESH);
-        identity.set_members(members(3), LEVEL_1).unwrap();
+        identity.set_initial_members(members(3), LEVEL_1).unwrap();
     }
 
     #[test]
     fn one_corrupt_copy_is_tolerated_but_two_are_an_error() {
         let disk = MemDisk::new();
-        open(&disk, 7).set_members(members(3), LEVEL_1).unwrap();
+        open(&disk, 7).set_initial_members(members(3), LEVEL_1).unwrap();
         let file = disk.open(DIR, FILE).unwrap();
         for (position, has_valid_copy) in [(20, true), (COPY_STRIDE_BYTES as u64 + 20, false)] {
             file.write_at(position, &[0xff]).unwrap();
             match open_as(&disk, 8, NODE) {
-                Ok(identity) => assert!(has_valid_copy && identity.members() == &members(3)),
+                Ok(identity) => assert!(has_valid_copy && identity.initial_members() == &members(3)),
                 Err(error) => {
                     assert!(!has_valid_copy && matches!(error, LogError::Corrupt { .. }), "{error}")
                 }
@@ -432,7 +439,7 @@ mod tests {
         let open_error = |disk: &MemDisk| open_as(disk, 8, NodeId(1)).unwrap_err().to_string();
         let expected = "the disk belongs to node 7, but this is node 1; start it as node 7, or give node 1 an empty disk";
         assert_eq!(open_error(&disk), expected);
-        open(&disk, 8).set_members(members(3), LEVEL_1).unwrap();
+        open(&disk, 8).set_initial_members(members(3), LEVEL_1).unwrap();
         assert_eq!(open_error(&disk), expected, "also after the initial members are set");
     }
 
@@ -446,7 +453,7 @@ mod tests {
         disk.set_quota(Some(disk.used_bytes()));
         assert!(open_as(&disk, 8, NODE).is_ok(), "a full disk must not prevent the start");
         disk.set_quota(None);
-        assert_eq!(open(&disk, 8).members(), &members(3));
+        assert_eq!(open(&disk, 8).initial_members(), &members(3));
         disk.crash(UnsyncedPolicy::Drop);
         assert!(open_as(&disk, 8, NodeId(1)).is_err(), "the owner must have been stored durably");
     }
@@ -455,7 +462,7 @@ mod tests {
     fn levels_are_durable_never_decrease_and_lock_out_release_0_1() {
         let disk = MemDisk::new();
         let magic = || disk.open(DIR, FILE).unwrap().read_at(0, 8, 8).unwrap();
-        open(&disk, 7).set_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
+        open(&disk, 7).set_initial_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
         assert_eq!(magic(), MAGIC[..]);
         for levels in [StoredLevels { required: Level::V2, ..LEVEL_1 }, StoredLevels::at(Level::V2)] {
             open(&disk, 8).raise_levels(levels).unwrap();

@@ -53,7 +53,7 @@ impl SegmentReader {
 
     /// Reads and verifies the header at `position`, but not its payload. Returns `None` at the end of the
     /// segment.
-    pub(crate) fn header(&mut self, position: u64) -> Result<Option<EntryHeader>, ReadFault> {
+    pub(crate) fn read_header(&mut self, position: u64) -> Result<Option<EntryHeader>, ReadFault> {
         if position >= self.end {
             return Ok(None);
         }
@@ -62,7 +62,7 @@ impl SegmentReader {
     }
 
     /// Reads and verifies the payload of the entry at `position`.
-    pub(crate) fn data(&mut self, position: u64, header: &EntryHeader) -> Result<Bytes, ReadFault> {
+    pub(crate) fn read_data(&mut self, position: u64, header: &EntryHeader) -> Result<Bytes, ReadFault> {
         let data = self.read_bytes(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;
         header.verify(&data).map_err(ReadFault::Corrupt)?;
         Ok(data)

@@ -63,7 +63,7 @@ pub(crate) struct Segment {
     /// Kept open while the segment is active or dirty.
     pub(crate) file: Option<Arc<dyn DiskFile>>,
     /// Whether the segment has writes that no sync batch includes yet.
-    pub(crate) dirty: bool,
+    pub(crate) needs_sync: bool,
 }
 
 impl Segment {
@@ -83,7 +83,7 @@ impl Segment {
             indexed_bytes: 0,
             unverified: false,
             file: None,
-            dirty: false,
+            needs_sync: false,
         }
     }
 
@@ -104,7 +104,7 @@ impl Segment {
     }
 
     /// Returns this segment with the running maximum timestamp carried over from `previous`.
-    pub(crate) fn following(self, previous: Option<&Segment>) -> Segment {
+    pub(crate) fn with_previous_segment(self, previous: Option<&Segment>) -> Segment {
         let earlier_max_timestamp = previous.map_or(NO_TIMESTAMP, Segment::max_timestamp_so_far);
         Segment { earlier_max_timestamp, ..self }
     }
@@ -188,7 +188,7 @@ impl Segment {
     /// Returns a byte position at or before the entry at `index`.
     pub(crate) fn position_before_index(&self, index: Index) -> u64 {
         let delta = index.0.saturating_sub(self.first_index.0);
-        self.last_position(|point| u64::from(point.index_delta) <= delta)
+        self.find_last_point_position(|point| u64::from(point.index_delta) <= delta)
     }
 
     /// Returns a byte position at or before the entry that contains `offset`.
@@ -197,18 +197,18 @@ impl Segment {
     /// last entry with that base offset, so the last such point is still at or before the batch.
     pub(crate) fn position_before_offset(&self, offset: Offset) -> u64 {
         let delta = u64::try_from(offset.0.saturating_sub(self.base_offset.0)).unwrap_or(0);
-        self.last_position(|point| u64::from(point.offset_delta) <= delta)
+        self.find_last_point_position(|point| u64::from(point.offset_delta) <= delta)
     }
 
     /// Returns a byte position before which no batch has a timestamp of `timestamp` or later.
     pub(crate) fn position_before_timestamp(&self, timestamp: i64) -> u64 {
-        self.last_position(|point| point.max_timestamp_before < timestamp)
+        self.find_last_point_position(|point| point.max_timestamp_before < timestamp)
     }
 
     /// Finds the last index point at or before `position`. Returns the largest timestamp before that point,
     /// and the point's position.
     pub(crate) fn max_timestamp_before(&self, position: u64) -> (i64, u64) {
-        let point = self.index.last(|point| u64::from(point.position) <= position);
+        let point = self.index.find_last(|point| u64::from(point.position) <= position);
         point.map_or((NO_TIMESTAMP, SEGMENT_HEADER_BYTES as u64), |point| {
             (point.max_timestamp_before, u64::from(point.position))
         })
@@ -216,8 +216,8 @@ impl Segment {
 
     /// Returns the position of the last index point that satisfies `precedes`, or else that of the first
     /// entry.
-    fn last_position(&self, precedes: impl Fn(&IndexPoint) -> bool) -> u64 {
-        self.index.last(precedes).map_or(SEGMENT_HEADER_BYTES as u64, |point| u64::from(point.position))
+    fn find_last_point_position(&self, precedes: impl Fn(&IndexPoint) -> bool) -> u64 {
+        self.index.find_last(precedes).map_or(SEGMENT_HEADER_BYTES as u64, |point| u64::from(point.position))
     }
 
     pub(crate) fn info(&self) -> SegmentInfo {
@@ -235,7 +235,7 @@ impl Segment {
     pub(crate) fn reset_entries(&mut self) {
         *self = Segment {
             file: self.file.take(),
-            dirty: self.dirty,
+            needs_sync: self.needs_sync,
             earlier_max_timestamp: self.earlier_max_timestamp,
             ..Segment::new(self.first_index, self.base_offset)
         };

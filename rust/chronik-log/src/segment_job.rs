@@ -228,7 +228,7 @@ impl VerifyProgress {
             Some(last) => (last.index.next(), last.next_offset(), last.term),
             None => (summary.header.first_index, summary.header.base_offset, summary.header.previous_term),
         };
-        let Some(header) = self.reader.header(self.position)? else {
+        let Some(header) = self.reader.read_header(self.position)? else {
             let ends_as_expected = (next_index, end_offset) == (summary.next_index, summary.end_offset);
             return if ends_as_expected {
                 Ok(true)
@@ -239,7 +239,7 @@ impl VerifyProgress {
         if (header.index, header.base_offset) != (next_index, end_offset) || header.term < term {
             return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
-        self.reader.data(self.position, &header)?;
+        self.reader.read_data(self.position, &header)?;
         self.position += header.stored_bytes();
         self.last = Some(header);
         Ok(false)

@@ -41,7 +41,7 @@ impl SparseIndex {
     }
 
     /// Returns all points, or `None` if they have been offloaded to the index file.
-    pub(crate) fn all(&self) -> Option<&[IndexPoint]> {
+    pub(crate) fn all_points(&self) -> Option<&[IndexPoint]> {
         if self.file.is_none() { Some(&self.points) } else { None }
     }
 
@@ -58,7 +58,7 @@ impl SparseIndex {
 
     /// Returns the last point that satisfies `precedes`. The predicate must be true up to some point and
     /// false after it.
-    pub(crate) fn last(&self, precedes: impl Fn(&IndexPoint) -> bool) -> Option<IndexPoint> {
+    pub(crate) fn find_last(&self, precedes: impl Fn(&IndexPoint) -> bool) -> Option<IndexPoint> {
         let last = |points: &[IndexPoint]| {
             let count = points.partition_point(&precedes);
             count.checked_sub(1).map(|at| (at, points[at]))
@@ -120,7 +120,7 @@ mod tests {
         let summary = summary();
         let SegmentId { generation, first_index } = summary.id();
         let name = index_file::file_name(generation, first_index);
-        let bytes = index_file::encode(&summary, index.all().unwrap());
+        let bytes = index_file::encode(&summary, index.all_points().unwrap());
         disk.create("p", &name).unwrap().append(&[bytes]).unwrap();
         let disk: Arc<dyn Disk> = Arc::new(disk.clone());
         index.offload_to(IndexFile::new(Arc::clone(&disk), "p", name.clone(), &summary, POINTS as usize));
@@ -130,11 +130,12 @@ mod tests {
         assert_eq!(read, summary);
 
         for index in [index, SparseIndex::backed_by_file(first_of_blocks, file)] {
-            let last = |offset: u32| index.last(|point| point.offset_delta <= offset).unwrap().index_delta;
+            let last =
+                |offset: u32| index.find_last(|point| point.offset_delta <= offset).unwrap().index_delta;
             for offset in 0..10 * POINTS {
                 assert_eq!(last(offset), offset / 10);
             }
-            assert_eq!(index.last(|_| false), None);
+            assert_eq!(index.find_last(|_| false), None);
             disk.open("p", &name).unwrap().write_at(6_000, &[0; 40]).unwrap();
             assert_eq!(last(2_570), 256, "a corrupt block falls back to its first point");
             assert_eq!(last(9_990), 999, "other blocks are unaffected");

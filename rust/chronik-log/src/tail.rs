@@ -27,7 +27,7 @@ impl TailCache {
     /// Adds the next entry, and evicts the oldest ones if the budget is exceeded.
     pub(crate) fn push(&mut self, entry: Entry, budget_bytes: usize) {
         debug_assert!(self.entries.back().is_none_or(|last| last.index.next() == entry.index));
-        self.bytes += cost(&entry);
+        self.bytes += cached_bytes(&entry);
         self.entries.push_back(entry);
         self.shrink(budget_bytes);
     }
@@ -36,7 +36,7 @@ impl TailCache {
     pub(crate) fn shrink(&mut self, budget_bytes: usize) {
         while self.bytes > budget_bytes && self.entries.len() > 1 {
             if let Some(entry) = self.entries.pop_front() {
-                self.bytes -= cost(&entry);
+                self.bytes -= cached_bytes(&entry);
             }
         }
     }
@@ -49,7 +49,7 @@ impl TailCache {
     /// Removes the entries from `index` on.
     pub(crate) fn truncate_from(&mut self, index: Index) {
         while let Some(last) = self.entries.back().filter(|last| last.index >= index) {
-            self.bytes -= cost(last);
+            self.bytes -= cached_bytes(last);
             self.entries.pop_back();
         }
     }
@@ -57,7 +57,7 @@ impl TailCache {
     /// Removes the entries before `index`.
     pub(crate) fn drop_before(&mut self, index: Index) {
         while let Some(first) = self.entries.front().filter(|first| first.index < index) {
-            self.bytes -= cost(first);
+            self.bytes -= cached_bytes(first);
             self.entries.pop_front();
         }
     }
@@ -92,7 +92,7 @@ impl TailCache {
     }
 }
 
-fn cost(entry: &Entry) -> usize {
+fn cached_bytes(entry: &Entry) -> usize {
     entry.data.len() + ENTRY_OVERHEAD_BYTES
 }
 
@@ -103,7 +103,7 @@ mod tests {
 
     /// Returns the cached size of each test entry.
     fn bytes_per_entry() -> usize {
-        cost(&batch_entry(1, 1, 0, 2, &[0; 39]))
+        cached_bytes(&batch_entry(1, 1, 0, 2, &[0; 39]))
     }
 
     fn tail(budget_bytes: usize) -> TailCache {

@@ -141,7 +141,7 @@ fn torn_write_with_a_surviving_later_sector_is_truncated_not_rejected() {
         disk.crash(UnsyncedPolicy::Torn { seed });
         let log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
         assert!(log.last_index() >= Index(SYNCED), "seed {seed}");
-        torn_tails += u32::from(log.recovery().truncated_bytes > 0);
+        torn_tails += u32::from(log.recovery_report().truncated_bytes > 0);
     }
     assert!(torn_tails > 20, "only {torn_tails} of the crashes left a torn tail");
 }
@@ -179,7 +179,7 @@ fn torn_payload_containing_segment_data_is_not_mistaken_for_corruption() {
         let log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", Arc::clone(&config));
         let log = log.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
         assert!(log.last_index() >= Index(10));
-        cut += u32::from(log.recovery().truncated_bytes > 0);
+        cut += u32::from(log.recovery_report().truncated_bytes > 0);
     }
     assert!(cut > 20, "only {cut} of the crashes tore the copy");
 }

@@ -205,7 +205,7 @@ fn append_until_disk_full(root: &Path) {
     log.sync_now().unwrap();
     drop(log);
     let log = PartitionLog::open(disk, "topic-0", Arc::default()).unwrap();
-    assert_eq!((log.last_index(), log.recovery().truncated_bytes), (last, 0));
+    assert_eq!((log.last_index(), log.recovery_report().truncated_bytes), (last, 0));
     println!("rejected after {last}");
 }
 

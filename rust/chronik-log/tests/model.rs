@@ -335,10 +335,10 @@ impl Harness {
 
     fn begin_sync(&mut self) {
         let Some(batch) = self.log().take_sync() else {
-            assert!(!self.log().is_dirty() && !self.model.state_dirty);
+            assert!(!self.log().needs_sync() && !self.model.state_dirty);
             return;
         };
-        assert!(!self.log().is_dirty());
+        assert!(!self.log().needs_sync());
         let state = self.model.state_dirty.then(|| self.model.hard_states.len() - 1);
         self.model.state_dirty = false;
         self.syncing.push((batch, self.model.last_index(), state));
@@ -525,7 +525,8 @@ impl Harness {
             if entry.kind == EntryKind::Batch && entry.base_offset >= model.log_start {
                 assert_eq!(log.index_of_offset(entry.base_offset).unwrap(), entry.index);
                 let timestamp = i64::from_be_bytes(*entry.data[35..].first_chunk().unwrap());
-                let found = log.offset_for_timestamp(timestamp, Offset(0), log.log_end()).unwrap().unwrap();
+                let found =
+                    log.find_batch_by_timestamp(timestamp, Offset(0), log.log_end()).unwrap().unwrap();
                 assert_eq!((found.base_offset, &found.batch), (entry.base_offset, &entry.data));
             }
         }

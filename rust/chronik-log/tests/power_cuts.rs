@@ -200,7 +200,7 @@ fn power_cut_at_any_point_loses_no_synced_state() {
             let context = format!("power cut after {changes} changes, {policy:?}");
             let mut log = open(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
             check(&log, &durable, &context);
-            torn_tails += u32::from(log.recovery().truncated_bytes > 0);
+            torn_tails += u32::from(log.recovery_report().truncated_bytes > 0);
             // The recovered log accepts writes, and a second power cut during the next recovery loses nothing
             // either.
             let term = Term(log.hard_state().term.0 + 1);

@@ -68,8 +68,9 @@ impl BrokerSettings {
         node: NodeId,
         static_config: &BTreeMap<String, String>,
     ) -> BrokerSettings {
-        let text =
-            |name: &str| image.broker_config(name, node, static_config).and_then(|resolved| resolved.value);
+        let text = |name: &str| {
+            image.resolve_broker_config(name, node, static_config).and_then(|resolved| resolved.value)
+        };
         let number = |name: &str| text(name).and_then(|value| value.trim().parse::<i64>().ok());
         let size = |name: &str| number(name).and_then(|value| usize::try_from(value).ok()).unwrap_or(0);
         let duration = |name: &str| number(name).and_then(|value| u64::try_from(value).ok()).unwrap_or(0);

@@ -84,7 +84,7 @@ impl Command {
 
     /// Whether [`decode`](Self::decode) failed because a string exceeds its limit. Release 0.1 appended such commands
     /// when a client sent an oversized value, and all of its replicas ignored them. Its logs can still contain them.
-    pub fn is_oversized(error: &DecodeError) -> bool {
+    pub fn is_oversized_string_error(error: &DecodeError) -> bool {
         error.at == "string" && matches!(error.kind, DecodeErrorKind::TooLarge { .. })
     }
 }

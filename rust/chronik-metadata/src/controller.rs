@@ -51,14 +51,14 @@ impl Controller {
     /// command's id is still in the reply cache, the command is not applied again and its original reply is
     /// returned.
     pub fn apply(&mut self, command: &Command, offset: Offset) -> CommandReply {
-        self.advance(offset);
+        self.advance_offset(offset);
         if let Some(reply) = self.replies.get(command.id) {
             let reply = reply.clone();
-            self.publish();
+            self.publish_image();
             return reply;
         }
         let body = apply::apply_action(&mut self.state, &command.action);
-        self.publish();
+        self.publish_image();
         let reply = CommandReply { offset, body };
         self.replies.push(command.id, reply.clone());
         // At level 1 the cache must hold exactly the same commands as in release 0.1, which has no byte
@@ -79,10 +79,10 @@ impl Controller {
     }
 
     /// Advances past the record at `offset` without applying it. Only records for which
-    /// [`Command::is_oversized`] holds may be skipped.
+    /// [`Command::is_oversized_string_error`] holds may be skipped.
     pub fn skip_record(&mut self, offset: Offset) {
-        self.advance(offset);
-        self.publish();
+        self.advance_offset(offset);
+        self.publish_image();
     }
 
     /// Returns the reply that applying `action` would produce now, without changing the state.
@@ -129,12 +129,12 @@ impl Controller {
         Ok(Controller { state: ControllerState { image, cursor }, published, replies })
     }
 
-    fn advance(&mut self, offset: Offset) {
+    fn advance_offset(&mut self, offset: Offset) {
         assert!(offset > self.state.image.offset, "commands are applied once each, in log order");
         self.state.image.offset = offset;
     }
 
-    fn publish(&mut self) {
+    fn publish_image(&mut self) {
         self.published = Arc::new(self.state.image.clone());
     }
 }

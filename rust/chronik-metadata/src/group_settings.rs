@@ -27,7 +27,7 @@ pub struct BrokerValues<'a> {
 impl BrokerValues<'_> {
     /// Returns the value of a broker key, or an empty string if it has none.
     pub fn text(&self, name: &str) -> String {
-        let resolved = self.image.broker_config(name, self.node, self.static_config);
+        let resolved = self.image.resolve_broker_config(name, self.node, self.static_config);
         resolved.and_then(|resolved| resolved.value).unwrap_or_default()
     }
 

@@ -157,7 +157,7 @@ impl MetaImage {
     }
 
     /// Returns the first other topic whose name differs from `name` only in `.` versus `_`.
-    pub fn colliding_topic(&self, name: &str) -> Option<&Arc<Topic>> {
+    pub fn find_colliding_topic(&self, name: &str) -> Option<&Arc<Topic>> {
         let is_in_use = |prefix: &String| {
             self.topics_from(prefix).next().is_some_and(|topic| topic.name.starts_with(prefix))
         };
@@ -468,7 +468,7 @@ mod tests {
         for (id, name) in (1..).zip(["a.b_c", "a_b_c.d", "x"]) {
             image.put_topic(topic(name, id, 1));
         }
-        let colliding = |name| image.colliding_topic(name).map(|topic| &*topic.name);
+        let colliding = |name| image.find_colliding_topic(name).map(|topic| &*topic.name);
         assert_eq!(["a_b.c", "a.b.c_d"].map(colliding), [Some("a.b_c"), Some("a_b_c.d")]);
         assert_eq!(["a.b_c", "a_b", "a-b_c", "x", "x_"].map(colliding), [None; 5]);
     }

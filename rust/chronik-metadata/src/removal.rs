@@ -93,7 +93,7 @@ impl RemovalCheck<'_> {
         if !self.image.is_draining(node) {
             self.check_majorities(node, &state.image)?;
         }
-        Ok(self.warnings(node, &state.image))
+        Ok(self.build_warnings(node, &state.image))
     }
 
     fn check_majorities(&self, node: NodeId, after: &MetaImage) -> Result<(), ItemError> {
@@ -152,7 +152,7 @@ impl RemovalCheck<'_> {
         self.live.contains(&member.node) && broker.is_none_or(|broker| broker.directory == member.directory)
     }
 
-    fn warnings(&self, node: NodeId, after: &MetaImage) -> Vec<String> {
+    fn build_warnings(&self, node: NodeId, after: &MetaImage) -> Vec<String> {
         let racks = |nodes: &[NodeId]| {
             let racks = nodes.iter().filter_map(|node| after.brokers.get(node)?.rack.as_deref());
             racks.collect::<BTreeSet<_>>().len()

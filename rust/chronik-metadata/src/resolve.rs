@@ -66,7 +66,7 @@ type StaticConfig = BTreeMap<String, String>;
 
 impl MetaImage {
     /// Resolves a topic key on `node`. Returns `None` if `name` is not a topic key.
-    pub fn topic_config(
+    pub fn resolve_topic_config(
         &self,
         topic: &Topic,
         name: &str,
@@ -78,7 +78,7 @@ impl MetaImage {
     }
 
     /// Resolves a broker key on `node`. Returns `None` if `name` is not a broker key.
-    pub fn broker_config(
+    pub fn resolve_broker_config(
         &self,
         name: &str,
         node: NodeId,
@@ -94,7 +94,7 @@ impl MetaImage {
 
     /// Resolves a group key on `node`. The value is returned as it was set, without clamping it to the
     /// broker's current bounds. Returns `None` if `name` is not a group key.
-    pub fn group_config(
+    pub fn resolve_group_config(
         &self,
         group: &str,
         name: &str,
@@ -108,7 +108,7 @@ impl MetaImage {
             synonyms.push(ConfigSynonym { name: key.name.to_owned(), value: Some(value.clone()), source });
         }
         let broker_synonym = config_catalogue::group_bounds(key.name).map(|bounds| bounds.broker);
-        match broker_synonym.and_then(|name| self.broker_config(name, node, static_config)) {
+        match broker_synonym.and_then(|name| self.resolve_broker_config(name, node, static_config)) {
             Some(broker_config) => synonyms.extend(broker_config.synonyms),
             None => synonyms.push(default_synonym(key)),
         }
@@ -186,7 +186,7 @@ impl MetaImage {
         static_config: &StaticConfig,
     ) -> TopicConfig {
         let text = |name: &str| {
-            self.topic_config(topic, name, node, static_config).and_then(|resolved| resolved.value)
+            self.resolve_topic_config(topic, name, node, static_config).and_then(|resolved| resolved.value)
         };
         let number = |name: &str| text(name).and_then(|value| value.trim().parse::<i64>().ok());
         let size = |name: &str| number(name).and_then(|value| usize::try_from(value).ok());
@@ -367,7 +367,8 @@ mod tests {
     fn most_specific_config_source_takes_precedence() {
         let mut image = MetaImage::default();
         let value = |image: &MetaImage, topic: &Topic, static_config: &StaticConfig| {
-            let resolved = image.topic_config(topic, "retention.ms", NODE, static_config).expect("a key");
+            let resolved =
+                image.resolve_topic_config(topic, "retention.ms", NODE, static_config).expect("a key");
             (resolved.value.expect("never null"), resolved.source, resolved.synonyms.len())
         };
         let none = StaticConfig::new();
@@ -404,10 +405,11 @@ mod tests {
     #[test]
     fn null_default_is_listed_only_when_the_key_is_unset() {
         let image = MetaImage::default();
-        let unset = image.broker_config("broker.rack", NODE, &StaticConfig::new()).expect("a key");
+        let unset = image.resolve_broker_config("broker.rack", NODE, &StaticConfig::new()).expect("a key");
         assert_eq!((unset.value, unset.source), (None, ConfigSource::Default));
-        let set = image.broker_config("broker.rack", NODE, &map(&[("broker.rack", "r1")])).expect("a key");
+        let set =
+            image.resolve_broker_config("broker.rack", NODE, &map(&[("broker.rack", "r1")])).expect("a key");
         assert_eq!((set.value.as_deref(), set.synonyms.len()), (Some("r1"), 1));
-        assert!(image.broker_config("no.such.key", NODE, &StaticConfig::new()).is_none());
+        assert!(image.resolve_broker_config("no.such.key", NODE, &StaticConfig::new()).is_none());
     }
 }

@@ -345,7 +345,8 @@ fn broker_configs_are_stored_per_broker_and_cluster_wide() {
     );
     let image = fixture.controller.image();
     let value_on = |node: i32| {
-        let resolved = image.broker_config("log.flush.interval.messages", NodeId(node), &Default::default());
+        let resolved =
+            image.resolve_broker_config("log.flush.interval.messages", NodeId(node), &Default::default());
         resolved.expect("a key").value
     };
     assert_eq!((value_on(1).as_deref(), value_on(2).as_deref()), (Some("5"), Some("7")));
@@ -361,7 +362,7 @@ fn group_configs_are_kept_per_group_and_survive_a_snapshot() {
     let restored = Controller::restore(&fixture.controller.snapshot()).expect("our own snapshot");
     for image in [fixture.controller.image(), restored.image()] {
         assert_eq!(image.configured_groups().collect::<Vec<_>>(), ["g"]);
-        let resolve = |group: &str| image.group_config(group, key, NodeId(1), &Default::default());
+        let resolve = |group: &str| image.resolve_group_config(group, key, NodeId(1), &Default::default());
         let (of_g, of_other) = (resolve("g").expect("a key"), resolve("other").expect("a key"));
         assert_eq!((of_g.value.as_deref(), of_g.source), (Some("50000"), ConfigSource::DynamicGroup));
         assert_eq!((of_other.value.as_deref(), of_other.source), (Some("45000"), ConfigSource::Default));

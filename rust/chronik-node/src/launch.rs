@@ -106,7 +106,7 @@ impl NodeSetup {
     }
 
     /// Builds the plan for one start of the node, with a new random incarnation.
-    pub(crate) fn plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
+    pub(crate) fn build_plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
         let incarnation = os_random_u64();
         let config = BrokerConfig {
             node: self.node,
@@ -168,7 +168,7 @@ impl NodeSetup {
 
 /// A bound peer listener, and the plan for connecting to the other nodes.
 pub(crate) struct PeerSetup {
-    pub(crate) plan: PeersConfig,
+    pub(crate) config: PeersConfig,
     pub(crate) port: BoundPort,
 }
 
@@ -184,13 +184,18 @@ pub(crate) struct BoundListeners {
 
 /// Opens a node on this shard. `peers` starts its peer connections; it is given only on shard 0, and only if
 /// the node reaches its peers over TCP.
-pub(crate) fn host_node(shard: &Rc<Shard>, plan: NodePlan, peers: Option<PeerSetup>) -> Result<(), String> {
-    let hosted = HostedNode::open(&plan, shard.index(), shard.clock()).map_err(|error| error.to_string())?;
-    if let Some(PeerSetup { plan, port }) = peers {
+pub(crate) fn host_node(
+    shard: &Rc<Shard>,
+    node_plan: NodePlan,
+    peers: Option<PeerSetup>,
+) -> Result<(), String> {
+    let hosted =
+        HostedNode::open(&node_plan, shard.index(), shard.clock()).map_err(|error| error.to_string())?;
+    if let Some(PeerSetup { config, port }) = peers {
         let listeners = port.listen().map_err(|error| format!("cannot listen for peers: {error}"))?;
         let counters = Arc::clone(&hosted.counters.io);
         let levels = hosted.state.membership.subscribe_levels();
-        let peers = Peers::start(plan, listeners, levels, &hosted.scope, counters, Rc::downgrade(shard));
+        let peers = Peers::start(config, listeners, levels, &hosted.scope, counters, Rc::downgrade(shard));
         let follow = directory::follow_metadata(
             Rc::clone(&peers),
             Arc::clone(&hosted.state),
@@ -220,7 +225,7 @@ pub(crate) fn open_listeners(
     shard: &Rc<Shard>,
     node: NodeId,
     listeners: BoundListeners,
-    admission: &Arc<ConnectionLimiter>,
+    limiter: &Arc<ConnectionLimiter>,
 ) -> std::io::Result<()> {
     let Some(hosted) = shard.hosted(node) else { return Ok(()) };
     let _scope = hosted.scope.log_scope();
@@ -234,12 +239,12 @@ pub(crate) fn open_listeners(
     }
     let pinned = listeners.pinned.map(|port| (port, ListenerKind::Pinned));
     let named = listeners.named.into_iter().map(|(name, port)| (port, ListenerKind::Named(name)));
-    let default_kind = listeners.default_listener_name.map_or(ListenerKind::Ordinary, ListenerKind::Named);
+    let default_kind = listeners.default_listener_name.map_or(ListenerKind::Default, ListenerKind::Named);
     for (port, kind) in std::iter::once((listeners.default_listener, default_kind)).chain(pinned).chain(named)
     {
         for listener in port.listen()? {
-            let (shard, kind, admission) = (Rc::clone(shard), kind.clone(), Arc::clone(admission));
-            hosted.scope.spawn(kafka::accept(shard, node, listener, kind, admission));
+            let (shard, kind, limiter) = (Rc::clone(shard), kind.clone(), Arc::clone(limiter));
+            hosted.scope.spawn(kafka::accept(shard, node, listener, kind, limiter));
         }
     }
     Ok(())

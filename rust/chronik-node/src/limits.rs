@@ -217,14 +217,14 @@ pub const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 pub const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long `advance` and `compact` wait for coordinators and replicas to finish the work that is due.
-pub const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
+pub const DUE_WORK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long `advance` waits while a link has a fault. The fault may prevent all progress, so this timeout is
 /// not an error.
-pub const SETTLE_WITH_FAULTS_TIMEOUT: Duration = Duration::from_secs(5);
+pub const DUE_WORK_WITH_FAULTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The first pause between two checks for such work. Each further pause is twice as long.
-pub const SETTLE_PAUSE_MIN: Duration = Duration::from_micros(250);
+pub const POLL_PAUSE_MIN: Duration = Duration::from_micros(250);
 /// The longest pause between two checks for such work.
-pub const SETTLE_PAUSE_MAX: Duration = Duration::from_millis(20);
+pub const POLL_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// The maximum number of client ids that an error message lists.
 pub const CLIENT_IDS_SHOWN_MAX: usize = 10;
 

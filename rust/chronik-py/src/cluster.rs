@@ -370,14 +370,15 @@ impl Cluster {
 
     /// Issues a client certificate for `user`. `kind` has the same meaning as in `use_certificate`.
     fn client_certificate(&self, py: Python<'_>, user: &str, kind: &str) -> PyResult<CertifiedKey> {
-        let certified =
-            self.call_inline(py, |cluster| cluster.client_certificate(user, parse_certificate_flaw(kind)))?;
+        let certified = self.call_inline(py, |cluster| {
+            cluster.issue_client_certificate(user, parse_certificate_flaw(kind))
+        })?;
         Ok(CertifiedKey { certificate: certified.certificate, key: certified.key })
     }
 
     /// Issues an OAUTHBEARER token for `user`. A negative lifetime produces an expired token.
     fn token(&self, py: Python<'_>, user: &str, lifetime_ms: i64) -> PyResult<String> {
-        self.call_inline(py, |cluster| cluster.token(user, lifetime_ms))
+        self.call_inline(py, |cluster| cluster.issue_token(user, lifetime_ms))
     }
 
     /// Starts the timeline at the current time. Keeps the GIL, so that the caller can read its own clock at

@@ -16,7 +16,7 @@ use crate::gil;
 
 /// How long a call waits for older abandoned calls. Most calls take milliseconds, and a hung call must not
 /// delay the call that would unblock it for long.
-const ABANDONED_CALL_TIMEOUT: Duration = Duration::from_secs(2);
+const OLDER_CALLS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a start waits for the abandoned starts and stops of other clusters, which may still hold its
 /// ports and files.
@@ -80,7 +80,7 @@ impl Engine {
         let first_result = self.cluster.stop();
         // Calls in flight fail now that the nodes have stopped, but one of them may have bound a port again.
         // Wait for them, then stop the cluster a second time.
-        self.calls.begin().wait_for_all_older(ABANDONED_CALL_TIMEOUT);
+        self.calls.begin().wait_for_all_older(OLDER_CALLS_TIMEOUT);
         first_result.and(self.cluster.stop())
     }
 
@@ -99,7 +99,7 @@ impl Engine {
         let call = self.calls.begin();
         let call_id = call.id();
         let outcome = gil::run_on_worker(py, move || {
-            call.wait_for_abandoned(ABANDONED_CALL_TIMEOUT);
+            call.wait_for_abandoned(OLDER_CALLS_TIMEOUT);
             work(&engine.cluster)
         });
         self.calls.abandon(call_id);

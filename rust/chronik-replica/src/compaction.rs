@@ -89,7 +89,7 @@ impl CompactionState {
         if let Some(up_to) = new_end {
             return Some(CompactionPlan { up_to, tombstones_below, file_bytes });
         }
-        let removable = log.compacted().and_then(|compacted| compacted.removable_from);
+        let removable = log.compacted_prefix_info().and_then(|compacted| compacted.removable_from);
         let removes_tombstones = |plan: &CompactionPlan| {
             tombstones_below > plan.tombstones_below
                 && removable.is_some_and(|first| first < tombstones_below)
@@ -103,7 +103,8 @@ impl CompactionState {
             compacted.up_to >= plan.up_to && compacted.tombstones_below >= plan.tombstones_below
         };
         self.current_plan.is_none_or(|plan| {
-            plan.up_to <= log.log_start() || log.compacted().is_some_and(|compacted| covers(compacted, &plan))
+            plan.up_to <= log.log_start()
+                || log.compacted_prefix_info().is_some_and(|compacted| covers(compacted, &plan))
         })
     }
 

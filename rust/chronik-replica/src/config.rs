@@ -27,7 +27,7 @@ impl SyncMode {
     /// syncs, also when the log settings change later. A log that expected syncs but got none would keep the
     /// files of all closed segments open. A log that stopped syncing would never release the votes and
     /// acknowledgements that wait for the next sync.
-    pub(crate) fn log_config(self, log: Arc<LogConfig>) -> Arc<LogConfig> {
+    pub(crate) fn apply_to_log_config(self, log: Arc<LogConfig>) -> Arc<LogConfig> {
         let fsync = self != SyncMode::Never;
         if log.fsync == fsync { log } else { Arc::new(LogConfig { fsync, ..LogConfig::clone(&log) }) }
     }

@@ -83,7 +83,7 @@ pub(crate) const CONTEXT_BYTES: usize = 24;
 
 /// Encodes a read context from the node, the incarnation of its process and a unique number. Raft can confirm
 /// a stale read if a context is ever reused, whether by this process, an earlier one or another node.
-pub(crate) fn read_context(node: NodeId, incarnation: u64, number: u64) -> [u8; CONTEXT_BYTES] {
+pub(crate) fn encode_read_context(node: NodeId, incarnation: u64, number: u64) -> [u8; CONTEXT_BYTES] {
     let mut context = [0; CONTEXT_BYTES];
     context[16..].copy_from_slice(&number.to_be_bytes());
     if is_injected(Mutant::RoundIdsRepeat) {
@@ -96,11 +96,11 @@ pub(crate) fn read_context(node: NodeId, incarnation: u64, number: u64) -> [u8; 
 
 /// Returns the number in a read context that this node created in this incarnation, or `None` for any other
 /// bytes.
-pub(crate) fn context_number(node: NodeId, incarnation: u64, context: &[u8]) -> Option<u64> {
+pub(crate) fn decode_read_context(node: NodeId, incarnation: u64, context: &[u8]) -> Option<u64> {
     let context: &[u8; CONTEXT_BYTES] = context.try_into().ok()?;
     let (owner, number) = context.split_at(16);
     let number = u64::from_be_bytes(number.try_into().ok()?);
-    (read_context(node, incarnation, number)[..16] == *owner).then_some(number)
+    (encode_read_context(node, incarnation, number)[..16] == *owner).then_some(number)
 }
 
 /// Converts a Raft term to a Kafka leader epoch.
@@ -133,11 +133,11 @@ mod tests {
 
     #[test]
     fn read_context_is_unique_to_its_node_and_incarnation() {
-        let context = read_context(NodeId(2), 99, 5);
-        assert_eq!(context_number(NodeId(2), 99, &context), Some(5));
-        assert_eq!(context_number(NodeId(1), 99, &context), None);
-        assert_eq!(context_number(NodeId(2), 98, &context), None);
-        assert_eq!(context_number(NodeId(2), 99, &context[1..]), None);
+        let context = encode_read_context(NodeId(2), 99, 5);
+        assert_eq!(decode_read_context(NodeId(2), 99, &context), Some(5));
+        assert_eq!(decode_read_context(NodeId(1), 99, &context), None);
+        assert_eq!(decode_read_context(NodeId(2), 98, &context), None);
+        assert_eq!(decode_read_context(NodeId(2), 99, &context[1..]), None);
         let ids = IdGenerator::for_incarnation(u64::MAX);
         assert_ne!(ids.next(), ids.next());
         assert_ne!(

@@ -115,7 +115,7 @@ pub const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 pub const COMMIT_WRITE_LAG: u64 = 1_024;
 
 /// Maximum number of members in one group, including those without a vote.
-pub const VOTERS_MAX: usize = 192;
+pub const RAFT_MEMBERS_MAX: usize = 192;
 /// Maximum number of entries that a new member may lack when it is promoted to voter.
 pub const PROMOTION_LAG_MAX: u64 = 256;
 /// Maximum number of new members on one node that catch up at the same time with the groups that one shard

@@ -103,7 +103,7 @@ impl Members {
         match change {
             MemberChange::Add(member) => {
                 let id = raft_id(member);
-                let full = self.voters.len() + self.joining.len() >= limits::VOTERS_MAX;
+                let full = self.voters.len() + self.joining.len() >= limits::RAFT_MEMBERS_MAX;
                 let node_is_member = self.ids().any(|known| crate::ids::node_of(known) == Some(member.node));
                 if full || node_is_member {
                     return false;
@@ -243,7 +243,7 @@ impl Members {
 }
 
 fn read_ids(reader: &mut Reader) -> Result<Vec<u64>, DecodeError> {
-    let count = reader.read_count(limits::VOTERS_MAX, 1)?;
+    let count = reader.read_count(limits::RAFT_MEMBERS_MAX, 1)?;
     (0..count).map(|_| reader.read_unsigned_varlong()).collect()
 }
 
@@ -396,7 +396,7 @@ mod tests {
         assert!(!members.apply(MemberChange::Remove(member(1, 0))), "the last voter stays");
         assert!(!members.apply(MemberChange::Promote(member(2, 0))), "only a joining member can be promoted");
         assert!(!members.apply(MemberChange::Add(member(1, 5))), "a node has at most one member");
-        for node in 2..=limits::VOTERS_MAX as i32 {
+        for node in 2..=limits::RAFT_MEMBERS_MAX as i32 {
             assert!(members.apply(MemberChange::Add(member(node, 1))));
         }
         assert!(!members.apply(MemberChange::Add(member(1_000, 1))));

@@ -134,8 +134,8 @@ fn append_at_a_deposed_leader_fails_once_its_entry_is_overwritten() {
     world.no_ticks.insert(NodeId(1));
     let mut lost = append_with_acks(&mut world, Acks::All);
     world.settle();
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("another leader", |world| world.established_leader(KEY) != Some(NodeId(1)));
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["other"])), ok(0));
     assert!(is_pending(&mut lost), "the outcome is unknown while the old leader is isolated");
     world.no_ticks.clear();
@@ -159,7 +159,7 @@ fn an_entry_that_survives_a_change_of_leader_succeeds() {
     world.hold = None;
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
+    world.tick_until("another leader", |world| world.established_leader(KEY) != Some(NodeId(1)));
     assert!(is_pending(&mut survivor), "the old leader cannot know the outcome yet");
     world.heal_network();
     world.no_ticks.clear();
@@ -176,8 +176,8 @@ fn a_new_leader_counts_offsets_from_the_end_of_its_log() {
     world.settle();
     world.held.clear();
     world.isolate(1);
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("another leader", |world| world.established_leader(KEY) != Some(NodeId(1)));
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["next"])), ok(1), "the batch follows the old leader's entry");
     assert!(matches!(world.wait(&mut survivor), Err(AppendError::TimedOut)));
 }
@@ -304,8 +304,8 @@ fn pipelined_retries_are_deduplicated_across_a_failover() {
         world.hold = None;
         world.isolate(1);
         world.no_ticks.insert(NodeId(1));
-        world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-        let leader = world.confirmed_leader(KEY).unwrap().0;
+        world.tick_until("another leader", |world| world.established_leader(KEY) != Some(NodeId(1)));
+        let leader = world.established_leader(KEY).unwrap().0;
         // The client retries all five without waiting for responses, as a pipelining producer does.
         let mut retries: Vec<_> = (1..=5)
             .map(|sequence| world.append(leader, idempotent_batch(9, 0, sequence, &sequence.to_string())))

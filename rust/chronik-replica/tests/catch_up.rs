@@ -25,10 +25,10 @@ fn hibernating_world() -> World {
         world.create_all(key(partition), TopicSettings::default());
     }
     world.tick_until("every partition has a leader", |world| {
-        (0..PARTITIONS).all(|number| world.confirmed_leader(key(number)).is_some())
+        (0..PARTITIONS).all(|number| world.established_leader(key(number)).is_some())
     });
     for partition in 0..PARTITIONS {
-        let leader = world.confirmed_leader(key(partition)).unwrap();
+        let leader = world.established_leader(key(partition)).unwrap();
         let mut response = world.host(leader.0).append(key(partition), batch(&["a"]), Acks::All, NO_DEADLINE);
         world.wait(&mut response).unwrap();
     }
@@ -154,7 +154,7 @@ fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
             world.release();
             let end = Offset(LARGE_RECORDS as i64);
             world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == end);
-            assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+            assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
         }
     }
 }
@@ -186,7 +186,7 @@ fn followers_catching_up_from_disk_share_one_append_window() {
     let mut world = World::new(3);
     keys.iter().for_each(|key| world.create_all(*key, TopicSettings::default()));
     world.tick_until("node 1 leads both partitions", |world| {
-        keys.iter().all(|key| world.confirmed_leader(*key) == Some(NodeId(1)))
+        keys.iter().all(|key| world.established_leader(*key) == Some(NodeId(1)))
     });
     world.kill(3);
     world.notify_peer_down(3, true);

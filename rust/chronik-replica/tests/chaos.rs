@@ -65,7 +65,7 @@ impl Client {
             self.unacked.push_back((self.next_sequence, None));
             self.next_sequence += 1;
         }
-        if let Some(leader) = world.confirmed_leader(KEY) {
+        if let Some(leader) = world.established_leader(KEY) {
             self.target = leader.0;
         }
         let deadline_ms = world.now_ms + 500;

@@ -35,7 +35,7 @@ fn world() -> World {
         ..LogConfig::default()
     });
     world.create_all(KEY, settings());
-    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world
 }
 
@@ -60,7 +60,7 @@ fn compact(world: &mut World, now_ms: i64) {
 
 fn compacted_to(world: &World, node: i32) -> Offset {
     let replica = world.nodes[&NodeId(node)].host.as_ref().unwrap().replica(KEY).unwrap();
-    replica.log().compacted().map_or(Offset::ZERO, |compacted| compacted.up_to)
+    replica.log().compacted_prefix_info().map_or(Offset::ZERO, |compacted| compacted.up_to)
 }
 
 /// Returns the offset, key and value of every record that is readable at `node`.
@@ -215,7 +215,7 @@ fn a_member_far_behind_fetches_the_compacted_log_before_its_snapshot() {
     // Node 3 can lead and compact with the downloaded log, and all records survive a power failure of all
     // nodes.
     world.host(1).transfer_leader(KEY, NodeId(3)).unwrap();
-    world.tick_until("node 3 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(3)));
+    world.tick_until("node 3 leads", |world| world.established_leader(KEY) == Some(NodeId(3)));
     produce_keyed(&mut world, 3, 123, 40);
     let before = latest_values(&mut world, 3);
     compact(&mut world, 2 * HOUR_MS);
@@ -225,7 +225,7 @@ fn a_member_far_behind_fetches_the_compacted_log_before_its_snapshot() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
     world.tick_until("all applied", |world| {
         (1..=3).all(|node| world.view(node).high_watermark == Offset(163))
     });
@@ -266,7 +266,7 @@ fn a_new_leader_completes_the_transfer_of_the_compacted_log() {
     world.notify_peer_down(1, true);
     world.held.clear();
     world.hold = None;
-    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 2 leads", |world| world.established_leader(KEY) == Some(NodeId(2)));
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(123));
     assert_eq!(latest_values(&mut world, 3), before);
     world.restart(1);

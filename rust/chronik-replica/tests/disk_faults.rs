@@ -222,7 +222,7 @@ impl DiskFaultRun {
             self.world.node(node).disk.clear_faults();
             return self.restart(node);
         }
-        let leader = self.world.confirmed_leader(KEY).map(|leader| leader.0);
+        let leader = self.world.established_leader(KEY).map(|leader| leader.0);
         let caught_up =
             leader.is_some_and(|leader| self.world.view(leader).applied == self.world.view(node).applied);
         if caught_up && self.world.random(3) == 0 {
@@ -245,9 +245,9 @@ impl DiskFaultRun {
             }
         }
         let healthy: Vec<i32> = (1..=3).filter(|node| self.corrupt_node != Some(*node)).collect();
-        self.world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
+        self.world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
         self.world.ticks(100);
-        let leader = self.world.confirmed_leader(KEY).unwrap().0;
+        let leader = self.world.established_leader(KEY).unwrap().0;
         let end = self.world.produce(leader, batch(&["end"])).unwrap().base_offset;
         self.world.ticks(300);
         for node in &healthy {

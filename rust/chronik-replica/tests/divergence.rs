@@ -23,8 +23,8 @@ fn stopped_nodes(world: &World) -> Vec<i32> {
 }
 
 fn wait_for_leader(world: &mut World) -> i32 {
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
-    world.confirmed_leader(KEY).unwrap().0
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
+    world.established_leader(KEY).unwrap().0
 }
 
 /// Restarts two nodes and commits one batch for each element of `batches`. The nodes keep running.
@@ -43,7 +43,7 @@ fn world_with_diverged_logs(first: &[&[&str]], second: &[&[&str]]) -> World {
     let mut world = World::with_leader();
     world.ticks(5);
     (1..=3).for_each(|node| world.kill(node));
-    let copy = world.node(3).disk.image();
+    let copy = world.node(3).disk.capture_image();
     commit_with(&mut world, [1, 3], first);
     let term = replica(&world, 1).term();
     [1, 3].into_iter().for_each(|node| world.kill(node));

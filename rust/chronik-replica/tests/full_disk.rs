@@ -46,9 +46,10 @@ fn wait_for_hibernation(world: &mut World) {
 }
 
 fn wait_for_leader_other_than(world: &mut World, node: i32) -> i32 {
-    world
-        .tick_until("another node leads", |world| world.confirmed_leader(KEY).is_some_and(|id| id.0 != node));
-    world.confirmed_leader(KEY).unwrap().0
+    world.tick_until("another node leads", |world| {
+        world.established_leader(KEY).is_some_and(|id| id.0 != node)
+    });
+    world.established_leader(KEY).unwrap().0
 }
 
 #[test]
@@ -62,7 +63,7 @@ fn a_leader_with_a_full_disk_transfers_leadership_and_writes_continue() {
         assert_eq!(world.produce(leader, batch(&["b"])), ok(1));
         world.ticks(200);
         assert_eq!(world.sum_counter(|counters| &counters.disk_full_transfers), 1);
-        assert_eq!(world.confirmed_leader(KEY), Some(NodeId(leader)));
+        assert_eq!(world.established_leader(KEY), Some(NodeId(leader)));
         set_free(&mut world, 1, None);
         world.tick_until("node 1 catches up", |world| world.view(1).high_watermark == Offset(2));
         assert_eq!(world.values(1), ["a", "b"]);

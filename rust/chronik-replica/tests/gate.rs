@@ -51,8 +51,8 @@ fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
     world.produce(1, batch(&["v1"])).unwrap();
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-    let leader = world.confirmed_leader(KEY).unwrap();
+    world.tick_until("another leader", |world| world.established_leader(KEY) != Some(NodeId(1)));
+    let leader = world.established_leader(KEY).unwrap();
     world.produce(leader.0, batch(&["v2"])).unwrap();
     assert_eq!(world.view(1).role, Role::Leader, "node 1 still considers itself the leader");
     let mut gate = world.enter_gate_until(1, NO_DEADLINE);
@@ -97,8 +97,8 @@ fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
 
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-    let leader = world.confirmed_leader(KEY).unwrap();
+    world.tick_until("another leader", |world| world.established_leader(KEY) != Some(NodeId(1)));
+    let leader = world.established_leader(KEY).unwrap();
     world.produce(leader.0, batch(&["v2"])).unwrap();
 
     // Start a new read at the deposed leader. Its rounds time out and are retried, and the delayed response
@@ -186,7 +186,7 @@ fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
     }));
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     world.tick_until("node 2 leads", |world| world.view(2).role == Role::Leader);
-    assert!(!world.view(2).confirmed);
+    assert!(!world.view(2).is_established_leader);
     let mut at_leader = world.enter_gate(2);
     let mut at_follower = world.enter_gate(1);
     world.ticks(2);
@@ -195,7 +195,7 @@ fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
     let passed = world.wait(&mut at_leader).unwrap();
     assert!(passed.index >= Index(3), "the read index must include the new leader's no-op: {passed:?}");
     world.wait(&mut at_follower).unwrap();
-    assert!(world.view(2).confirmed);
+    assert!(world.view(2).is_established_leader);
 }
 
 #[test]
@@ -256,7 +256,7 @@ fn pending_reads_succeed_after_their_node_loses_leadership() {
     }
     world.settle();
     assert!(world.wait(&mut gate).is_ok());
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(3)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(3)));
     assert_eq!(world.counters(1).reads_at_deposed_leader.get(), 1);
     assert_eq!(world.counters(1).leader_transfers.get(), 1);
 }
@@ -392,7 +392,7 @@ fn run_with_random_faults(seed: u64, gate: GateMode) -> (u64, u64) {
             world.duplicate_percent = [0, 20][world.random(2) as usize];
             world.heal_network();
             world.no_ticks.clear();
-            let leader = world.confirmed_leader(KEY).map_or(1, |node| node.0);
+            let leader = world.established_leader(KEY).map_or(1, |node| node.0);
             let victim = if world.random(2) == 0 { leader } else { 1 + world.random(3) as i32 };
             match world.random(4) {
                 0 => world.isolate(victim),

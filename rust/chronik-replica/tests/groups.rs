@@ -11,7 +11,7 @@ use harness::*;
 fn the_designated_voter_leads_without_waiting() {
     let mut world = World::new(3);
     world.create_all(KEY, TopicSettings::default());
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "elected without a single tick");
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)), "elected without a single tick");
     for node in 1..=3 {
         let view = world.view(node);
         assert_eq!(view.leader, Some(NodeId(1)));
@@ -31,7 +31,7 @@ fn a_turn_handles_a_bounded_number_of_replicas_and_starves_none() {
     (0..replicas)
         .for_each(|partition| world.open_replica(NodeId(1), key(partition), TopicSettings::default()));
     let led_count = |world: &World| {
-        (0..replicas).filter(|partition| world.confirmed_leader(key(*partition)).is_some()).count()
+        (0..replicas).filter(|partition| world.established_leader(key(*partition)).is_some()).count()
     };
     let mut before = led_count(&world);
     let mut turns = 0;
@@ -73,7 +73,7 @@ fn a_candidate_does_not_campaign_again_while_its_vote_is_being_synced() {
     world.ticks(100);
     world.node(1).hold_syncs = false;
     world.settle();
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
     assert_eq!(world.counters(1).campaigns.get(), 1);
 }
 
@@ -119,8 +119,8 @@ fn leadership_moves_when_the_leader_is_isolated_and_on_request() {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
     world.isolate(1);
-    world.tick_until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));
-    let leader = world.confirmed_leader(KEY).unwrap();
+    world.tick_until("another leader", |world| matches!(world.established_leader(KEY), Some(NodeId(2 | 3))));
+    let leader = world.established_leader(KEY).unwrap();
     assert_eq!(world.produce(leader.0, batch(&["b"])), ok(1));
     world.tick_until("the old leader steps down", |world| world.view(1).role == Role::Follower);
     world.heal_network();
@@ -130,13 +130,13 @@ fn leadership_moves_when_the_leader_is_isolated_and_on_request() {
     let target = if leader == NodeId(2) { NodeId(3) } else { NodeId(2) };
     world.host(leader.0).transfer_leader(KEY, target).unwrap();
     world.settle();
-    assert_eq!(world.confirmed_leader(KEY), Some(target), "a transfer takes no tick");
+    assert_eq!(world.established_leader(KEY), Some(target), "a transfer takes no tick");
     assert_eq!(world.produce(target.0, batch(&["c"])), ok(2));
     let lost = world.host(leader.0).take_leader_changes().pop().unwrap();
     assert_eq!((lost.leader.is_some_and(|node| node == leader), lost.isr), (false, vec![]));
     world.host(target.0).step_down(KEY).unwrap();
     world.settle();
-    assert_ne!(world.confirmed_leader(KEY), Some(target));
+    assert_ne!(world.established_leader(KEY), Some(target));
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_single_replica_leads_as_soon_as_it_has_replayed_its_log() {
     world.ticks(2);
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
-    let ticks = world.tick_until("a leader again", |world| world.confirmed_leader(KEY).is_some());
+    let ticks = world.tick_until("a leader again", |world| world.established_leader(KEY).is_some());
     assert!(ticks <= 1, "{ticks} ticks; a single replica must not wait for an election timeout");
     assert_eq!(world.produce(1, batch(&["after"])), ok(5));
 }
@@ -177,8 +177,8 @@ fn everything_survives_the_crash_of_all_nodes() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.tick_until("a leader again", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("a leader again", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["after"])), ok(20));
     world
         .tick_until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(21)));
@@ -195,11 +195,11 @@ fn a_leader_known_to_be_down_is_replaced_within_a_few_ticks() {
         let mut world = World::new(3);
         let key = key(partition);
         world.create_all(key, TopicSettings::default());
-        let leader = world.confirmed_leader(key).unwrap();
+        let leader = world.established_leader(key).unwrap();
         world.crash(leader.0, UnsyncedPolicy::Drop);
         world.notify_peer_down(leader.0, true);
         let ticks = world.tick_until("another leader", |world| {
-            world.confirmed_leader(key).is_some_and(|other| other != leader)
+            world.established_leader(key).is_some_and(|other| other != leader)
         });
         assert!(ticks <= 8, "partition {partition} took {ticks} ticks, an election timeout has 15");
     }
@@ -210,11 +210,11 @@ fn messages_for_a_group_that_does_not_exist_yet_wait_for_it() {
     let mut world = World::new(3);
     world.open_replica(NodeId(1), KEY, TopicSettings::default());
     world.settle();
-    assert_eq!(world.confirmed_leader(KEY), None);
+    assert_eq!(world.established_leader(KEY), None);
     assert!(world.counters(2).early_messages_kept.get() > 0);
     world.open_replica(NodeId(2), KEY, TopicSettings::default());
     world.settle();
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "no tick was needed");
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)), "no tick was needed");
     world.ticks(200);
     assert!(world.counters(3).early_messages_dropped.get() > 0, "node 3 never created the replica");
 }
@@ -245,7 +245,7 @@ fn a_panic_stops_only_the_affected_replica() {
     let rejected = world.enter_gate(2).try_recv().unwrap().unwrap_err();
     assert_eq!(rejected.kind, GateErrorKind::Stopped);
     assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the other two replicas keep working");
-    let other = world.confirmed_leader(key(3)).unwrap().0;
+    let other = world.established_leader(key(3)).unwrap().0;
     let mut response = world.host(other).append(key(3), batch(&["c"]), Acks::All, NO_DEADLINE);
     assert_eq!(world.wait(&mut response), ok(0), "the host's other groups keep working");
     world.host(2).close_replica(KEY).unwrap();
@@ -295,12 +295,12 @@ fn elections_are_deterministic_and_split_votes_resolve() {
         world.create_all(KEY, TopicSettings::default());
         let mut trace = Vec::new();
         for _ in 0..6 {
-            let leader = world.confirmed_leader(KEY).unwrap();
+            let leader = world.established_leader(KEY).unwrap();
             world.isolate(leader.0);
             let ticks = world.tick_until("another leader", |world| {
-                world.confirmed_leader(KEY).is_some_and(|other| other != leader)
+                world.established_leader(KEY).is_some_and(|other| other != leader)
             });
-            trace.push((ticks, world.confirmed_leader(KEY).unwrap()));
+            trace.push((ticks, world.established_leader(KEY).unwrap()));
             world.heal_network();
             world.ticks(40);
         }
@@ -325,7 +325,7 @@ fn a_thousand_groups_elect_leaders_without_waiting_for_a_timeout() {
     // This only delivers messages. The simulated clock does not advance.
     world.settle();
     for partition in 0..1_000 {
-        assert!(world.confirmed_leader(key(partition)).is_some(), "partition {partition} has no leader");
+        assert!(world.established_leader(key(partition)).is_some(), "partition {partition} has no leader");
     }
 }
 
@@ -341,7 +341,7 @@ fn a_disk_error_stops_the_replica_and_leadership_moves() {
     // is unknown.
     assert_eq!(response.try_recv().unwrap(), Err(AppendError::TimedOut));
     assert_eq!(world.produce(1, batch(&["b"])), Err(AppendError::Storage));
-    world.tick_until("another leader", |world| matches!(world.confirmed_leader(KEY), Some(NodeId(2 | 3))));
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("another leader", |world| matches!(world.established_leader(KEY), Some(NodeId(2 | 3))));
+    let leader = world.established_leader(KEY).unwrap().0;
     world.produce(leader, batch(&["c"])).unwrap();
 }

@@ -75,7 +75,7 @@ fn a_group_hibernates_on_a_host_whose_ticks_are_late() {
         world.tick();
     }
     assert!(all_hibernate(&world));
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_new_leader_excludes_nodes_known_to_be_down_from_the_isr() {
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, true);
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
-    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 2 leads", |world| world.established_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.view(2).in_sync, [NodeId(1), NodeId(2)]);
     world.produce(2, batch(&["a"])).unwrap();
     world.restart(3);
@@ -147,7 +147,7 @@ fn a_hibernating_group_replaces_a_dead_leader_after_a_peer_event_or_a_read() {
         world.host(node).set_settings(KEY, with_short_max_lag());
     }
     world.notify_peer_down(1, false);
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("another leader", |world| world.established_leader(KEY).is_some());
     world.tick_until("the two remaining replicas hibernate", all_hibernate);
 
     // Without a notification that the leader's node is down, a read detects the failure.
@@ -164,7 +164,7 @@ fn a_hibernating_leader_that_loses_its_majority_steps_down() {
     world.isolate(3);
     world.crash(2, UnsyncedPolicy::Keep);
     world.notify_peer_down(2, false);
-    world.tick_until("the leader stepped down", |world| world.confirmed_leader(KEY).is_none());
+    world.tick_until("the leader stepped down", |world| world.established_leader(KEY).is_none());
 }
 
 #[test]
@@ -200,7 +200,7 @@ fn a_hibernating_group_replaces_a_leader_that_returns_with_a_wiped_disk() {
         }
         world.notify_peer_up(1);
         let has_other_leader =
-            |world: &World| world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1));
+            |world: &World| world.established_leader(KEY).is_some_and(|leader| leader != NodeId(1));
         world.tick_until("one of the others leads", has_other_leader);
         world.tick_until("node 1 has the record again", |world| world.view(1).high_watermark == Offset(1));
     }
@@ -226,9 +226,9 @@ fn an_active_group_fails_over_before_the_hibernating_groups() {
     world.crash(1, UnsyncedPolicy::Keep);
     world.notify_peer_down(1, true);
     assert_eq!(awake(&world), 1 + limits::PEER_EVENTS_PER_TICK_MAX);
-    world.tick_until("the group in use has a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("the group in use has a leader", |world| world.established_leader(KEY).is_some());
     let leaderless =
-        |world: &World| (1..=groups).any(|partition| world.confirmed_leader(key(partition)).is_none());
+        |world: &World| (1..=groups).any(|partition| world.established_leader(key(partition)).is_none());
     assert!(leaderless(&world), "all groups held their elections at the same time");
     world.tick_until("all groups have a leader", |world| !leaderless(world));
     world.tick_until("all groups hibernate", all_hibernate);
@@ -277,12 +277,12 @@ fn a_lost_hibernate_message_or_a_follower_restart_keeps_the_leader() {
     world.hold = None;
     world.ticks(200);
     world.tick_until("the group hibernates", all_hibernate);
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)), "the leader stayed");
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)), "the leader stayed");
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
     world.tick_until("node 2 is back", |world| world.view(2).leader == Some(NodeId(1)));
     world.tick_until("the group hibernates", all_hibernate);
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn hours_of_hibernation_do_not_expire_deadlines_or_shrink_the_isr() {
     assert_eq!(world.view(1).in_sync.len(), 3, "time spent in hibernation does not count as lag");
     world.ticks(3);
     assert_eq!(world.view(1).in_sync.len(), 3);
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }
 
 /// Checks that the test fails with the mutant enabled.

@@ -45,7 +45,7 @@ fn idle_groups_do_not_slow_the_failover_of_an_active_group() {
         let mut world = world_without_hibernation(groups);
         world.produce(1, batch(&["a"])).unwrap();
         world.crash(1, UnsyncedPolicy::Drop);
-        world.tick_until("another leader", |world| world.confirmed_leader(KEY).is_some())
+        world.tick_until("another leader", |world| world.established_leader(KEY).is_some())
     };
     assert_eq!(failover_ticks(GROUPS), failover_ticks(1));
 }
@@ -57,7 +57,7 @@ fn idle_groups_whose_leader_is_down_elect_within_the_normal_timeout() {
     world.notify_peer_down(1, false);
     world.ticks(2 * ELECTION_TICKS + 4);
     let leaderless =
-        (0..GROUPS).filter(|partition| world.confirmed_leader(key(*partition)).is_none()).count();
+        (0..GROUPS).filter(|partition| world.established_leader(key(*partition)).is_none()).count();
     // A few groups may have had a split vote.
     assert!(leaderless < GROUPS as usize / 20, "{leaderless} groups have no leader");
 }
@@ -72,7 +72,7 @@ fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
     let host = world.host(1);
     let first = host.turn(now_ms).sync.unwrap();
     let mut response = host.append(active_key, batch(&["a"]), Acks::All, NO_DEADLINE);
-    while host.is_dirty() {
+    while host.needs_turn() {
         host.turn(now_ms);
     }
     host.on_synced(first.run());
@@ -87,7 +87,7 @@ fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
     host.on_synced(third.run());
     world.settle();
     assert!(
-        (0..GROUPS).all(|partition| world.confirmed_leader(key(partition)).is_some()),
+        (0..GROUPS).all(|partition| world.established_leader(key(partition)).is_some()),
         "the votes of some groups were never synced"
     );
 }

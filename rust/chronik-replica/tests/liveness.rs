@@ -68,7 +68,7 @@ fn an_isr_that_changes_between_turns_requests_a_turn() {
     world.ticks(10);
     assert_eq!(announced_isr(&mut world), Some(3));
     world.host(1).set_settings(KEY, TopicSettings { replica_lag_max_ms: 50, ..TopicSettings::default() });
-    assert!(world.host(1).is_dirty(), "the I/O layer collects changes only after a turn");
+    assert!(world.host(1).needs_turn(), "the I/O layer collects changes only after a turn");
     assert_eq!(announced_isr(&mut world), Some(2));
 }
 
@@ -138,7 +138,7 @@ fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
 fn a_leader_that_stops_in_hibernation_is_replaced() {
     for is_notice_lost in [false, true] {
         let mut world = world_with_a_stop_in_hibernation(1, is_notice_lost);
-        world.tick_until("another node leads", |world| world.confirmed_leader(KEY).is_some());
+        world.tick_until("another node leads", |world| world.established_leader(KEY).is_some());
     }
 }
 

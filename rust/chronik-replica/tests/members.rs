@@ -18,13 +18,13 @@ fn world_with_three_members(nodes: i32) -> World {
     for node in 1..=3 {
         world.open_replica(NodeId(node), KEY, TopicSettings::default());
     }
-    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world
 }
 
 fn produce_records(world: &mut World, count: usize) {
     for number in 0..count {
-        let leader = world.confirmed_leader(KEY).unwrap().0;
+        let leader = world.established_leader(KEY).unwrap().0;
         world.produce(leader, batch(&[&format!("v{number}")])).unwrap();
     }
 }
@@ -58,7 +58,7 @@ fn check_member_replacement() {
     world.drop_replica(3);
     world.restart(2);
     world.restart(4);
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
     produce_records(&mut world, 1);
     assert_no_replica_stopped(&world);
 }
@@ -76,7 +76,7 @@ fn a_leaving_leader_transfers_leadership_and_is_removed_by_its_successor() {
     world.set_target(&[(2, 0), (3, 0), (4, 1)]);
     wait_for_target(&mut world);
     assert_eq!(world.counters(1).leaders_leaving.get(), 1);
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_ne!(leader, 1);
     assert_eq!(world.voters(leader), [2, 3, 4]);
     produce_records(&mut world, 5);
@@ -93,7 +93,7 @@ fn all_members_are_replaced_while_writes_continue() {
     world.set_target(&[(4, 1), (5, 2), (6, 3)]);
     let mut acknowledged = 10;
     for number in 0..400 {
-        if let Some(leader) = world.confirmed_leader(KEY) {
+        if let Some(leader) = world.established_leader(KEY) {
             let mut response = world.append(leader.0, batch(&[&number.to_string()]));
             world.tick();
             acknowledged += i64::from(matches!(response.try_recv(), Ok(Ok(_))));
@@ -102,7 +102,7 @@ fn all_members_are_replaced_while_writes_continue() {
         }
     }
     wait_for_target(&mut world);
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    let leader = world.established_leader(KEY).unwrap().0;
     assert!((4..=6).contains(&leader));
     for node in 1..=3 {
         world.drop_replica(node);
@@ -145,7 +145,7 @@ fn a_replica_unaware_of_its_removal_does_not_disrupt_the_group() {
     assert!(world.counters(3).campaigns.get() > 0, "node 3 never campaigned");
     assert!(world.sum_counter(|counters| &counters.votes_refused_left) > 0);
     assert_eq!(world.host(1).replica(KEY).unwrap().term(), term, "the term must not change");
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_new_member_catches_up_from_a_snapshot_taken_before_it_joined() {
     for node in 1..=3 {
         world.open_replica(NodeId(node), KEY, TopicSettings::default());
     }
-    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     let value = "v".repeat(1_000);
     for _ in 0..40 {
         world.produce(1, batch(&[&value])).unwrap();
@@ -178,7 +178,7 @@ fn a_new_member_catches_up_from_a_snapshot_taken_before_it_joined() {
     world.tick_until("node 4 is back", |world| world.view(4).high_watermark == Offset(50));
     assert_eq!(world.voters(4), [1, 2, 4]);
     world.host(1).transfer_leader(KEY, NodeId(4)).unwrap();
-    world.tick_until("node 4 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(4)));
+    world.tick_until("node 4 leads", |world| world.established_leader(KEY) == Some(NodeId(4)));
     assert_no_replica_stopped(&world);
 }
 
@@ -201,7 +201,7 @@ fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
             world.notify_peer_up(victim);
             wait_for_target(&mut world);
             produce_records(&mut world, 1);
-            let leader = world.confirmed_leader(KEY).unwrap().0;
+            let leader = world.established_leader(KEY).unwrap().0;
             assert_eq!(world.voters(leader), [1, 4, 5], "victim {victim} at {crash_tick}");
             for node in [1, 4, 5] {
                 let description = format!("catch-up of node {node}, victim {victim} at {crash_tick}");
@@ -229,7 +229,7 @@ fn a_membership_change_completes_after_all_nodes_crash() {
         }
         wait_for_target(&mut world);
         produce_records(&mut world, 1);
-        let leader = world.confirmed_leader(KEY).unwrap().0;
+        let leader = world.established_leader(KEY).unwrap().0;
         assert_eq!(world.voters(leader), [1, 2, 4]);
         assert_eq!(world.values(leader).len(), 9);
     }
@@ -252,7 +252,7 @@ fn a_minority_cannot_change_the_members() {
     assert_eq!(world.voters(1), [1, 2, 3], "nothing was committed");
     world.heal_network();
     wait_for_target(&mut world);
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.voters(leader), [1, 4]);
 }
 
@@ -267,7 +267,7 @@ fn a_reverted_target_restores_the_original_members() {
         world.set_target(&[(1, 0), (2, 0), (3, 0)]);
         wait_for_target(&mut world);
         world.drop_replica(4);
-        let leader = world.confirmed_leader(KEY).unwrap().0;
+        let leader = world.established_leader(KEY).unwrap().0;
         assert_eq!(world.voters(leader), [1, 2, 3]);
         produce_records(&mut world, 1);
     }
@@ -319,7 +319,7 @@ fn readmitting_a_wiped_node_restores_fault_tolerance() {
     produce_records(&mut world, 1);
     world.crash(1, UnsyncedPolicy::Drop);
     world.tick_until("a leader without node 1", |world| {
-        world.confirmed_leader(KEY).is_some_and(|node| node.0 != 1)
+        world.established_leader(KEY).is_some_and(|node| node.0 != 1)
     });
     produce_records(&mut world, 1);
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(22));
@@ -338,10 +338,10 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
     let spec = ReplicaSpec { successor: Some(77), ..world.spec(KEY, TopicSettings::default()) };
     world.host(3).create_replica(spec).unwrap();
     world.tick_until("node 3 caught up as a learner", |world| world.view(3).high_watermark == Offset(20));
-    assert_eq!(world.host(3).replica(KEY).unwrap().member().generation, 0);
+    assert_eq!(world.host(3).replica(KEY).unwrap().member_id().generation, 0);
     world.set_target(&[(1, 0), (2, 0), (3, 77)]);
     wait_for_target(&mut world);
-    assert_eq!(world.host(3).replica(KEY).unwrap().member().generation, 77);
+    assert_eq!(world.host(3).replica(KEY).unwrap().member_id().generation, 77);
     produce_records(&mut world, 1);
     // The replica keeps its new identity across restarts, and its vote counts when node 1 fails.
     for _ in 0..2 {
@@ -355,7 +355,7 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
     }
     world.crash(1, UnsyncedPolicy::Drop);
     world.tick_until("a leader without node 1", |world| {
-        world.confirmed_leader(KEY).is_some_and(|node| node.0 != 1)
+        world.established_leader(KEY).is_some_and(|node| node.0 != 1)
     });
     produce_records(&mut world, 1);
     assert_no_replica_stopped(&world);

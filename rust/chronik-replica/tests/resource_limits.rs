@@ -88,7 +88,7 @@ fn retention_waits_for_the_end_of_a_transfer() {
     run_retention(&mut world);
     assert_eq!(world.view(1).log_start, Offset(0), "nothing is proposed during a transfer");
     world.tick_until("the transfer times out and the log start moves", |world| {
-        world.confirmed_leader(KEY) == Some(NodeId(1)) && world.view(1).log_start > Offset(20)
+        world.established_leader(KEY) == Some(NodeId(1)) && world.view(1).log_start > Offset(20)
     });
 }
 
@@ -194,7 +194,7 @@ fn a_late_sync_of_a_removed_replica_does_not_affect_its_replacement() {
     assert!(!world.view(1).stopped);
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
-    world.tick_until("node 1 leads again", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads again", |world| world.established_leader(KEY) == Some(NodeId(1)));
     assert_eq!(world.values(1), ["new"]);
 }
 
@@ -205,6 +205,6 @@ fn logs_do_not_stay_dirty_on_a_host_that_never_syncs() {
     for node in 1..=3 {
         let log = world.host(node).replica(KEY).unwrap().log();
         assert!(log.segments().len() > 5);
-        assert!(!log.is_dirty(), "dirty files would stay open, waiting for a sync that never runs");
+        assert!(!log.needs_sync(), "dirty files would stay open, waiting for a sync that never runs");
     }
 }

@@ -23,7 +23,7 @@ fn world_with_a_follower_behind() -> World {
     });
     world.log_config = Arc::new(LogConfig { segment_bytes: 1_000, ..LogConfig::default() });
     world.create_all(KEY, TopicSettings::default());
-    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world.isolate(3);
     for producer in 0..END.0 {
         world.produce(1, idempotent_batch(producer, 0, 0, "value")).unwrap();

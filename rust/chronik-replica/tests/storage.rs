@@ -16,7 +16,7 @@ use raft::eraftpb::MessageType;
 fn world_with_deferred_sync() -> World {
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
     world.create_all(KEY, TopicSettings::default());
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("a leader", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world
 }
 
@@ -67,7 +67,7 @@ fn a_leader_sends_before_its_own_sync_and_acks_after_it() {
 fn appends_that_arrive_during_a_sync_share_the_next_sync() {
     let mut world = world_with_deferred_sync();
     world.create_all(key(3), TopicSettings::default());
-    world.tick_until("a second leader", |world| world.confirmed_leader(key(3)) == Some(NodeId(1)));
+    world.tick_until("a second leader", |world| world.established_leader(key(3)) == Some(NodeId(1)));
     let before = world.node(1).disk.sync_count();
     world.node(1).hold_syncs = true;
     let mut responses = vec![world.append(1, batch(&["first"]))];
@@ -108,7 +108,7 @@ fn a_vote_is_durable_before_it_is_sent() {
     assert_eq!([2, 3].map(|node| world.counters(node).elections_won.get()), [0, 0]);
     world.node(3).hold_syncs = false;
     world.tick_until("a leader", |world| {
-        world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1))
+        world.established_leader(KEY).is_some_and(|leader| leader != NodeId(1))
     });
 }
 
@@ -292,8 +292,8 @@ fn run_with_random_crashes(seed: u64, sync: SyncMode) {
     for node in 1..=3 {
         world.node(node).hold_syncs = false;
     }
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     let last = world.produce(leader, batch(&["end"])).unwrap().base_offset;
     world.tick_until("all nodes applied the last record", |world| {
         (1..=3).all(|node| world.view(node).high_watermark == Offset(last.0 + 1))
@@ -403,7 +403,7 @@ fn a_leader_that_cannot_read_its_snapshot_stops_and_its_successor_sends_one() {
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     let reason = world.host(1).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
     assert!(reason.starts_with("log read failed: "), "{reason}");
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(2)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(2)));
 }
 
 #[test]
@@ -455,8 +455,8 @@ fn a_restarted_replica_rebuilds_producer_state_from_snapshot_and_log() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.view(leader).high_watermark, Offset(40));
     assert_eq!(world.view(leader).log_start, Offset(30));
     let retry = world.produce(leader, idempotent_batch(9, 0, 38, &kilobyte_value())).unwrap();
@@ -513,7 +513,7 @@ fn a_log_start_that_a_later_snapshot_covers_survives_a_crash() {
         world.crash(node, UnsyncedPolicy::Drop);
         world.restart(node);
     }
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
     for node in 1..=3 {
         assert_eq!(world.view(node).log_start, Offset(2));
     }
@@ -536,8 +536,8 @@ fn offsets_continue_after_all_records_are_deleted() {
         world.crash(node, UnsyncedPolicy::Drop);
         world.restart(node);
     }
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["z"])).unwrap().base_offset, Offset(6));
     world.tick_until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(7)));
     for node in 1..=3 {
@@ -560,7 +560,7 @@ fn a_follower_looks_up_offsets_by_leader_epoch_and_timestamp() {
     let found = host.offset_for_timestamp(KEY, 1_000, Offset(3)).unwrap().unwrap();
     assert_eq!(found, TimestampedOffset { offset: Offset(0), timestamp_ms: 1_000 });
     assert_eq!(host.offset_for_timestamp(KEY, 1_001, Offset(3)).unwrap(), None);
-    assert_eq!(host.max_timestamp(KEY, Offset(3)).unwrap().unwrap().max_timestamp, 1_000);
+    assert_eq!(host.batch_with_max_timestamp(KEY, Offset(3)).unwrap().unwrap().max_timestamp, 1_000);
 }
 
 /// A state machine that records the base offset and the values of every batch that it applies.
@@ -652,8 +652,8 @@ fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
         world.crash(node, UnsyncedPolicy::Keep);
         world.restart(node);
     }
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.produce(leader, batch(&["y"])).unwrap().base_offset, Offset(10));
     // The host's sync mode takes precedence: with `SyncMode::Deferred`, a log is synced even if its `fsync`
     // is off.
@@ -848,7 +848,7 @@ fn a_leader_that_cannot_read_its_log_stops_and_the_follower_still_catches_up() {
     for fault in [DiskFault::Read, DiskFault::MisdirectedRead] {
         let mut world = world_with_a_failed_catch_up_read(fault);
         world.tick_until("another leader", |world| {
-            world.confirmed_leader(KEY).is_some_and(|leader| leader != NodeId(1))
+            world.established_leader(KEY).is_some_and(|leader| leader != NodeId(1))
         });
         let reason = world.host(1).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
         assert!(reason.starts_with("log read failed"), "the error must not reach raft-rs: {reason}");
@@ -860,7 +860,7 @@ fn a_leader_that_cannot_read_its_log_stops_and_the_follower_still_catches_up() {
 fn a_leader_out_of_file_descriptors_retries_the_log_read() {
     let mut world = world_with_a_failed_catch_up_read(DiskFault::Open);
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
-    assert_eq!(world.confirmed_leader(KEY), Some(NodeId(1)));
+    assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }
 
 /// Checks that each of these tests fails with the corresponding mutant enabled.
@@ -960,6 +960,6 @@ fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
     world.heal_network();
     world.tick_until("node 1 stopped", |world| world.view(1).stopped);
     world.tick_until("another leader", |world| {
-        world.confirmed_leader(KEY).is_some_and(|leader| leader.0 != 1)
+        world.established_leader(KEY).is_some_and(|leader| leader.0 != 1)
     });
 }

@@ -74,7 +74,7 @@ struct Workload {
 
 /// Returns the node for the next request: usually the leader, and sometimes a random node.
 fn pick_node(world: &mut World) -> i32 {
-    let known = world.confirmed_leader(KEY).map(|leader| leader.0);
+    let known = world.established_leader(KEY).map(|leader| leader.0);
     match known {
         Some(leader) if world.random(8) > 0 => leader,
         _ => 1 + world.random(3) as i32,
@@ -387,7 +387,7 @@ fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [P
         assert_eq!(view.last_stable_offset, view.high_watermark, "seed {seed}: a transaction is still open");
         workload.check(world, node, &must_see, seed);
         let known = world.host(node).producers(KEY).unwrap();
-        assert!(known.iter().all(|producer| producer.open_since.is_none()), "seed {seed}");
+        assert!(known.iter().all(|producer| producer.open_transaction_start.is_none()), "seed {seed}");
         let aborted = |world: &mut World, node| {
             world.host(node).aborted_transactions(KEY, Offset(0), Offset(i64::MAX)).unwrap()
         };

@@ -39,9 +39,10 @@ fn last_stable_offsets(world: &World) -> Vec<i64> {
 }
 
 fn transfer_leadership_to(world: &mut World, node: i32) {
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    let leader = world.established_leader(KEY).unwrap().0;
     world.host(leader).transfer_leader(KEY, NodeId(node)).unwrap();
-    world.tick_until("the transfer target leads", |world| world.confirmed_leader(KEY) == Some(NodeId(node)));
+    world
+        .tick_until("the transfer target leads", |world| world.established_leader(KEY) == Some(NodeId(node)));
 }
 
 #[test]
@@ -119,8 +120,8 @@ fn a_deposed_leader_does_not_acknowledge_a_marker_as_a_duplicate() {
     world.end_transaction(1, end_marker(7, 0, true)).unwrap();
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY) != Some(NodeId(1)));
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("another leader", |world| world.established_leader(KEY) != Some(NodeId(1)));
+    let leader = world.established_leader(KEY).unwrap().0;
     world.produce(leader, transactional_batch(7, 0, 1, "second")).unwrap();
     // The deposed leader knows of no open transaction, so the marker looks like a duplicate there.
     let mut marker = world.host(1).append_marker(KEY, end_marker(7, 0, true), NO_DEADLINE);
@@ -164,8 +165,9 @@ fn stale_producer_and_coordinator_epochs_are_fenced() {
         world.end_transaction(1, EndMarker { coordinator_epoch: 6, ..end_marker(8, 3, true) }).unwrap();
     assert!(!newer.duplicate);
     let known = world.host(1).producers(KEY).unwrap();
-    let summary =
-        |producer: &ProducerState| (producer.epoch, producer.coordinator_epoch, producer.open_since);
+    let summary = |producer: &ProducerState| {
+        (producer.epoch, producer.coordinator_epoch, producer.open_transaction_start)
+    };
     let summary: Vec<_> = known.iter().map(summary).collect();
     assert_eq!(summary, [(2, Some(5), Some(Offset(2))), (3, Some(6), None)]);
 }
@@ -178,8 +180,8 @@ fn check_transactions_across_failover() {
     world.produce(1, transactional_batch(2, 0, 0, "open")).unwrap();
     world.crash(1, UnsyncedPolicy::Drop);
     world.notify_peer_down(1, true);
-    world.tick_until("another leader", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("another leader", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.view(leader).last_stable_offset, Offset(2));
     world.produce(leader, transactional_batch(2, 0, 1, "going on")).unwrap();
     world.end_transaction(leader, end_marker(2, 0, true)).unwrap();
@@ -254,7 +256,7 @@ fn aborted_transactions_survive_snapshots_and_a_power_cut() {
     for node in 1..=3 {
         world.restart(node);
     }
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
     assert_eq!((read_committed_on_all_nodes(&mut world), last_stable_offsets(&world)), before);
     let log = world.host(1).replica(KEY).unwrap().log();
     assert!(log.newest_snapshot().unwrap().is_some_and(|snapshot| snapshot.index > Index(20)));

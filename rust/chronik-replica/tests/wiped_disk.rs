@@ -38,7 +38,7 @@ fn world_where_only_node_1_has_the_record(voter_status: VoterStatus) -> World {
 #[test]
 fn a_wiped_voter_elects_a_leader_that_lacks_an_acknowledged_record() {
     let mut world = world_where_only_node_1_has_the_record(VoterStatus::Voter);
-    world.tick_until("the unsafe election", |world| world.confirmed_leader(KEY).is_some());
+    world.tick_until("the unsafe election", |world| world.established_leader(KEY).is_some());
     assert!(world.values(2).is_empty(), "an acknowledged record is lost");
 }
 
@@ -47,13 +47,13 @@ fn a_wiped_learner_does_not_vote_so_the_acknowledged_record_survives() {
     let mut world = world_where_only_node_1_has_the_record(VoterStatus::Learner);
     world.notify_peer_down(1, true);
     world.ticks(200);
-    assert_eq!(world.confirmed_leader(KEY), None);
+    assert_eq!(world.established_leader(KEY), None);
     assert!(world.counters(2).campaigns.get() > 0, "node 2 never campaigned");
     assert!(world.counters(3).votes_refused_unknown_directory.get() > 0, "node 3 rejected no vote request");
     assert_eq!(world.counters(3).campaigns.get(), 0);
 
     world.restart(1);
-    world.tick_until("node 1 leads again", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads again", |world| world.established_leader(KEY) == Some(NodeId(1)));
     assert_eq!(world.produce(1, batch(&["more"])), ok(1));
     world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(2));
     world.pass_gate(3).unwrap();
@@ -112,7 +112,7 @@ fn an_acknowledgement_of_a_wiped_voter_contradicts_its_old_vote() {
 fn an_acknowledgement_of_a_learner_commits_nothing() {
     let (mut world, acknowledged) = deliver_a_vote_after_the_voter_is_wiped(VoterStatus::Learner);
     assert!(!acknowledged, "only one voter has the record");
-    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 2 leads", |world| world.established_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.produce(2, batch(&["after"])), ok(0));
     assert_eq!(world.values(2), ["after"]);
 }
@@ -126,9 +126,9 @@ fn stale_read_passes_with_a_wiped_node(voter_status: VoterStatus) -> bool {
     world.cut(1, 3);
     world.cut(3, 1);
     world.create_all(KEY, TopicSettings::default());
-    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world.node(1).frozen = true;
-    world.tick_until("node 2 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(2)));
+    world.tick_until("node 2 leads", |world| world.established_leader(KEY) == Some(NodeId(2)));
     assert_eq!(world.produce(2, batch(&["new"])), ok(0));
     world.restart_wiped(3, voter_status);
     world.heal_network();
@@ -221,11 +221,12 @@ fn a_learner_is_not_a_transfer_target_and_counts_toward_no_quorum() {
     );
     assert_eq!(world.view(3).leader, None, "the learner forgets the leader that stepped down");
     world.restart(2);
-    world.tick_until("a leader", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     world.host(leader).step_down(KEY).unwrap();
-    world
-        .tick_until("the other voter leads", |world| world.confirmed_leader(KEY) == Some(NodeId(3 - leader)));
+    world.tick_until("the other voter leads", |world| {
+        world.established_leader(KEY) == Some(NodeId(3 - leader))
+    });
 }
 
 #[test]
@@ -238,7 +239,7 @@ fn a_learner_counts_toward_the_quorum_once_its_status_becomes_voter() {
     world.create_all(KEY, TopicSettings::default());
     assert_eq!(world.counters(1).campaigns.get(), 0, "node 1 is designated and must wait");
     world.host(1).set_voter_status(VoterStatus::Voter);
-    world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+    world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["a"]));
     world.settle();
@@ -247,8 +248,8 @@ fn a_learner_counts_toward_the_quorum_once_its_status_becomes_voter() {
     assert_eq!(world.wait(&mut response), ok(0));
     world.crash(1, UnsyncedPolicy::Drop);
     world.restart(2);
-    world.tick_until("node 3 votes", |world| world.confirmed_leader(KEY).is_some());
-    let leader = world.confirmed_leader(KEY).unwrap().0;
+    world.tick_until("node 3 votes", |world| world.established_leader(KEY).is_some());
+    let leader = world.established_leader(KEY).unwrap().0;
     assert_eq!(world.values(leader), ["a"]);
 }
 

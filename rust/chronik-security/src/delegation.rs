@@ -53,7 +53,7 @@ pub fn hmac_digest(hmac: &[u8]) -> Vec<u8> {
 }
 
 /// Encodes a random value as a token id.
-pub fn token_id(random: SecretRandom) -> String {
+pub fn encode_token_id(random: SecretRandom) -> String {
     // Clear the top bit so that no id begins with a dash, which command-line tools would parse as a flag.
     URL_SAFE_NO_PAD.encode((u128::from_be_bytes(random.into_bytes()) >> 1).to_be_bytes())
 }

@@ -23,7 +23,7 @@ mod shared_secret;
 mod token;
 
 pub use acls::{AclDecision, AclIndex, AclRequester, AclRule};
-pub use delegation::{DelegationKey, hmac_digest, token_id};
+pub use delegation::{DelegationKey, encode_token_id, hmac_digest};
 pub use jaas::parse_plain_users;
 pub use operation::{CLUSTER_NAME, Operation, ResourceType};
 pub use principal::{DistinguishedName, LegacyPrincipal, MappingError, PrincipalRules};

@@ -130,9 +130,9 @@ fn mapping_rules_give_the_same_principals_as_kafka() {
     assert_matches_kafka("rules", |text, case| {
         let names = case["names"].as_array().unwrap().iter().map(|name| name.as_str().unwrap());
         match PrincipalRules::parse(text) {
-            Ok(rules) => {
-                names.map(|name| rules.map(name).ok().map(|user| user[USER.len()..].to_owned())).collect()
-            }
+            Ok(rules) => names
+                .map(|name| rules.map_formatted_name(name).ok().map(|user| user[USER.len()..].to_owned()))
+                .collect(),
             // Kafka detects an invalid replacement only when a client connects.
             Err(error) if error.contains("replacement $") => names.map(|_| Value::Null).collect(),
             Err(_) => Value::Null,

@@ -155,7 +155,7 @@ pub(crate) struct Invocation {
 /// Parses the arguments, of which the first is the program name. `Err` carries the text to print, including
 /// the output of `--help` and `--version`.
 pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Invocation, clap::Error> {
-    let mut command = CommandLine::command().long_version(VERSION.as_str()).after_help(env::help());
+    let mut command = CommandLine::command().long_version(VERSION.as_str()).after_help(env::help_text());
     let args: Vec<_> = args.into_iter().collect();
     let matches = command.try_get_matches_from_mut(&args).map_err(|error| {
         let is_unexpected = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
@@ -175,7 +175,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Health) => Action::Health,
         Some(Command::Remove { cancel: false }) => Action::Remove,
         Some(Command::Remove { cancel: true }) => Action::CancelRemoval,
-        Some(Command::Dump(request)) => Action::Dump(request),
+        Some(Command::Dump(options)) => Action::Dump(options),
         Some(Command::Level { raise }) => Action::Level { raise },
     };
     Ok(Invocation { action, ..Invocation::from(parsed.options) })
@@ -246,8 +246,8 @@ mod tests {
         assert_eq!(parse_line("chronik-server remove --cancel").unwrap().action, Action::CancelRemoval);
         assert_eq!(parse_line("chronik-server health").unwrap().action, Action::Health);
         let dump = parse_line("chronik-server dump data/1 --topic orders --from 7").unwrap().action;
-        let Action::Dump(request) = dump else { panic!("{dump:?}") };
-        assert_eq!(request.path.as_deref(), Some("data/1".as_ref()));
+        let Action::Dump(options) = dump else { panic!("{dump:?}") };
+        assert_eq!(options.path.as_deref(), Some("data/1".as_ref()));
         assert!(parse_line("chronik-server dump --from first").is_err());
     }
 

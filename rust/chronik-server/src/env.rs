@@ -87,7 +87,7 @@ pub(crate) fn is_service_link(value: &str) -> bool {
 }
 
 /// Returns the table of environment variables that is printed at the end of `--help`.
-pub(crate) fn help() -> String {
+pub(crate) fn help_text() -> String {
     let mut text = String::from(
         "Environment variables (flags override them, and they override the configuration file):\n",
     );
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn help_lists_every_variable() {
-        let help = help();
+        let help = help_text();
         assert!(ALL.iter().all(|variable| help.contains(variable.name)));
         assert!(compat::IGNORED_VARIABLES.iter().all(|(name, _)| help.contains(name)));
     }

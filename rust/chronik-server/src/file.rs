@@ -78,7 +78,7 @@ pub(crate) struct ConfigFile {
 impl ConfigFile {
     /// Parses `text`. `name` is the file name to use in messages. Syntax errors and duplicate keys are
     /// recorded as errors, and unknown keys as warnings.
-    pub(crate) fn read(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
+    pub(crate) fn parse(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
         let (table, errors) = DeTable::parse_recoverable(text);
         let reader = TomlReader { name, text };
         for error in &errors {
@@ -373,7 +373,7 @@ mod tests {
 
     fn read(text: &str) -> (ConfigFile, Findings) {
         let mut findings = Findings::default();
-        let file = ConfigFile::read("node.toml", text, &mut findings);
+        let file = ConfigFile::parse("node.toml", text, &mut findings);
         (file, findings)
     }
 

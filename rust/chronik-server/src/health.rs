@@ -31,7 +31,7 @@ const CLIENT_OPTIONS: ClientOptions = ClientOptions {
     client_id: "chronik-server health",
     // Longer than `TIMEOUT`, so that an unresponsive node is always reported as `HealthError::TimedOut`.
     timeout: TIMEOUT.saturating_mul(2),
-    frame_limits: FrameLimits::BEFORE_AUTHENTICATION,
+    frame_limits: FrameLimits::HEALTH_CHECK,
 };
 
 /// Why a node is not ready or cannot be checked.
@@ -85,7 +85,7 @@ pub(crate) fn send_request<R: Request<Response: Send> + Send + 'static>(
     request: R,
 ) -> Result<(HostPort, R::Response), HealthError> {
     let node = settings.node_id.value;
-    let address = connect_address(&plaintext_listener(settings)?);
+    let address = connectable_address(&plaintext_listener(settings)?);
     if address.port == 0 {
         return Err(HealthError::UnknownPort);
     }
@@ -122,7 +122,7 @@ fn plaintext_listener(settings: &Settings) -> Result<HostPort, HealthError> {
 }
 
 /// Returns the address to connect to, which is loopback if the listener is bound to all interfaces.
-fn connect_address(listener: &HostPort) -> HostPort {
+fn connectable_address(listener: &HostPort) -> HostPort {
     let host = match listener.host.parse() {
         Ok(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.to_string(),
         _ if listener.is_unspecified() => Ipv6Addr::LOCALHOST.to_string(),
@@ -156,16 +156,16 @@ mod tests {
     use super::*;
     use chronik_wire::messages::metadata::MetadataResponseBroker;
 
-    fn connect_address_of(text: &str) -> String {
-        connect_address(&HostPort::parse(text).unwrap()).to_string()
+    fn connectable_address_of(text: &str) -> String {
+        connectable_address(&HostPort::parse(text).unwrap()).to_string()
     }
 
     #[test]
     fn wildcard_listener_is_checked_on_loopback() {
-        assert_eq!(connect_address_of("0.0.0.0:9092"), "127.0.0.1:9092");
-        assert_eq!(connect_address_of("[::]:9092"), "[::1]:9092");
-        assert_eq!(connect_address_of("10.0.0.1:9093"), "10.0.0.1:9093");
-        assert_eq!(connect_address_of("node1:9092"), "node1:9092");
+        assert_eq!(connectable_address_of("0.0.0.0:9092"), "127.0.0.1:9092");
+        assert_eq!(connectable_address_of("[::]:9092"), "[::1]:9092");
+        assert_eq!(connectable_address_of("10.0.0.1:9093"), "10.0.0.1:9093");
+        assert_eq!(connectable_address_of("node1:9092"), "node1:9092");
     }
 
     #[test]

@@ -81,7 +81,7 @@ impl Layers<'_> {
     ///
     /// An empty variable counts as unset, because shells and Compose files commonly unset a variable that
     /// way. A Kubernetes service link also counts as unset.
-    pub(crate) fn text(&self, setting: Setting) -> Option<Sourced<String>> {
+    pub(crate) fn lookup_text(&self, setting: Setting) -> Option<Sourced<String>> {
         if let Some(flag) = setting.flag
             && let Some(text) = self.flags.get(flag)
         {
@@ -110,13 +110,13 @@ impl Layers<'_> {
 
     /// Parses the effective value of a setting. Returns `None` if the setting is unset or invalid, and
     /// records an error if it is invalid.
-    pub(crate) fn value<T, E: fmt::Display>(
+    pub(crate) fn parse_value<T, E: fmt::Display>(
         &self,
         setting: Setting,
         findings: &mut Findings,
         parse: impl FnOnce(&str) -> Result<T, E>,
     ) -> Option<Sourced<T>> {
-        let text = self.text(setting)?;
+        let text = self.lookup_text(setting)?;
         match parse(text.value.trim()) {
             Ok(value) => Some(Sourced { value, source: text.source }),
             Err(error) => {
@@ -169,9 +169,9 @@ mod tests {
         let flags = flag.map(|text| ("--node-id", text.to_owned())).into_iter().collect();
         let environment =
             variable.map(|text| ("CHRONIK_NODE_ID".to_owned(), text.to_owned())).into_iter().collect();
-        let file = ConfigFile::read("node.toml", file, &mut findings);
+        let file = ConfigFile::parse("node.toml", file, &mut findings);
         let layers = Layers { flags: &flags, environment: &environment, file };
-        let value = layers.value(NODE_ID, &mut findings, integer_parser(0, 9));
+        let value = layers.parse_value(NODE_ID, &mut findings, integer_parser(0, 9));
         (value, findings)
     }
 

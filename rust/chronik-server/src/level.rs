@@ -37,13 +37,13 @@ pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>
         if raise {
             client.raise()?;
         }
-        let nodes = client.nodes()?;
-        format!("{}\n{}\n", node_table(&nodes), summary(&nodes))
+        let nodes = client.fetch_releases()?;
+        format!("{}\n{}\n", format_node_table(&nodes), format_summary(&nodes))
     };
     Ok(output::write_stdout(&report)?)
 }
 
-fn node_table(nodes: &[NodeRelease]) -> String {
+fn format_node_table(nodes: &[NodeRelease]) -> String {
     let mut rows = vec![["node", "level", "release"].map(str::to_owned)];
     for NodeRelease { node, address, levels } in nodes {
         let (level, release) = match levels {
@@ -56,7 +56,7 @@ fn node_table(nodes: &[NodeRelease]) -> String {
 }
 
 /// Describes the cluster level and what the operator can do next.
-fn summary(nodes: &[NodeRelease]) -> String {
+fn format_summary(nodes: &[NodeRelease]) -> String {
     let reachable = || nodes.iter().filter_map(|node| node.levels.as_ref().ok());
     let Some(stored) = reachable().map(|(_, stored)| *stored).reduce(chronik_log::StoredLevels::merged)
     else {
@@ -134,8 +134,10 @@ mod tests {
             node(2, Ok((LevelSupport::RELEASE_0_1, level_1))),
             node(3, Err("connection refused".to_owned())),
         ];
-        assert!(summary(&nodes).ends_with("upgrade or start these nodes: 2, 3."));
-        assert!(summary(&nodes[..1]).ends_with("raise it with --raise."));
-        assert!(node_table(&nodes).contains("2     1      release 0.1.0, which supports only level 1\n"));
+        assert!(format_summary(&nodes).ends_with("upgrade or start these nodes: 2, 3."));
+        assert!(format_summary(&nodes[..1]).ends_with("raise it with --raise."));
+        assert!(
+            format_node_table(&nodes).contains("2     1      release 0.1.0, which supports only level 1\n")
+        );
     }
 }

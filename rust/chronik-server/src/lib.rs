@@ -98,14 +98,15 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
             return config_error_code;
         }
     }
-    let summary = match invocation.check.then(|| security::check(&settings, &mut findings)).transpose() {
-        Ok(summary) => summary,
-        Err(message) => {
-            output::write_stderr_line(format_args!("chronik-server: {message}"));
-            return config_error_code;
-        }
-    };
-    let printed = output::write_stdout(&table::settings_table(&settings));
+    let summary =
+        match invocation.check.then(|| security::load_and_summarize(&settings, &mut findings)).transpose() {
+            Ok(summary) => summary,
+            Err(message) => {
+                output::write_stderr_line(format_args!("chronik-server: {message}"));
+                return config_error_code;
+            }
+        };
+    let printed = output::write_stdout(&table::format_settings_table(&settings));
     if let Some(summary) = summary {
         for finding in findings.warnings.iter().chain(&findings.notes) {
             output::write_stderr_line(finding);

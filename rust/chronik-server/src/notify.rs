@@ -26,13 +26,13 @@ pub(crate) fn notify(state: &str) {
 }
 
 fn send(socket: &OsStr, state: &str) -> io::Result<()> {
-    UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &address(socket)?)?;
+    UnixDatagram::unbound()?.send_to_addr(state.as_bytes(), &parse_socket_address(socket)?)?;
     Ok(())
 }
 
 /// Parses the socket address. On Linux, a leading `@` denotes an abstract socket, which has no file system
 /// path.
-fn address(socket: &OsStr) -> io::Result<SocketAddr> {
+fn parse_socket_address(socket: &OsStr) -> io::Result<SocketAddr> {
     #[cfg(target_os = "linux")]
     if let Some(name) = socket.as_bytes().strip_prefix(b"@") {
         return <SocketAddr as std::os::linux::net::SocketAddrExt>::from_abstract_name(name);

@@ -19,7 +19,7 @@ pub(crate) fn review(settings: &Settings, findings: &mut Findings) {
 }
 
 /// Loads the keys, certificates and users, and returns a table of what protects each port.
-pub(crate) fn check(settings: &Settings, findings: &mut Findings) -> Result<String, String> {
+pub(crate) fn load_and_summarize(settings: &Settings, findings: &mut Findings) -> Result<String, String> {
     let config = broker_config(settings);
     let SecuritySummary { listeners, raft, warnings } = chronik_node::check_security(&config)?;
     warnings.into_iter().for_each(|text| findings.warn("", text));

@@ -80,7 +80,7 @@ pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
     loop {
         let started = runtime.block_on(start_node(node_options(settings), &mut signals))?;
         let Some(started) = started else { return Ok(()) };
-        let node = started.map_err(|error| start_error(error, settings))?;
+        let node = started.map_err(|error| explain_start_error(error, settings))?;
         announce_listening(&node);
         match runtime.block_on(wait_for_stop_reason(&node, &mut signals)) {
             StopReason::Shutdown(reason) => {
@@ -123,7 +123,7 @@ async fn wait_for_stop_reason(node: &NodeServer, signals: &mut Signals) -> StopR
     // Waiting for readiness can take arbitrarily long, so watch for signals at the same time.
     let ready = tokio::select! {
         reason = &mut stop_reason => return reason,
-        ready = announce_ready(node) => ready,
+        ready = wait_and_announce_ready(node) => ready,
     };
     match ready {
         Ok(()) => stop_reason.await,
@@ -166,7 +166,7 @@ async fn start_node(
 }
 
 /// Converts a startup error. For errors that the user can fix, adds a remedy in terms of this binary's flags.
-fn start_error(error: NodeError, settings: &Settings) -> ServeError {
+fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
     match &error {
         NodeError::Bind { address, source } if source.kind() == io::ErrorKind::AddrInUse => {
             match listeners_with_flags(settings)
@@ -233,7 +233,7 @@ fn removal_client(options: &NodeOptions) -> Result<RemovalClient<'_>, NodeError>
 /// Waits until the node belongs to a cluster with a controller, and logs periodically until then.
 ///
 /// Returns `Err` with the other members if the node has no Raft listener through which to reach them.
-async fn announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
+async fn wait_and_announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
     let mut waited = Duration::ZERO;
     loop {
         if node.wait_ready(Duration::ZERO).unwrap_or(false) {

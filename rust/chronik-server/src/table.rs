@@ -12,7 +12,7 @@ use crate::settings::Settings;
 const HIDDEN: &str = "[hidden]";
 
 /// Formats the table, with the name, value and source of one setting per line.
-pub fn settings_table(settings: &Settings) -> String {
+pub fn format_settings_table(settings: &Settings) -> String {
     let mut rows: Vec<[String; 3]> = vec![["setting".into(), "value".into(), "from".into()]];
     let mut row = |name: &str, value: String, source: &dyn Display| {
         rows.push([name.to_owned(), value, source.to_string()]);

@@ -6,7 +6,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use thiserror::Error;
 
-use crate::limits::{MAX_FRAME_BYTES, MAX_FRAME_BYTES_BEFORE_AUTHENTICATION};
+use crate::limits::{MAX_FRAME_BYTES, MAX_HEALTH_CHECK_FRAME_BYTES};
 
 /// The size of the length field at the start of a frame.
 pub const LENGTH_BYTES: usize = 4;
@@ -33,8 +33,7 @@ impl FrameLimits {
     pub const DEFAULT: FrameLimits = FrameLimits { max_frame_bytes: MAX_FRAME_BYTES };
 
     /// The limits for the small frames that are exchanged without authentication.
-    pub const BEFORE_AUTHENTICATION: FrameLimits =
-        FrameLimits { max_frame_bytes: MAX_FRAME_BYTES_BEFORE_AUTHENTICATION };
+    pub const HEALTH_CHECK: FrameLimits = FrameLimits { max_frame_bytes: MAX_HEALTH_CHECK_FRAME_BYTES };
 }
 
 impl Default for FrameLimits {

@@ -12,7 +12,7 @@ pub const MAX_STORED_STATE_BYTES: usize = 1 << 30;
 pub const MAX_STATE_BYTES: usize = MAX_STORED_STATE_BYTES / 8;
 
 /// Largest frame that the health check accepts on its unauthenticated connection, in bytes.
-pub const MAX_FRAME_BYTES_BEFORE_AUTHENTICATION: usize = 64 * 1024;
+pub const MAX_HEALTH_CHECK_FRAME_BYTES: usize = 64 * 1024;
 
 /// Largest request frame that a client may send before authentication, in bytes. It must hold a SASL token.
 pub const MAX_SASL_FRAME_BYTES: usize = 512 * 1024;

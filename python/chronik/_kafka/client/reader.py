@@ -57,7 +57,7 @@ class TopicReader:
                 if partition["leader_id"] < 0:
                     raise AddressError(f"{self._topic}/{partition_id} has no leader")
                 self._leaders.setdefault(partition["leader_id"], []).append(partition_id)
-        ends = self._confirmed_ends()
+        ends = self._list_end_offsets()
         for leader, unread in self._leaders.items():
             self._read_from(leader, unread, ends)
         return True
@@ -74,7 +74,7 @@ class TopicReader:
         }
         self._brokers.wait_for_any("Fetch", fetches, seconds + limits.BEST_EFFORT_SECONDS)
 
-    def _confirmed_ends(self) -> dict[int, int]:
+    def _list_end_offsets(self) -> dict[int, int]:
         """Returns the end offsets from ListOffsets, or an empty dict if those in Fetch responses can be trusted.
 
         A new leader of Apache Kafka may report an old high watermark in a Fetch, but not in ListOffsets (KIP-207).

@@ -60,7 +60,7 @@ pub(crate) fn acl_codes_to_wire(acl: &Acl) -> [i8; 4] {
 pub(crate) fn require_authorizer(context: &Context) -> Result<(), ItemError> {
     let config = &context.broker.node.config;
     let image = context.broker.node.image();
-    let resolved = image.broker_config("authorizer.class.name", config.node, &config.broker_config);
+    let resolved = image.resolve_broker_config("authorizer.class.name", config.node, &config.broker_config);
     if resolved.and_then(|resolved| resolved.value).is_some_and(|name| !name.is_empty()) {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::{Action, CreateDelegationToken, DelegationToken, MetaImage};
-use chronik_security::{DelegationKey, hmac_digest, token_id};
+use chronik_security::{DelegationKey, encode_token_id, hmac_digest};
 use chronik_wire::error_code::ErrorCode;
 
 use crate::admin::commit_and_propagate;
@@ -29,7 +29,7 @@ impl<'a> DelegationTokens<'a> {
         let key = DelegationKey::from_config(&context.broker.node.config.broker_config);
         let key = key.ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)?;
         let metadata = MetadataView::for_request(context).await;
-        if !metadata.confirmed {
+        if !metadata.has_passed_gate {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
         Ok(DelegationTokens { context, key, image: metadata.image, now_ms: context.broker.runtime.wall_ms() })
@@ -66,8 +66,8 @@ impl<'a> DelegationTokens<'a> {
             broker.node.credentials.token_creation.lock(),
         );
         let _guard = lock.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
-        self.check_limit(&owner)?;
-        let id = token_id(broker.runtime.secret_random());
+        self.check_per_user_limit(&owner)?;
+        let id = encode_token_id(broker.runtime.secret_random());
         let max_at_ms = self.bounded_period_end_ms(max_lifetime_ms, "delegation.token.max.lifetime.ms");
         let token = DelegationToken {
             owner,
@@ -89,7 +89,7 @@ impl<'a> DelegationTokens<'a> {
     ///
     /// The controller cannot enforce this limit, because it must apply a command as release 0.1 does. Requests that
     /// race on different nodes can therefore exceed it by one token per node.
-    fn check_limit(&self, owner: &str) -> Result<(), ErrorCode> {
+    fn check_per_user_limit(&self, owner: &str) -> Result<(), ErrorCode> {
         const LIMIT: &str = "chronik.delegation.token.max.per.user";
         let (limit, forget_before_ms) = (self.setting(LIMIT), self.forget_before_ms());
         // Unlike `self.image`, the current image has the tokens that were created while this request waited.
@@ -161,7 +161,7 @@ impl<'a> DelegationTokens<'a> {
 
     fn setting(&self, name: &str) -> i64 {
         let config = &self.context.broker.node.config;
-        let resolved = self.image.broker_config(name, config.node, &config.broker_config);
+        let resolved = self.image.resolve_broker_config(name, config.node, &config.broker_config);
         resolved.and_then(|resolved| resolved.value?.trim().parse().ok()).unwrap_or(0)
     }
 }

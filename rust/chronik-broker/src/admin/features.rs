@@ -60,7 +60,11 @@ pub(crate) fn features(release: Release) -> impl Iterator<Item = Feature> {
 
 /// Whether a release lists an API in ApiVersions but responds with UNSUPPORTED_VERSION, because the feature behind the
 /// API was still a preview. As in Kafka 3.7 to 3.9, the broker configuration can opt in to the consumer group protocol.
-pub(crate) fn is_disabled(api: ApiKey, release: Release, broker_config: &BTreeMap<String, String>) -> bool {
+pub(crate) fn is_api_disabled(
+    api: ApiKey,
+    release: Release,
+    broker_config: &BTreeMap<String, String>,
+) -> bool {
     match api {
         ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe if release < CONSUMER_GROUPS_FROM => {
             let protocols = broker_config.get("group.coordinator.rebalance.protocols");

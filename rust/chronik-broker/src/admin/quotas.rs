@@ -44,7 +44,7 @@ impl QuotaType {
     /// partition mutations covers all samples.
     fn window_s(self, image: &MetaImage, config: &BrokerConfig) -> f64 {
         let number = |name, default| {
-            let resolved = image.broker_config(name, config.node, &config.broker_config);
+            let resolved = image.resolve_broker_config(name, config.node, &config.broker_config);
             resolved.and_then(|resolved| resolved.value?.parse::<f64>().ok()).unwrap_or(default)
         };
         match self {

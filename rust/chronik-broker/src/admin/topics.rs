@@ -37,7 +37,7 @@ const METADATA_LOG: &str = "__cluster_metadata";
 /// Rejects a name that differs from an existing topic's name only in `.` and `_`, because their metric names
 /// would collide.
 pub(crate) fn check_collision(image: &MetaImage, name: &str) -> Result<(), ItemError> {
-    match image.colliding_topic(name) {
+    match image.find_colliding_topic(name) {
         Some(other) => {
             let message = format!(
                 "Topic '{name}' collides with existing topic: {}. Names must differ in more than '.' and '_'.",
@@ -65,7 +65,7 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
     }
     check_collision(image, &topic.name)?;
     let configs = topic.configs.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
-    config_catalogue::check_new_topic_settings(&configs.collect())
+    config_catalogue::check_additional_topic_rules(&configs.collect())
 }
 
 /// Creates topics, adds partitions and deletes topics through the controller.
@@ -153,7 +153,7 @@ impl TopicAdmin {
 
     /// Builds the action that creates `topics` with this node's defaults, with leaders among the nodes that
     /// it considers live.
-    fn create_topics_action(&self, topics: Vec<NewTopic>) -> Action {
+    fn build_create_topics_action(&self, topics: Vec<NewTopic>) -> Action {
         let settings = self.config.settings(&self.metadata.image());
         Action::CreateTopics(CreateTopics {
             topics,
@@ -172,7 +172,7 @@ impl TopicAdmin {
         topics: Vec<NewTopic>,
         deadline_ms: u64,
     ) -> Result<CreateTopicResults, ItemError> {
-        let checked = self.controller.dry_run(self.create_topics_action(topics), deadline_ms).await;
+        let checked = self.controller.dry_run(self.build_create_topics_action(topics), deadline_ms).await;
         match checked.map_err(|error| errors::to_item_error(&error))?.body {
             ReplyBody::TopicsCreated(outcomes) => Ok(outcomes),
             other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
@@ -186,7 +186,7 @@ impl TopicAdmin {
     ) -> Result<CreateTopicResults, ItemError> {
         let reply = self
             .controller
-            .call(self.create_topics_action(topics), deadline_ms)
+            .call(self.build_create_topics_action(topics), deadline_ms)
             .await
             .map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
@@ -196,7 +196,7 @@ impl TopicAdmin {
             outcomes.iter().filter_map(|(_, outcome)| Some(outcome.as_ref().ok()?.id)).collect();
         if !self.controller.await_topics(reply.offset, &ids, deadline_ms).await {
             for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
-                *outcome = Err(timed_out(
+                *outcome = Err(timeout_error(
                     "The request timed out. The topic was created, but not every broker knows its leaders yet.",
                 ));
             }
@@ -236,7 +236,7 @@ impl TopicAdmin {
                 ReplyBody::TopicsDeleted(mut outcomes) => {
                     if !self.controller.await_topics(reply.offset, &[], deadline_ms).await {
                         for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
-                            *outcome = Err(timed_out(
+                            *outcome = Err(timeout_error(
                                 "The request timed out. The topic was deleted, but not every broker has applied the deletion yet.",
                             ));
                         }
@@ -251,7 +251,7 @@ impl TopicAdmin {
     }
 }
 
-fn timed_out(message: impl Into<String>) -> ItemError {
+fn timeout_error(message: impl Into<String>) -> ItemError {
     ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message: message.into() }
 }
 

@@ -86,7 +86,7 @@ impl AuthenticationState {
     }
 
     /// Whether this is the first call on this connection. Every later call returns false.
-    pub(crate) fn is_first_legacy_check(&self) -> bool {
+    pub(crate) fn try_claim_legacy_check(&self) -> bool {
         !self.is_legacy_checked.swap(true, Ordering::Relaxed)
     }
 
@@ -121,7 +121,7 @@ impl AuthenticationState {
 
     /// Whether a request of this API may be served in the current state. Before authentication, a call for
     /// ApiVersions uses up the one such request that is allowed.
-    pub(crate) fn allows_request(&self, api: ApiKey, now_ms: u64) -> bool {
+    pub(crate) fn try_admit_request(&self, api: ApiKey, now_ms: u64) -> bool {
         if self.settings.is_none() || api == ApiKey::SaslHandshake {
             return true;
         }

@@ -28,7 +28,7 @@ impl AccessControl {
     pub(crate) fn warn_if_legacy_name_is_configured(&self, auth: &AuthenticationState) {
         // A legacy name that grants nothing may be another user's, whose ACLs must not be renamed.
         let Some(legacy) = auth.granted_legacy_name() else { return };
-        if !self.membership.has_caught_up() || !auth.is_first_legacy_check() {
+        if !self.membership.has_caught_up() || !auth.try_claim_legacy_check() {
             return;
         }
         let image = self.metadata.image();

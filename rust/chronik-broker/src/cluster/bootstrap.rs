@@ -98,7 +98,7 @@ pub(crate) struct Bootstrap {
     /// The highest level that this node supports.
     max_level: Level,
     /// The peers that have confirmed storing the list. Used only by the node that created it.
-    confirmed: BTreeSet<NodeId>,
+    peers_with_list: BTreeSet<NodeId>,
 }
 
 impl Bootstrap {
@@ -120,7 +120,7 @@ impl Bootstrap {
             new_disks: InitialMembers::new(),
             max_levels: BTreeMap::new(),
             max_level,
-            confirmed: BTreeSet::new(),
+            peers_with_list: BTreeSet::new(),
         }
     }
 
@@ -131,8 +131,8 @@ impl Bootstrap {
     /// The disk fails, or requires a level that this node does not support.
     pub(crate) fn open(&mut self, identity: NodeIdentity) -> Result<(), LogError> {
         identity.levels().check(self.max_level)?;
-        self.stage = match identity.members().get(&self.node) {
-            _ if identity.members().is_empty() => BootstrapStage::New,
+        self.stage = match identity.initial_members().get(&self.node) {
+            _ if identity.initial_members().is_empty() => BootstrapStage::New,
             Some(listed_directory) if *listed_directory == identity.directory() => BootstrapStage::Member,
             _ => BootstrapStage::NotMember,
         };
@@ -152,7 +152,7 @@ impl Bootstrap {
     }
 
     /// Whether the bootstrap is complete for this node. The stage does not change after that.
-    pub(crate) fn is_decided(&self) -> bool {
+    pub(crate) fn is_complete(&self) -> bool {
         matches!(self.stage, BootstrapStage::Member | BootstrapStage::NotMember)
     }
 
@@ -164,7 +164,7 @@ impl Bootstrap {
     /// Returns the stored list of initial members, which need not include this node. It is empty if none is
     /// stored.
     pub(crate) fn initial_members(&self) -> InitialMembers {
-        self.identity.as_ref().map(|identity| identity.members().clone()).unwrap_or_default()
+        self.identity.as_ref().map(|identity| identity.initial_members().clone()).unwrap_or_default()
     }
 
     /// Returns the required and active cluster levels that are stored on the disk.
@@ -174,7 +174,7 @@ impl Bootstrap {
 
     /// Returns the first disk in the list, which identifies the cluster, or `None` while the list is unknown.
     pub(crate) fn origin(&self) -> Option<DirectoryId> {
-        self.identity.as_ref()?.members().values().next().copied()
+        self.identity.as_ref()?.initial_members().values().next().copied()
     }
 
     /// Durably raises the stored levels.
@@ -191,7 +191,7 @@ impl Bootstrap {
     pub(crate) fn nodes_to_query(&self, others: BTreeSet<NodeId>) -> Vec<NodeId> {
         let mut nodes = match self.stage {
             BootstrapStage::New => &self.voters | &others,
-            BootstrapStage::Initiator => &self.voters - &self.confirmed,
+            BootstrapStage::Initiator => &self.voters - &self.peers_with_list,
             BootstrapStage::Member | BootstrapStage::NotMember => BTreeSet::new(),
         };
         nodes.remove(&self.node);
@@ -209,7 +209,7 @@ impl Bootstrap {
     /// the disk is opened.
     pub(crate) fn disk_status(&self) -> Option<(DirectoryId, InitialMembers)> {
         let identity = self.identity.as_ref()?;
-        Some((identity.directory(), identity.members().clone()))
+        Some((identity.directory(), identity.initial_members().clone()))
     }
 
     /// Handles the disk status of another node. `incarnation` is the one that this node sent in its request,
@@ -233,9 +233,9 @@ impl Bootstrap {
             BootstrapStage::Initiator => {
                 // A disk that is not in the list cannot vote, so it does not count toward the majority.
                 if members.get(&from) == Some(&directory) {
-                    self.confirmed.insert(from);
+                    self.peers_with_list.insert(from);
                 }
-                if self.confirmed.len() < self.voters.len() / 2 {
+                if self.peers_with_list.len() < self.voters.len() / 2 {
                     return Ok(BootstrapAction::Wait);
                 }
                 self.stage = BootstrapStage::Member;
@@ -288,7 +288,7 @@ impl Bootstrap {
 
     fn store_members(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
         self.levels().merged(levels).check(self.max_level)?;
-        self.identity.as_mut().map_or(Ok(()), |identity| identity.set_members(members, levels))
+        self.identity.as_mut().map_or(Ok(()), |identity| identity.set_initial_members(members, levels))
     }
 }
 
@@ -387,7 +387,7 @@ mod tests {
             // The exclusion survives a restart, and the excluded node passes the list on like a member.
             let id = wiped.node;
             let restarted = start(id.0, 21, &empty, 999);
-            assert!(restarted.is_decided() && !restarted.is_initial_member());
+            assert!(restarted.is_complete() && !restarted.is_initial_member());
             let mut wiped_too = start(if id == node(1) { 2 } else { 1 }, 30, &MemDisk::new(), 600);
             assert!(matches!(
                 deliver_status(&mut wiped_too, &restarted, 30),
@@ -405,7 +405,7 @@ mod tests {
         let mut node4 = start(4, 20, &disk, 400);
         assert_eq!(deliver_status(&mut node4, &node1, 20), BootstrapAction::Excluded(None));
         let node4 = start(4, 21, &disk, 999);
-        assert!(node4.is_decided() && !node4.is_initial_member());
+        assert!(node4.is_complete() && !node4.is_initial_member());
         let mut node5 = start(5, 20, &MemDisk::new(), 500);
         assert_eq!(node5.nodes_to_query([node(4), node(5)].into()), [1, 2, 3, 4].map(NodeId));
         assert_eq!(deliver_status(&mut node5, &node4, 20), BootstrapAction::Excluded(None));

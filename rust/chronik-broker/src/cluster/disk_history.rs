@@ -22,7 +22,7 @@ pub(crate) struct DiskHistoryTracker {
     stored: Lineage,
     /// Whether any replica has written entries since the epoch was last advanced.
     has_written: bool,
-    is_dirty: bool,
+    needs_store: bool,
     is_storing: bool,
     /// The earliest time at which the history may be written again.
     next_store_ms: u64,
@@ -41,8 +41,8 @@ impl DiskHistoryTracker {
     /// `token`.
     pub(crate) fn new(mut history: DiskHistory, token: u64) -> DiskHistoryTracker {
         let stored = history.lineage.clone();
-        history.lineage.start(token);
-        DiskHistoryTracker { token, history, stored, is_dirty: true, ..DiskHistoryTracker::default() }
+        history.lineage.record_start(token);
+        DiskHistoryTracker { token, history, stored, needs_store: true, ..DiskHistoryTracker::default() }
     }
 
     /// Makes the node announce its lineage even if it is empty, so that a node that cannot store its history
@@ -58,13 +58,13 @@ impl DiskHistoryTracker {
     /// Returns the history to store if a write is due. The caller must pass the result of the write to
     /// [`DiskHistoryTracker::on_stored`].
     pub(crate) fn begin_store(&mut self, now_ms: u64) -> Option<DiskHistory> {
-        if self.is_storing || now_ms < self.next_store_ms || !(self.is_dirty || self.has_written) {
+        if self.is_storing || now_ms < self.next_store_ms || !(self.needs_store || self.has_written) {
             return None;
         }
         if std::mem::take(&mut self.has_written) {
-            self.history.lineage.step();
+            self.history.lineage.advance_epoch();
         }
-        (self.is_dirty, self.is_storing) = (false, true);
+        (self.needs_store, self.is_storing) = (false, true);
         self.next_store_ms = now_ms + limits::DISK_HISTORY_INTERVAL_MS;
         Some(self.history.clone())
     }
@@ -78,12 +78,12 @@ impl DiskHistoryTracker {
                 self.up_to_date.clear();
             }
             Some(_) => {}
-            None => self.is_dirty = true,
+            None => self.needs_store = true,
         }
     }
 
-    fn store_immediately(&mut self) {
-        (self.is_dirty, self.next_store_ms) = (true, 0);
+    fn schedule_immediate_store(&mut self) {
+        (self.needs_store, self.next_store_ms) = (true, 0);
     }
 
     /// Returns the lineage to announce to `peer`, or `None` if no announcement is due.
@@ -109,7 +109,7 @@ impl DiskHistoryTracker {
         incarnation: u64,
         lineage: &Lineage,
     ) -> Option<DiskEpoch> {
-        let seen = self.history.seen(directory);
+        let seen = self.history.peer_epoch(directory);
         if seen.is_some_and(|seen| !lineage.includes(seen)) {
             return seen;
         }
@@ -117,10 +117,10 @@ impl DiskHistoryTracker {
         // incarnation was merely read from the disk, and a power failure may still remove it.
         let newest =
             lineage.newest().filter(|newest| newest.token == incarnation && Some(*newest) != seen)?;
-        self.history.set_seen(directory, newest);
-        self.is_dirty = true;
+        self.history.set_peer_epoch(directory, newest);
+        self.needs_store = true;
         if seen.is_none_or(|seen| (seen.rollbacks, seen.start) != (newest.rollbacks, newest.start)) {
-            self.store_immediately();
+            self.schedule_immediate_store();
         }
         None
     }
@@ -149,7 +149,7 @@ impl DiskHistoryTracker {
     /// recovering.
     pub(crate) fn begin_recovery(&mut self) -> bool {
         self.rollback_signals += 1;
-        self.store_immediately();
+        self.schedule_immediate_store();
         !std::mem::replace(&mut self.history.is_recovering, true)
     }
 
@@ -168,7 +168,7 @@ impl DiskHistoryTracker {
         let has_ended = rollback_signals == self.rollback_signals;
         if has_ended {
             self.history.is_recovering = false;
-            self.store_immediately();
+            self.schedule_immediate_store();
         }
         has_ended
     }
@@ -204,7 +204,7 @@ mod tests {
         let first = store(&mut DiskHistoryTracker::new(DiskHistory::default(), 1), 0);
         let mut peer = DiskHistoryTracker::new(DiskHistory::default(), 9);
         assert_eq!(peer.check_peer(DISK, 2, &first.lineage), None);
-        assert_eq!(peer.history.seen(DISK), None);
+        assert_eq!(peer.history.peer_epoch(DISK), None);
     }
 
     #[test]

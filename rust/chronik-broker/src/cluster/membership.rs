@@ -129,7 +129,7 @@ impl Cluster {
         loop {
             view_changes.borrow_and_update();
             let status = self.membership.with_bootstrap(|bootstrap| {
-                let directory = bootstrap.directory().filter(|_| bootstrap.is_decided());
+                let directory = bootstrap.directory().filter(|_| bootstrap.is_complete());
                 directory.map(|directory| (directory, bootstrap.is_initial_member()))
             });
             if status.is_some() {

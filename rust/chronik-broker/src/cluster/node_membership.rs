@@ -56,7 +56,7 @@ impl NodeMembership {
         let config = &self.config;
         let initial_members = config.voters.iter().filter(|node| !image.has_left(**node));
         let mut others: BTreeSet<NodeId> = initial_members.chain(image.brokers.keys()).copied().collect();
-        if !self.startup.is_registered_by(image.offset) {
+        if !self.startup.is_registered_as_of(image.offset) {
             others.extend(config.contacts.iter().copied());
         }
         others.remove(&config.node);
@@ -111,7 +111,7 @@ impl NodeMembership {
     /// Whether the node has applied the metadata up to its registration, which includes every change made
     /// before it started.
     pub fn has_caught_up(&self) -> bool {
-        self.startup.is_registered_by(self.metadata.image().offset)
+        self.startup.is_registered_as_of(self.metadata.image().offset)
     }
 
     /// Waits until the node must restart, because it was configured as an initial member of a cluster that was

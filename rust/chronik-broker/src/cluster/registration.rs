@@ -83,7 +83,7 @@ impl Registration {
         // The registration has already recorded the level that the node had at that time. Wait until the
         // image reflects it.
         let mut images = self.metadata.subscribe();
-        if images.wait_for(|image| self.membership.startup.is_registered_by(image.offset)).await.is_err() {
+        if images.wait_for(|image| self.membership.startup.is_registered_as_of(image.offset)).await.is_err() {
             return;
         }
         loop {

@@ -130,11 +130,11 @@ impl Removal {
             return Err(RemovalError::SelfRemoval(node));
         }
         // The removal may have been started through another node.
-        self.catch_up(deadline_ms).await?;
+        self.catch_up_with_metadata(deadline_ms).await?;
         let is_drained_or_cancelled =
             |image: &MetaImage| !image.is_draining(node) || image.partitions_of(node).next().is_none();
         let is_unused = self.controller.await_image(deadline_ms, is_drained_or_cancelled).await
-            && self.await_quorum(node, self.metadata.image().offset, deadline_ms).await?;
+            && self.await_metadata_group_target(node, self.metadata.image().offset, deadline_ms).await?;
         let image = self.metadata.image();
         if !image.brokers.contains_key(&node) {
             return Ok(());
@@ -172,7 +172,7 @@ impl Removal {
         node: NodeId,
         deadline_ms: u64,
     ) -> Result<(Vec<NodeId>, Vec<String>), ControllerError> {
-        self.catch_up(deadline_ms).await?;
+        self.catch_up_with_metadata(deadline_ms).await?;
         // A node that has just started counts as down until its first heartbeat arrives, so retry a failed
         // check for up to one peer timeout.
         let retry_until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
@@ -211,7 +211,7 @@ impl Removal {
     }
 
     /// Waits until the image contains every command that was acknowledged before this call.
-    async fn catch_up(&self, deadline_ms: u64) -> Result<(), ControllerError> {
+    async fn catch_up_with_metadata(&self, deadline_ms: u64) -> Result<(), ControllerError> {
         let started_ms = self.runtime.now_ms();
         while self.controller.pass_metadata_gate(deadline_ms).await.is_err() {
             if self.runtime.now_ms() >= deadline_ms {
@@ -239,15 +239,15 @@ impl Removal {
 
     /// Waits until the metadata group has the target members of the image at offset `applied`, and a majority
     /// of them knows this. Returns false if the deadline passes or the removal of `node` ends first.
-    async fn await_quorum(
+    async fn await_metadata_group_target(
         &self,
         node: NodeId,
         applied: Offset,
         deadline_ms: u64,
     ) -> Result<bool, ControllerError> {
         while self.runtime.now_ms() < deadline_ms && self.metadata.image().is_draining(node) {
-            let settled = match self.controller.leader().await {
-                Some(leader) if leader == self.config.node => self.is_quorum_settled(applied),
+            let has_reached_target = match self.controller.leader().await {
+                Some(leader) if leader == self.config.node => self.has_metadata_group_reached_target(applied),
                 Some(leader) => {
                     let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
                     let request = |call_id| NodeMessage::QuorumStatusRequest { call_id, applied };
@@ -255,7 +255,7 @@ impl Removal {
                 }
                 None => false,
             };
-            if settled {
+            if has_reached_target {
                 return Ok(true);
             }
             self.pause(deadline_ms).await;
@@ -265,7 +265,7 @@ impl Removal {
 
     /// Whether this node leads the metadata group, has reconciled the metadata up to `applied`, and the group
     /// has reached its target members.
-    pub(crate) fn is_quorum_settled(&self, applied: Offset) -> bool {
+    pub(crate) fn has_metadata_group_reached_target(&self, applied: Offset) -> bool {
         let host = self.hosts.own().borrow();
         self.replicas.has_reconciled(applied)
             && host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())

@@ -59,7 +59,7 @@ pub(crate) fn load_disk_history(
     // The history may be missing or corrupt, so a stored list of initial members also counts as proof of an
     // earlier start.
     let has_joined =
-        history.lineage.newest().is_some() || membership.with_bootstrap(|bootstrap| bootstrap.is_decided());
+        history.lineage.newest().is_some() || membership.with_bootstrap(|bootstrap| bootstrap.is_complete());
     let holds_peers = has_joined && membership.level() >= Level::V2;
     if holds_peers {
         hosts.for_each(Host::hold_peers);

@@ -48,7 +48,7 @@ enum RecoveryStep {
 impl ExpectedReplica {
     fn next_step(&self, host: &mut Host) -> RecoveryStep {
         let replica = host.replica(self.key).filter(|replica| {
-            self.generation.is_none_or(|generation| generation == replica.member().generation)
+            self.generation.is_none_or(|generation| generation == replica.member_id().generation)
         });
         let Some(replica) = replica else { return RecoveryStep::Wait };
         if !replica.is_suspended() {
@@ -99,7 +99,7 @@ impl Cluster {
     async fn reinstate_all(&self) -> bool {
         let image = self.metadata.image();
         // An image from before this node's registration may not list all the replicas that this disk has had.
-        let is_current = self.membership.startup.is_registered_by(image.offset);
+        let is_current = self.membership.startup.is_registered_as_of(image.offset);
         let mut results = stream::iter(self.expected_replicas(&image, is_current))
             .map(|expected| self.reinstate(expected))
             .buffer_unordered(limits::REPLICAS_RECOVERING_MAX);
@@ -108,7 +108,7 @@ impl Cluster {
             is_done &= is_reinstated;
         }
         if is_done {
-            for ended in self.hosts.query_each(Host::end_suspension) {
+            for ended in self.hosts.query_each(Host::try_finish_rollback_recovery) {
                 is_done &= ended.await == Ok(true);
             }
         }
@@ -147,6 +147,6 @@ impl Cluster {
                 }
             }
         }
-        self.hosts.with(key, move |host| host.reinstate(key)).await.is_ok()
+        self.hosts.with(key, move |host| host.end_suspension(key)).await.is_ok()
     }
 }

@@ -30,12 +30,12 @@ impl StartupState {
 
     /// Whether the metadata up to `offset` contains the registration. If so, it also contains every change
     /// that was committed before the node started.
-    pub(crate) fn is_registered_by(&self, offset: Offset) -> bool {
+    pub(crate) fn is_registered_as_of(&self, offset: Offset) -> bool {
         self.registered_at.borrow().is_some_and(|at| at <= offset)
     }
 
-    /// Waits until `is_registered_by(offset)` holds. Returns false if the node shuts down first.
-    pub(crate) async fn await_registered_by(&self, offset: Offset) -> bool {
+    /// Waits until `is_registered_as_of(offset)` holds. Returns false if the node shuts down first.
+    pub(crate) async fn await_registered_as_of(&self, offset: Offset) -> bool {
         let mut registered = self.registered_at.subscribe();
         registered.wait_for(|at| at.is_some_and(|at| at <= offset)).await.is_ok()
     }

@@ -37,14 +37,14 @@ pub(crate) trait CoordinatorKind:
     fn active(coordinators: &NodeCoordinators) -> &ActiveCoordinators<Self>;
 
     /// Builds the coordinator's configuration from the node's configuration and the current metadata.
-    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> Self::Config;
+    fn build_config(config: &BrokerConfig, image: &Arc<MetaImage>) -> Self::Config;
 
     /// Builds a reply to `request` that carries only `error_code`.
     fn error_reply(request: &Self::Request, error_code: ErrorCode) -> Self::Reply;
 
     /// Builds the request that reports to the coordinator that `partitions` have their transaction marker.
     /// Returns `None` for coordinators that never request markers.
-    fn markers_written(
+    fn build_markers_written_request(
         marker_request: &MarkerRequest,
         partitions: Vec<(String, PartitionIndex)>,
     ) -> Option<Self::Request>;
@@ -63,7 +63,7 @@ impl CoordinatorKind for Groups {
         &coordinators.groups
     }
 
-    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> GroupsConfig {
+    fn build_config(config: &BrokerConfig, image: &Arc<MetaImage>) -> GroupsConfig {
         let configured = GroupsConfig::from_image(image, config.node, &config.broker_config);
         GroupsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
@@ -72,7 +72,10 @@ impl CoordinatorKind for Groups {
         request.call.error_reply(error_code)
     }
 
-    fn markers_written(_: &MarkerRequest, _: Vec<(String, PartitionIndex)>) -> Option<GroupRequest> {
+    fn build_markers_written_request(
+        _: &MarkerRequest,
+        _: Vec<(String, PartitionIndex)>,
+    ) -> Option<GroupRequest> {
         None
     }
 }
@@ -90,7 +93,7 @@ impl CoordinatorKind for TransactionCoordinator {
         &coordinators.transactions
     }
 
-    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> TransactionsConfig {
+    fn build_config(config: &BrokerConfig, image: &Arc<MetaImage>) -> TransactionsConfig {
         let configured = TransactionsConfig::from_image(image, config.node, &config.broker_config);
         TransactionsConfig { ages_from_ms: config.ages_from_ms, ..configured }
     }
@@ -99,7 +102,7 @@ impl CoordinatorKind for TransactionCoordinator {
         request.error_reply(error_code)
     }
 
-    fn markers_written(
+    fn build_markers_written_request(
         marker_request: &MarkerRequest,
         partitions: Vec<(String, PartitionIndex)>,
     ) -> Option<TransactionRequest> {
@@ -124,7 +127,7 @@ impl CoordinatorKind for ShareCoordinator {
         &coordinators.share_states
     }
 
-    fn config(config: &BrokerConfig, image: &Arc<MetaImage>) -> ShareConfig {
+    fn build_config(config: &BrokerConfig, image: &Arc<MetaImage>) -> ShareConfig {
         ShareConfig::from_image(image, config.node, &config.broker_config)
     }
 
@@ -132,7 +135,10 @@ impl CoordinatorKind for ShareCoordinator {
         Err(error_code)
     }
 
-    fn markers_written(_: &MarkerRequest, _: Vec<(String, PartitionIndex)>) -> Option<ShareRequest> {
+    fn build_markers_written_request(
+        _: &MarkerRequest,
+        _: Vec<(String, PartitionIndex)>,
+    ) -> Option<ShareRequest> {
         None
     }
 }

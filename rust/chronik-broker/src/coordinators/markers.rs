@@ -58,7 +58,7 @@ async fn write_markers<K: CoordinatorKind>(
         missing.retain(|topic_partition| !written.contains(topic_partition));
         let Some(sender) = sender.upgrade() else { return };
         if !written.is_empty()
-            && let Some(request) = K::markers_written(&marker_request, written)
+            && let Some(request) = K::build_markers_written_request(&marker_request, written)
         {
             // This is a notification, so the reply is discarded.
             let (reply, _) = oneshot::channel();

@@ -63,7 +63,7 @@ impl Coordinators {
         }
     }
 
-    fn inputs(&self) -> Inputs {
+    fn read_inputs(&self) -> Inputs {
         let (now_ms, wall_ms) = (self.runtime.clock_ms(), self.runtime.wall_ms());
         Inputs { now_ms, wall_ms, random: random_u128(&*self.runtime) }
     }
@@ -184,16 +184,19 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         // the metadata quorum is unavailable, start with the local image.
         let _ = shard.controller.pass_metadata_gate(deadline_ms).await;
         let view = shard.hosts.own().borrow().view(key).ok()?;
-        if !view.confirmed || view.leader_epoch != epoch || partition.leader_epoch.get() != Some(epoch) {
+        if !view.is_established_leader
+            || view.leader_epoch != epoch
+            || partition.leader_epoch.get() != Some(epoch)
+        {
             return None;
         }
         let mut images = shard.metadata.subscribe();
         images.mark_unchanged();
         let (state, markers) = partition.subscribe();
         let state_machine =
-            K::activate(state, K::config(&shard.config, &shard.metadata.image()), shard.inputs());
-        let (handle, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
-        K::active(&shard.active).register(key, handle);
+            K::activate(state, K::build_config(&shard.config, &shard.metadata.image()), shard.read_inputs());
+        let (sender, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
+        K::active(&shard.active).register(key, sender);
         // Wakes the requests that wait for this coordinator to start.
         shard.view.notify();
         Some(CoordinatorRunner {
@@ -243,7 +246,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             biased;
             marker = self.markers.recv() => match marker {
                 Some(MarkerApplied { transaction, committed }) => {
-                    let output = self.state_machine.on_marker(transaction, committed, shard.inputs());
+                    let output = self.state_machine.on_marker(transaction, committed, shard.read_inputs());
                     self.process_output(output)
                 }
                 None => NextStep::Stop,
@@ -253,7 +256,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             // metadata.
             changed = self.images.changed() => match changed {
                 Ok(()) => {
-                    self.state_machine.configure(K::config(&shard.config, &shard.metadata.image()));
+                    self.state_machine.configure(K::build_config(&shard.config, &shard.metadata.image()));
                     NextStep::Continue
                 }
                 Err(_) => NextStep::Stop,
@@ -263,7 +266,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 None => NextStep::Stop,
             },
             () = sleep_until_clock(&*shard.runtime, deadline_ms), if may_expire => {
-                let output = self.state_machine.on_time(shard.inputs());
+                let output = self.state_machine.on_time(shard.read_inputs());
                 self.process_output(output)
             }
         }
@@ -271,7 +274,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
 
     fn handle_request(&mut self, queued: QueuedRequest<K>) -> NextStep {
         // The clock is read once, because a test may advance it at any moment.
-        let inputs = self.shard.inputs();
+        let inputs = self.shard.read_inputs();
         // A deadline may have passed while this coordinator waited for the request. Without this check, a
         // heartbeat could renew a session that has already expired, and EndTxn could commit a transaction
         // that has timed out.
@@ -300,12 +303,12 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         let request_id = RequestId(self.last_request_id);
         assert!(self.waiting.insert(request_id, reply).is_none(), "{request_id:?} was assigned twice");
         let output = self.state_machine.handle(request_id, request, inputs);
-        self.report_rejection();
+        self.report_size_limit_rejection();
         self.process_output(output)
     }
 
     /// Counts and logs a request that was rejected because of the size of the state.
-    fn report_rejection(&mut self) {
+    fn report_size_limit_rejection(&mut self) {
         let Some(rejection) = self.state_machine.take_rejection() else { return };
         count(&self.shard.counters.state_limit_rejections);
         let now_ms = self.shard.runtime.now_ms();

@@ -156,7 +156,7 @@ impl InternalTopics {
         let image = self.metadata.image();
         let config = &self.config;
         let read_number = |key: &str| {
-            let resolved = image.broker_config(key, config.node, &config.broker_config)?;
+            let resolved = image.resolve_broker_config(key, config.node, &config.broker_config)?;
             resolved.value?.trim().parse::<i64>().ok()
         };
         let [partitions, replicas, segment_bytes] = topic.config_keys().map(read_number);

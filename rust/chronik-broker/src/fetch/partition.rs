@@ -19,7 +19,7 @@ use bytes::Bytes;
 use chronik_metadata::ReadConsistency;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{GateError, GatePass, Host, Index, ReadError, ReadView, Role};
-use chronik_wire::batch::{BatchHeader, assert_readable};
+use chronik_wire::batch::{BatchHeader, assert_batches_in_range};
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::common::LeaderIdAndEpoch;
@@ -242,7 +242,7 @@ pub(crate) fn serve(
     if from < end {
         match host.read(spec.target.key, from, end, limit.max_bytes, limit.at_least_one) {
             Ok(batches) => {
-                assert_readable(&batches, from, end);
+                assert_batches_in_range(&batches, from, end);
                 if spec.options.committed_only {
                     match aborted_transactions_in(host, spec.target.key, from, &batches) {
                         Ok(aborted) => data.aborted_transactions = Some(aborted),

@@ -17,7 +17,8 @@ pub(crate) fn select_preferred_replica(
     local_rack: Option<&str>,
     rack_of: impl Fn(NodeId) -> Option<String>,
 ) -> Option<NodeId> {
-    if view.role != Role::Leader || !view.confirmed || rack.is_empty() || local_rack == Some(rack) {
+    if view.role != Role::Leader || !view.is_established_leader || rack.is_empty() || local_rack == Some(rack)
+    {
         return None;
     }
     view.followers

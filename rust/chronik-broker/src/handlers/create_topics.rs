@@ -158,7 +158,10 @@ fn describe_topic_configs(
         Topic { name: topic.name.as_str().into(), id: topic.id, partitions: Vec::new(), configs: overrides };
     let config = &context.broker.node.config;
     let resolved = config_catalogue::topic_keys().iter().filter_map(|key| {
-        Some((key, image.topic_config(&requested_topic, key.name, config.node, &config.broker_config)?))
+        Some((
+            key,
+            image.resolve_topic_config(&requested_topic, key.name, config.node, &config.broker_config)?,
+        ))
     });
     resolved
         .filter(|(key, resolved)| !key.is_internal() || resolved.is_set())

@@ -49,7 +49,7 @@ async fn describe_acls(
     }
     .validate()?;
     let metadata = MetadataView::for_request(context).await;
-    if !metadata.confirmed {
+    if !metadata.has_passed_gate {
         let message = errors::METADATA_UNCONFIRMED.to_owned();
         return Err(ItemError { code: ErrorCode::LEADER_NOT_AVAILABLE, message });
     }

@@ -38,7 +38,7 @@ pub(crate) async fn handle(
         Err(error) => return error_response(error),
     };
     let metadata = MetadataView::for_request(&context).await;
-    if !metadata.confirmed {
+    if !metadata.has_passed_gate {
         let message = errors::METADATA_UNCONFIRMED.to_owned();
         return error_response(ItemError { code: ErrorCode::LEADER_NOT_AVAILABLE, message });
     }

@@ -53,7 +53,7 @@ pub(crate) async fn handle(
             is_fenced: !listed.is_live,
         })
         .collect();
-    let mut response = if metadata.confirmed {
+    let mut response = if metadata.has_passed_gate {
         DescribeClusterResponse { endpoint_type: ENDPOINT_TYPE_BROKER, ..DescribeClusterResponse::default() }
     } else {
         error_response(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED)

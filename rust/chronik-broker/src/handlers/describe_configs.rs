@@ -89,7 +89,7 @@ fn describe_resource(
     static_configs: &BTreeMap<String, String>,
     resource: &DescribeConfigsResource,
 ) -> Result<Vec<ConfigEntry>, ItemError> {
-    if !metadata.confirmed {
+    if !metadata.has_passed_gate {
         return Err(item_error(ErrorCode::LEADER_NOT_AVAILABLE, errors::METADATA_UNCONFIRMED));
     }
     let entries = match resource.resource_type {
@@ -124,7 +124,7 @@ fn topic_entries(
         )
     })?;
     let entry = |key: &'static ConfigKey| {
-        let resolved = metadata.image.topic_config(topic, key.name, node, static_configs)?;
+        let resolved = metadata.image.resolve_topic_config(topic, key.name, node, static_configs)?;
         Some(ConfigEntry::new(key, resolved, false))
     };
     Ok(config_catalogue::topic_keys().iter().filter_map(entry).collect())
@@ -147,7 +147,7 @@ fn broker_entries(
         return Err(item_error(ErrorCode::INVALID_REQUEST, &message));
     }
     let entry = |key: &'static ConfigKey| {
-        let resolved = metadata.image.broker_config(key.name, node, static_configs)?;
+        let resolved = metadata.image.resolve_broker_config(key.name, node, static_configs)?;
         Some(ConfigEntry::new(key, resolved, key.scope == ConfigScope::ReadOnly))
     };
     let listener_entry = |(name, value): (&String, &String)| {
@@ -174,7 +174,7 @@ fn group_entries(
     }
     let node = context.broker.node.config.node;
     let entry = |key: &'static ConfigKey| {
-        let resolved = metadata.image.group_config(name, key.name, node, static_configs)?;
+        let resolved = metadata.image.resolve_group_config(name, key.name, node, static_configs)?;
         Some(ConfigEntry::new(key, resolved, false))
     };
     Ok(config_catalogue::group_keys().iter().filter_map(entry).collect())

@@ -96,7 +96,7 @@ fn read_producers(
         last_sequence: state.last_sequence.unwrap_or(-1),
         last_timestamp: state.last_timestamp_ms,
         coordinator_epoch: state.coordinator_epoch.unwrap_or(-1),
-        current_txn_start_offset: state.open_since.map_or(-1, |offset| offset.0),
+        current_txn_start_offset: state.open_transaction_start.map_or(-1, |offset| offset.0),
     };
     Ok(producers.into_iter().map(to_wire).collect())
 }

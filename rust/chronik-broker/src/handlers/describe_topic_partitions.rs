@@ -40,7 +40,7 @@ pub(crate) async fn handle(
     }
     let metadata = MetadataView::for_request(&context).await;
     let is_all_topics = request.topics.is_empty();
-    if is_all_topics && !metadata.confirmed {
+    if is_all_topics && !metadata.has_passed_gate {
         return Err(CloseReason::CannotRespond(
             "cannot confirm that the topic list is current; use another node",
         ));
@@ -69,7 +69,7 @@ pub(crate) async fn handle(
     } else {
         let names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
         names.range(first_topic..).find_map(|name| match metadata.image.topic(name) {
-            Some(topic) if metadata.confirmed => page.add_topic(topic, start_partition_of(name)),
+            Some(topic) if metadata.has_passed_gate => page.add_topic(topic, start_partition_of(name)),
             _ => page.add_topic_error(name),
         })
     };
@@ -122,8 +122,11 @@ impl ResponsePage<'_> {
 
     /// Adds an error for a topic that cannot be described. It does not count toward the partition limit.
     fn add_topic_error(&mut self, name: &str) -> Option<Cursor> {
-        let error_code =
-            if self.metadata.confirmed { missing_topic_error(name) } else { ErrorCode::LEADER_NOT_AVAILABLE };
+        let error_code = if self.metadata.has_passed_gate {
+            missing_topic_error(name)
+        } else {
+            ErrorCode::LEADER_NOT_AVAILABLE
+        };
         self.topics.push(DescribeTopicPartitionsResponseTopic {
             error_code,
             name: Some(name.to_owned()),

@@ -24,7 +24,7 @@ pub(crate) async fn handle(
     request: DescribeUserScramCredentialsRequest,
 ) -> HandlerResult<DescribeUserScramCredentialsResponse> {
     let metadata = MetadataView::for_request(&context).await;
-    if !metadata.confirmed {
+    if !metadata.has_passed_gate {
         return Ok(Some(DescribeUserScramCredentialsResponse {
             error_code: ErrorCode::LEADER_NOT_AVAILABLE,
             error_message: Some(errors::METADATA_UNCONFIRMED.to_owned()),

@@ -126,12 +126,12 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
 
     // 3. Read each partition when its gate opens. Its replica then has every record that was committed before
     //    the request arrived.
-    if fetch.is_gated() {
+    if fetch.has_gated_partition() {
         fetch.wait_for_gates().await;
     }
 
     // 4. Wait for `min_bytes` of records, up to `max_wait_ms`.
-    if !fetch.is_complete() {
+    if !fetch.can_respond() {
         fetch.long_poll().await;
     }
 
@@ -266,7 +266,7 @@ impl ActiveFetch {
         self.context.trace_step("waits at the read gate");
         let entered_us = broker.runtime.now_us();
         let mut deadline_ms = self.gate_deadline_ms + GATE_GRACE_MS;
-        while self.is_gated() {
+        while self.has_gated_partition() {
             if is_injected(Mutant::PendingGateSkipped) && self.has_result() {
                 self.read_without_gates().await;
                 break;
@@ -381,7 +381,7 @@ impl ActiveFetch {
         // waiter did not wake it.
         self.partitions.iter_mut().for_each(PartitionFetch::mark_stale);
         self.read_partitions().await;
-        while !self.is_complete() {
+        while !self.can_respond() {
             let Some(changed) =
                 timeout_at(&*broker.runtime, self.long_poll_deadline_ms, parked.waiter.wait()).await
             else {
@@ -397,12 +397,12 @@ impl ActiveFetch {
         }
     }
 
-    fn is_gated(&self) -> bool {
+    fn has_gated_partition(&self) -> bool {
         self.partitions.iter().any(PartitionFetch::is_gated)
     }
 
     /// Whether the response can be sent without a long poll.
-    fn is_complete(&self) -> bool {
+    fn can_respond(&self) -> bool {
         self.has_result() || self.min_bytes == 0 || self.partitions.is_empty()
     }
 

@@ -58,7 +58,7 @@ async fn find_coordinator(context: &Context, key_type: i8, key: String) -> Coord
     let topic = match key_type {
         GROUP => InternalTopic::ConsumerOffsets,
         TRANSACTION => InternalTopic::TransactionState,
-        SHARE if ShareKey::from_name(&key).is_none() => {
+        SHARE if ShareKey::from_coordinator_key(&key).is_none() => {
             return error_result(
                 key,
                 ErrorCode::INVALID_REQUEST,

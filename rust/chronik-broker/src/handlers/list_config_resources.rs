@@ -33,7 +33,7 @@ pub(crate) async fn handle(
         return error_response(ErrorCode::UNSUPPORTED_VERSION);
     }
     let metadata = MetadataView::for_request(&context).await;
-    if !metadata.confirmed {
+    if !metadata.has_passed_gate {
         return error_response(ErrorCode::LEADER_NOT_AVAILABLE);
     }
     let list = |kind: i8| -> Vec<ConfigResource> {

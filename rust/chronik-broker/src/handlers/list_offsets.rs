@@ -29,7 +29,7 @@ use std::collections::{HashMap, HashSet};
 use chronik_log::FoundBatch;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Host, Index};
-use chronik_wire::batch::{BatchView, first_record_since};
+use chronik_wire::batch::{BatchView, find_first_record_since};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::list_offsets::{
@@ -169,7 +169,7 @@ fn find_offset(
         LATEST_TIERED_TIMESTAMP | EARLIEST_PENDING_UPLOAD_TIMESTAMP => Ok(NOT_FOUND),
         MAX_TIMESTAMP => {
             let batch = host
-                .max_timestamp(key, view.high_watermark)
+                .batch_with_max_timestamp(key, view.high_watermark)
                 .map_err(|error| errors::from_read_error(&error))?;
             let found = batch.map(|batch| {
                 first_record_at_or_after(&batch, view.log_start, batch.max_timestamp)
@@ -214,7 +214,7 @@ const fn min_version_for(timestamp: i64) -> i16 {
 /// `time`.
 fn first_record_at_or_after(batch: &FoundBatch, log_start: Offset, time: i64) -> Option<FoundOffset> {
     let view = BatchView::parse(batch.batch.clone()).ok()?;
-    let (offset, timestamp) = first_record_since(&view, log_start, time).ok()??;
+    let (offset, timestamp) = find_first_record_since(&view, log_start, time).ok()??;
     Some((offset.0, timestamp, leader_epoch_of(batch)))
 }
 

@@ -22,7 +22,7 @@ pub(crate) async fn handle(
     request: ListPartitionReassignmentsRequest,
 ) -> HandlerResult<ListPartitionReassignmentsResponse> {
     let metadata = MetadataView::for_request(&context).await;
-    if !metadata.confirmed {
+    if !metadata.has_passed_gate {
         return Ok(Some(ListPartitionReassignmentsResponse {
             error_code: ErrorCode::REQUEST_TIMED_OUT,
             error_message: Some(

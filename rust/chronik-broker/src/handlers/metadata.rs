@@ -88,7 +88,7 @@ pub(crate) async fn handle(
     let by_id: Option<Vec<TopicId>> =
         requested.as_ref().map(|requested| requested.iter().filter_map(RequestedTopic::id).collect());
     let mut topics: Vec<_> = match requested {
-        None if !metadata.confirmed => {
+        None if !metadata.has_passed_gate => {
             return Err(CloseReason::CannotRespond(
                 "cannot confirm that the topic list is current; use another node",
             ));
@@ -202,7 +202,7 @@ async fn auto_create_topics(
     let config = &context.broker.node.config;
     let client_allows = context.version < CREATION_FLAG_FROM || request.allow_auto_topic_creation;
     let settings = metadata.image.broker_settings(config.node, &config.broker_config);
-    if !metadata.confirmed || !client_allows || !settings.auto_create_topics {
+    if !metadata.has_passed_gate || !client_allows || !settings.auto_create_topics {
         return CreationErrors::new();
     }
     let (mut creation_errors, mut missing) = (CreationErrors::new(), Vec::new());
@@ -276,9 +276,9 @@ fn describe_requested_topic(
         RequestedTopic::Invalid => (None, ErrorCode::INVALID_REQUEST),
     };
     match found {
-        Some(topic) if metadata.confirmed => describe_topic(context, request, metadata, topic),
+        Some(topic) if metadata.has_passed_gate => describe_topic(context, request, metadata, topic),
         _ => {
-            let code = if metadata.confirmed { absent_code } else { ErrorCode::LEADER_NOT_AVAILABLE };
+            let code = if metadata.has_passed_gate { absent_code } else { ErrorCode::LEADER_NOT_AVAILABLE };
             topic_error(context, request, requested, code)
         }
     }

@@ -218,7 +218,7 @@ fn start_append(
     let settings = context.broker.topic_configs.get(image, &target.topic, config);
     let wall_ms = context.broker.runtime.wall_ms();
     let records = records.map(|records| detach_from_frame(records, context.frame_bytes));
-    let (batch, header) = match validate_batch(records, &settings, context.version, wall_ms) {
+    let (batch, header) = match validate_and_prepare_batch(records, &settings, context.version, wall_ms) {
         Ok(validated) => validated,
         Err(rejection) => return PendingBatch::Rejected(rejection),
     };
@@ -274,7 +274,7 @@ fn detach_from_frame(records: Bytes, frame_bytes: usize) -> Bytes {
 
 /// Validates a partition's batch. Returns it as it will be stored, in an unshared buffer, together with its
 /// original header.
-fn validate_batch(
+fn validate_and_prepare_batch(
     records: Option<Bytes>,
     settings: &TopicConfig,
     version: i16,

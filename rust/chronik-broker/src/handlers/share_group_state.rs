@@ -38,12 +38,12 @@ pub(crate) async fn handle<Q: StateRequest>(context: Context, request: Q) -> Han
     let requested: Vec<(TopicId, i32, ShareCall)> = requested
         .into_iter()
         .map(|(topic, requested)| {
-            let (partition, call) = Q::call(requested);
+            let (partition, call) = Q::to_call(requested);
             (topic, partition, call)
         })
         .collect();
     let replies = call_share_coordinators(&context, &group, requested).await;
-    let result = |(topic, partition, reply)| (topic, Q::result(partition, reply));
+    let result = |(topic, partition, reply)| (topic, Q::to_result(partition, reply));
     Ok(Some(Q::build_response(replies.into_iter().map(result).collect())))
 }
 
@@ -63,7 +63,7 @@ async fn call_share_coordinators(
             _ if partition < 0 => Err(ErrorCode::INVALID_REQUEST),
             Ok(()) => {
                 let key = ShareKey { group: group.clone(), topic, partition: PartitionIndex(partition) };
-                let name = key.name();
+                let name = key.to_coordinator_key();
                 context.call_coordinator::<ShareCoordinator>(&name, ShareRequest { key, call }).await
             }
             Err(PartitionLookupError::Unknown(_)) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),

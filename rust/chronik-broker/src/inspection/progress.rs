@@ -42,7 +42,7 @@ fn follower_progress(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<Wor
             } else {
                 continue;
             };
-            found.push(kind.progress(*node, (&topic.name, key.partition.0), (done, total)));
+            found.push(kind.build_progress(*node, (&topic.name, key.partition.0), (done, total)));
         }
     }
     found

@@ -19,7 +19,9 @@ use crate::share_groups::{ShareMember, ShareTable};
 
 /// Fails if the test has made the cluster unreachable for the client of this request.
 pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), CloseReason> {
-    if has_rules(context) && context.broker.node.config.interceptions.should_close(&envelope(context, api)) {
+    if may_intercept(context)
+        && context.broker.node.config.interceptions.should_close(&envelope(context, api))
+    {
         return Err(CloseReason::Unreachable);
     }
     Ok(())
@@ -35,11 +37,11 @@ pub(crate) async fn intercept(
     api: ApiKey,
     subject: &dyn Fn(&MetaImage) -> Subject,
 ) -> Faults {
-    if !has_rules(context) {
+    if !may_intercept(context) {
         return Faults::default();
     }
     let node = &context.broker.node;
-    let faults = node.config.interceptions.faults(&envelope(context, api), &subject(&node.image()));
+    let faults = node.config.interceptions.apply_rules(&envelope(context, api), &subject(&node.image()));
     if faults.delay_ms > 0 {
         context.trace_step("is delayed by the test");
         let runtime = Rc::clone(&context.broker.runtime);
@@ -72,13 +74,13 @@ pub(crate) struct Interceptor {
 
 impl Interceptor {
     pub(crate) fn new(context: &Context, body: &Reader) -> Option<Box<Interceptor>> {
-        has_rules(context).then(|| {
+        may_intercept(context).then(|| {
             Box::new(Interceptor { context: context.clone(), body: body.clone(), faults: Faults::default() })
         })
     }
 
     /// Counts and delays the request. Returns true if it must not be served.
-    pub(crate) async fn rejects(
+    pub(crate) async fn apply_rules(
         &mut self,
         context: &mut Context,
         api: ApiKey,
@@ -99,7 +101,7 @@ impl Interceptor {
     }
 }
 
-fn has_rules(context: &Context) -> bool {
+fn may_intercept(context: &Context) -> bool {
     !context.broker.node.config.interceptions.is_empty() && context.connection.is_client()
 }
 

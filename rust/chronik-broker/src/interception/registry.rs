@@ -48,7 +48,7 @@ impl ActiveRule {
     }
 
     /// Decides whether to intercept a request, and records it if so.
-    fn select(&self, envelope: &Envelope<'_>, subject: &Subject) -> bool {
+    fn try_intercept(&self, envelope: &Envelope<'_>, subject: &Subject) -> bool {
         if self.is_exhausted() || !self.rule.matches(envelope, subject) {
             return false;
         }
@@ -178,16 +178,18 @@ impl Interceptions {
 
     /// Whether a rule closes the connection of this request before the request is decoded.
     pub(super) fn should_close(&self, envelope: &Envelope<'_>) -> bool {
-        self.apply(envelope, &Subject::default(), |action| action == InterceptionAction::Close)
-            .closes_connection
+        self.apply_rules_by_action(envelope, &Subject::default(), |action| {
+            action == InterceptionAction::Close
+        })
+        .closes_connection
     }
 
     /// Applies the rules to a decoded request and returns the resulting faults.
-    pub(super) fn faults(&self, envelope: &Envelope<'_>, subject: &Subject) -> Faults {
-        self.apply(envelope, subject, |action| action != InterceptionAction::Close)
+    pub(super) fn apply_rules(&self, envelope: &Envelope<'_>, subject: &Subject) -> Faults {
+        self.apply_rules_by_action(envelope, subject, |action| action != InterceptionAction::Close)
     }
 
-    fn apply(
+    fn apply_rules_by_action(
         &self,
         envelope: &Envelope<'_>,
         subject: &Subject,
@@ -196,7 +198,7 @@ impl Interceptions {
         let mut faults = Faults::default();
         // The lock is held throughout, so that two shards cannot both use the last of a rule's `times`.
         for active in self.rules.lock().iter() {
-            if includes_action(active.rule.action) && active.select(envelope, subject) {
+            if includes_action(active.rule.action) && active.try_intercept(envelope, subject) {
                 faults.add(&active.rule);
             }
         }
@@ -234,7 +236,7 @@ mod tests {
         for topic in topics {
             subject.add_partitions(&image, &TopicNameOrId::Name((*topic).to_owned()), vec![0]);
         }
-        rules.faults(&envelope(node, api), &subject)
+        rules.apply_rules(&envelope(node, api), &subject)
     }
 
     #[test]

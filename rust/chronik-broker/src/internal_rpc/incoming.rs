@@ -44,17 +44,18 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             }));
         }
         NodeMessage::QuorumStatusRequest { call_id, applied } => {
-            let settled = removal.is_quorum_settled(applied);
-            node.rpc.send(from, NodeMessage::QuorumStatusReply { call_id, settled });
+            let has_reached_target = removal.has_metadata_group_reached_target(applied);
+            node.rpc.send(from, NodeMessage::QuorumStatusReply { call_id, has_reached_target });
         }
         NodeMessage::ForwardRequest { call_id, client, frame } => {
             peers.on_request(from, call_id, client, frame)
         }
         NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),
-        NodeMessage::QuorumStatusReply { call_id, settled } => {
-            node.rpc
-                .calls
-                .complete(call_id, if settled { CallResponse::Done } else { CallResponse::Rejected });
+        NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {
+            node.rpc.calls.complete(
+                call_id,
+                if has_reached_target { CallResponse::Done } else { CallResponse::Rejected },
+            );
         }
         NodeMessage::ControllerReply { call_id, reply: bytes }
         | NodeMessage::ForwardReply { call_id, frame: bytes } => {

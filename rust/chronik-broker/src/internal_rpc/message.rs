@@ -94,7 +94,7 @@ pub enum NodeMessage {
         /// The id from the request.
         call_id: u64,
         /// Whether the group has reached its target members. False if the sender is not the leader.
-        settled: bool,
+        has_reached_target: bool,
     },
     /// A Kafka request for the receiver to serve, sent by a node for itself or on behalf of a client, such as
     /// a client of its pinned address.
@@ -244,7 +244,7 @@ impl PeerMessage {
     }
 
     /// Whether this is a Raft heartbeat, as opposed to a node heartbeat.
-    pub fn is_heartbeat(&self) -> bool {
+    pub fn is_raft_heartbeat(&self) -> bool {
         matches!(self, PeerMessage::Replica(_, message) if message.is_heartbeat())
     }
 
@@ -344,10 +344,10 @@ impl NodeMessage {
                 out.put_u64(*call_id);
                 out.put_i64(applied.0);
             }
-            NodeMessage::QuorumStatusReply { call_id, settled } => {
+            NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {
                 out.put_u8(KIND_QUORUM_STATUS_REPLY);
                 out.put_u64(*call_id);
-                out.put_u8(u8::from(*settled));
+                out.put_u8(u8::from(*has_reached_target));
             }
             NodeMessage::ForwardRequest { call_id, client, frame } => {
                 out.put_u8(if client.is_some() {
@@ -430,7 +430,7 @@ impl NodeMessage {
             },
             KIND_QUORUM_STATUS_REPLY => NodeMessage::QuorumStatusReply {
                 call_id: reader.read_u64()?,
-                settled: reader.read_u8()? != 0,
+                has_reached_target: reader.read_u8()? != 0,
             },
             KIND_FORWARD_REQUEST => NodeMessage::ForwardRequest {
                 call_id: reader.read_u64()?,
@@ -623,7 +623,7 @@ mod tests {
             (any::<u64>(), any::<u128>(), any::<bool>(), any::<bool>()).prop_map(
                 |(incarnation, directory, is_reply, is_missing)| {
                     let mut lineage = Lineage::default();
-                    lineage.start(incarnation);
+                    lineage.record_start(incarnation);
                     let checked = lineage.newest().unwrap();
                     if is_reply {
                         NodeMessage::DiskHistoryReply {
@@ -638,8 +638,9 @@ mod tests {
             ),
             (any::<u64>(), any::<i64>().prop_map(Offset))
                 .prop_map(|(call_id, applied)| NodeMessage::QuorumStatusRequest { call_id, applied }),
-            (any::<u64>(), any::<bool>())
-                .prop_map(|(call_id, settled)| NodeMessage::QuorumStatusReply { call_id, settled }),
+            (any::<u64>(), any::<bool>()).prop_map(|(call_id, has_reached_target)| {
+                NodeMessage::QuorumStatusReply { call_id, has_reached_target }
+            }),
             (any::<u64>(), any::<Option<(String, IpAddr)>>(), any_payload()).prop_map(
                 |(call_id, client, frame)| {
                     let client = client.map(|(principal, address)| ForwardedClient {

@@ -43,7 +43,7 @@ pub(crate) fn open(
         settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
         state_machine: Some(undecodable.watch(Box::new(state_machine))),
     };
-    let log = host.log_recovery(spec.key, &spec.dir, &spec.log).existing().run();
+    let log = host.prepare_log_recovery(spec.key, &spec.dir, &spec.log).require_existing().run();
     host.create_replica_with_log(spec, log)?;
     let log_is_empty = |replica: &Replica| replica.log().last_index() == Index::ZERO;
     if !host.replica(PartitionKey::META).is_none_or(log_is_empty) {

@@ -81,7 +81,12 @@ impl MetadataStateMachine {
             let record = record?;
             let command = match Command::decode(&record.value.unwrap_or_default()) {
                 Ok(command) => self.check_level(command.action.level()).map(|()| Some(command))?,
-                Err(error) if Command::is_oversized(&error) && self.state.image().level == Level::V1 => None,
+                Err(error)
+                    if Command::is_oversized_string_error(&error)
+                        && self.state.image().level == Level::V1 =>
+                {
+                    None
+                }
                 Err(error) => return Err(error.into()),
             };
             commands.push((command, record.offset));

@@ -20,7 +20,7 @@ pub(crate) struct MetadataView {
     pub(crate) image: Arc<MetaImage>,
     /// Whether the read gate was passed. Only then can the response state that a topic does not exist, or
     /// that this node is live.
-    pub(crate) confirmed: bool,
+    pub(crate) has_passed_gate: bool,
     /// The node that serves the request.
     node: NodeId,
     pinned: bool,
@@ -60,7 +60,7 @@ impl MetadataView {
         }
         MetadataView {
             image: context.broker.node.image(),
-            confirmed: gate_result.is_ok(),
+            has_passed_gate: gate_result.is_ok(),
             node: context.broker.node.config.node,
             pinned: context.connection.pinned,
             listener: context.connection.listener.clone(),
@@ -94,7 +94,7 @@ impl MetadataView {
             is_live,
         };
         let registered = self.image.brokers.values();
-        if self.confirmed {
+        if self.has_passed_gate {
             return registered
                 .map(|registration| to_listed(registration, live.contains(&registration.id)))
                 .filter(|listed| listed.is_live || include_down)
@@ -113,7 +113,7 @@ impl MetadataView {
             return self.node.0;
         }
         match controller.leader().await {
-            Some(node) if self.confirmed && view.with(|view| view.is_alive(node)) => node.0,
+            Some(node) if self.has_passed_gate && view.with(|view| view.is_alive(node)) => node.0,
             _ => UNKNOWN,
         }
     }

@@ -121,7 +121,7 @@ impl CorruptReplicas {
         let mut host = self.hosts.own().borrow_mut();
         for key in host.take_corrupt_replicas() {
             if let Some(replica) = host.replica(key) {
-                self.record(key, replica.member().generation);
+                self.record(key, replica.member_id().generation);
             }
         }
         drop(host);
@@ -180,7 +180,7 @@ impl CorruptReplicas {
     /// enough, up to the limit for one command.
     fn find_replaceable(&self, image: &MetaImage) -> Vec<DamagedReplica> {
         let own_id = self.config.node;
-        if !self.membership.startup.is_registered_by(image.offset) {
+        if !self.membership.startup.is_registered_as_of(image.offset) {
             return Vec::new();
         }
         let now_ms = self.runtime.now_ms();

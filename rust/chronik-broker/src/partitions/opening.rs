@@ -60,7 +60,10 @@ impl LogOpenQueue {
     pub(super) fn add(&mut self, replica: NewReplica, host: &Host) {
         let ReplicaSpec { key, dir, log, .. } = &replica.spec;
         if !self.contains_directory(dir) {
-            self.waiting.insert((key.partition, dir.clone()), host.log_recovery(*key, dir, log).existing());
+            self.waiting.insert(
+                (key.partition, dir.clone()),
+                host.prepare_log_recovery(*key, dir, log).require_existing(),
+            );
         }
         self.replicas.insert(dir.clone(), replica);
     }
@@ -94,7 +97,8 @@ impl Partitions {
             .create_state_machine(&topic, key)
             .map(|machine| self.undecodable.watch(machine));
         let mut host = self.hosts.own().borrow_mut();
-        let log = log.unwrap_or_else(|| host.log_recovery(key, &spec.dir, &spec.log).existing().run());
+        let log = log
+            .unwrap_or_else(|| host.prepare_log_recovery(key, &spec.dir, &spec.log).require_existing().run());
         let created = host.create_replica_with_log(spec, log);
         if let Err(error) = &created {
             tracing::error!(node = self.config.node.0, topic = %topic.name, partition = key.partition.0, %error,

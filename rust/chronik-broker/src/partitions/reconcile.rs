@@ -62,7 +62,7 @@ impl Partitions {
         let mut state = ReconcileState { startup_directories, ..ReconcileState::default() };
         loop {
             let image = Arc::clone(&images.borrow_and_update());
-            if !state.is_current && self.membership.startup.is_registered_by(image.offset) {
+            if !state.is_current && self.membership.startup.is_registered_as_of(image.offset) {
                 // This is the first current image. Visit all topics again, and remove any replica that was
                 // opened because of a stale image.
                 state.is_current = true;
@@ -87,7 +87,7 @@ impl Partitions {
                     changed = images.changed() => if changed.is_ok() { break } else { return },
                     // The registration may be recorded on another thread after the check above, without a new
                     // image.
-                    registered = self.membership.startup.await_registered_by(image.offset), if !state.is_current => {
+                    registered = self.membership.startup.await_registered_as_of(image.offset), if !state.is_current => {
                         if registered { break } else { return }
                     }
                     Some(opened) = state.open_queue.next(&*self.runtime) => opened,
@@ -201,7 +201,7 @@ impl Partitions {
         let mut unassigned: BTreeMap<TopicId, Vec<PartitionKey>> = BTreeMap::new();
         for key in host.keys().filter(|key| *key != PartitionKey::META) {
             let member = image.assignment(key).and_then(|assignment| assignment.member(own_id));
-            let generation = host.replica(key).map(|replica| replica.member().generation);
+            let generation = host.replica(key).map(|replica| replica.member_id().generation);
             if member.map(|member| member.generation) != generation {
                 unassigned.entry(key.topic).or_default().push(key);
             }
@@ -271,7 +271,7 @@ impl Partitions {
         let mut host = self.hosts.own().borrow_mut();
         for (key, assignment) in self.local_partitions(topic) {
             let Some(member) = assignment.member(node_config.node) else { continue };
-            let open_generation = host.replica(key).map(|replica| replica.member().generation);
+            let open_generation = host.replica(key).map(|replica| replica.member_id().generation);
             if open_generation == Some(member.generation) {
                 host.set_settings(key, settings.clone());
                 host.set_log_config(key, Arc::clone(&log));

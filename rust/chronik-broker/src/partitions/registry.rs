@@ -104,7 +104,7 @@ fn add_using_reserve(
     };
     loop {
         match registry.add(replicas) {
-            Err(LogError::DiskFull { shortage: DiskFullCause::Space | DiskFullCause::Quota, .. })
+            Err(LogError::DiskFull { cause: DiskFullCause::Space | DiskFullCause::Quota, .. })
                 if release() => {}
             added => return added,
         }

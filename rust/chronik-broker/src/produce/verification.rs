@@ -122,8 +122,11 @@ impl TransactionVerifier {
     /// partitions with AddPartitionsToTxn.
     pub(crate) fn is_enabled(&self) -> bool {
         let config = &self.config;
-        let resolved =
-            self.metadata.image().broker_config(VERIFICATION_ENABLE_KEY, config.node, &config.broker_config);
+        let resolved = self.metadata.image().resolve_broker_config(
+            VERIFICATION_ENABLE_KEY,
+            config.node,
+            &config.broker_config,
+        );
         resolved
             .and_then(|config| config.value)
             .is_none_or(|value| !value.trim().eq_ignore_ascii_case("false"))

@@ -55,7 +55,7 @@ impl ShareCoordinatorClient {
     /// # Errors
     /// The coordinator's error, or COORDINATOR_NOT_AVAILABLE if there is no reply by `deadline_ms`.
     pub(crate) async fn call(&self, key: &ShareKey, call: &ShareCall, deadline_ms: u64) -> ShareReply {
-        let name = key.name();
+        let name = key.to_coordinator_key();
         let mut view_changes = self.view.subscribe();
         loop {
             view_changes.borrow_and_update();
@@ -179,6 +179,6 @@ impl ShareCoordinatorClient {
     ) -> Option<ShareReply> {
         let request = Q::for_partition(key.group.to_string(), key.topic, partition_data);
         let response = self.peers.call_node(node, version, &request, deadline_ms).await?;
-        Q::partition_results(response).into_iter().next().map(Q::reply)
+        Q::partition_results(response).into_iter().next().map(Q::to_reply)
     }
 }

@@ -177,7 +177,7 @@ async fn initial_start_offset(
     let wall_ms = leaders.runtime.wall_ms();
     let found = leaders.hosts.with(key, move |host| {
         let view = host.view(key).map_err(|error| crate::errors::from_replica_error(&error))?;
-        if !view.confirmed || view.leader_epoch != epoch {
+        if !view.is_established_leader || view.leader_epoch != epoch {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         match offset_reset {
@@ -271,7 +271,7 @@ impl ShareLeader {
                 self.acknowledge(&member, &acknowledgements, reply)
             }
             ShareLeaderRequest::Release { member } => {
-                if self.share.release(&member, &self.rules().delivery) {
+                if self.share.release_member_records(&member, &self.rules().delivery) {
                     self.wake_fetches();
                 }
             }

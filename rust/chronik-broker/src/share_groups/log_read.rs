@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use chronik_coordinator::share::{AcquiredRange, LogBatchRange};
 use chronik_replica::{Host, Role};
-use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction, assert_readable};
+use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction, assert_batches_in_range};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 
@@ -47,7 +47,7 @@ pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBa
     if view.stopped {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    if view.role != Role::Leader || !view.confirmed || view.leader_epoch != read.epoch {
+    if view.role != Role::Leader || !view.is_established_leader || view.leader_epoch != read.epoch {
         return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
     let mut found = ShareLogBatches { log_start: view.log_start, ..ShareLogBatches::default() };
@@ -57,7 +57,7 @@ pub(super) fn read_log(host: &mut Host, read: ShareLogRead) -> Result<ShareLogBa
     }
     let batches = host.read(read.key, read.from, end, read.bytes_max, read.at_least_one);
     found.batches = batches.map_err(|error| errors::from_read_error(&error))?;
-    assert_readable(&found.batches, read.from, end);
+    assert_batches_in_range(&found.batches, read.from, end);
     let headers: Vec<BatchHeader> =
         found.batches.iter().map_while(|batch| BatchHeader::parse(batch).ok()).collect();
     found.batches.truncate(headers.len());

@@ -95,7 +95,7 @@ async fn await_gate(hosts: &Hosts, key: PartitionKey, gate: EnteredGate) -> Resu
     passed.map_err(|error| errors::from_fetch_gate_error(error.kind, FETCH_VERSION_FOR_GATE_ERRORS))?;
     let led = hosts.with(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
-        let leads = view.role == Role::Leader && view.confirmed && !view.stopped;
+        let leads = view.role == Role::Leader && view.is_established_leader && !view.stopped;
         if leads { Ok(view.leader_epoch) } else { Err(not_leader) }
     });
     led.await.map_err(|_| not_leader)?

@@ -40,7 +40,8 @@ impl ShareRules {
 
 /// Returns the maximum number of share sessions on this node.
 pub(crate) fn sessions_max(config: &BrokerConfig, image: &MetaImage) -> usize {
-    let resolved = image.broker_config("group.share.max.share.sessions", config.node, &config.broker_config);
+    let resolved =
+        image.resolve_broker_config("group.share.max.share.sessions", config.node, &config.broker_config);
     let configured = resolved.and_then(|resolved| resolved.value?.trim().parse().ok());
     configured.unwrap_or(limits::SHARE_SESSIONS_MAX).min(limits::SHARE_SESSIONS_MAX)
 }

@@ -84,7 +84,7 @@ impl ShareSessions {
     /// - INVALID_REQUEST: a request that opens a session carries acknowledgements, or the session has too
     ///   many partitions.
     /// - SHARE_SESSION_LIMIT_REACHED: the node already has `sessions_max` sessions.
-    pub(super) fn fetch(
+    pub(super) fn begin_fetch(
         &mut self,
         share_member: &ShareMember,
         request: &ShareFetchRequest,
@@ -108,7 +108,7 @@ impl ShareSessions {
             self.last_number += 1;
             let number = self.last_number;
             let session = Session { number, epoch: 1, partitions: requested.collect() };
-            let plan = SessionPlan { opened_session: Some(number), ..session.plan(EPOCH_OPEN)? };
+            let plan = SessionPlan { opened_session: Some(number), ..session.build_plan(EPOCH_OPEN)? };
             self.sessions.insert(key, session);
             return Ok(plan);
         }
@@ -122,7 +122,7 @@ impl ShareSessions {
                 session.partitions.remove(&(topic.topic_id, *partition));
             }
         }
-        session.plan(request.share_session_epoch)
+        session.build_plan(request.share_session_epoch)
     }
 
     /// Returns the partitions in a member's session; empty if it has no session.
@@ -136,7 +136,7 @@ impl ShareSessions {
     /// # Errors
     /// SHARE_SESSION_NOT_FOUND or INVALID_SHARE_SESSION_EPOCH, as for a fetch. The latter also if the request
     /// tries to open a session.
-    pub(super) fn acknowledge(
+    pub(super) fn begin_acknowledge(
         &mut self,
         share_member: &ShareMember,
         epoch: i32,
@@ -178,7 +178,7 @@ impl ShareSessions {
 }
 
 impl Session {
-    fn plan(&self, epoch: i32) -> Result<SessionPlan, ErrorCode> {
+    fn build_plan(&self, epoch: i32) -> Result<SessionPlan, ErrorCode> {
         if self.partitions.len() > limits::SHARE_SESSION_PARTITIONS_MAX {
             return Err(ErrorCode::INVALID_REQUEST);
         }
@@ -216,61 +216,64 @@ mod tests {
     #[test]
     fn session_keeps_its_partitions_and_rotates_their_order() {
         let mut sessions = ShareSessions::default();
-        let plan = sessions.fetch(&share_member("a"), &request(0, &[0, 1, 2]), 10).expect("opens");
+        let plan = sessions.begin_fetch(&share_member("a"), &request(0, &[0, 1, 2]), 10).expect("opens");
         assert_eq!((indexes(&plan), plan.opened_session), (vec![0, 1, 2], Some(1)));
-        let plan = sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("expected epoch");
+        let plan = sessions.begin_fetch(&share_member("a"), &request(1, &[]), 10).expect("expected epoch");
         assert_eq!((indexes(&plan), plan.opened_session), (vec![1, 2, 0], None));
         let forgotten = ForgottenTopic { topic_id: TopicId(7), partitions: vec![0] };
         let next = ShareFetchRequest { forgotten_topics_data: vec![forgotten], ..request(2, &[3]) };
         assert_eq!(
-            indexes(&sessions.fetch(&share_member("a"), &next, 10).expect("expected epoch")),
+            indexes(&sessions.begin_fetch(&share_member("a"), &next, 10).expect("expected epoch")),
             [3, 1, 2]
         );
-        sessions.acknowledge(&share_member("a"), 3).expect("expected epoch");
-        assert!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10).expect("closes").closes_session);
+        sessions.begin_acknowledge(&share_member("a"), 3).expect("expected epoch");
+        assert!(
+            sessions.begin_fetch(&share_member("a"), &request(-1, &[]), 10).expect("closes").closes_session
+        );
     }
 
     #[test]
     fn unexpected_session_epochs_are_rejected() {
         let mut sessions = ShareSessions::default();
         let not_found = Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
-        assert_eq!(sessions.fetch(&share_member("a"), &request(1, &[]), 10), not_found);
-        assert_eq!(sessions.fetch(&share_member("a"), &request(-1, &[]), 10), not_found);
-        assert_eq!(sessions.acknowledge(&share_member("a"), 1), not_found);
-        sessions.fetch(&share_member("a"), &request(0, &[0]), 10).expect("opens");
+        assert_eq!(sessions.begin_fetch(&share_member("a"), &request(1, &[]), 10), not_found);
+        assert_eq!(sessions.begin_fetch(&share_member("a"), &request(-1, &[]), 10), not_found);
+        assert_eq!(sessions.begin_acknowledge(&share_member("a"), 1), not_found);
+        sessions.begin_fetch(&share_member("a"), &request(0, &[0]), 10).expect("opens");
         let invalid_epoch = Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
-        assert_eq!(sessions.fetch(&share_member("a"), &request(2, &[]), 10), invalid_epoch);
-        assert_eq!(sessions.acknowledge(&share_member("a"), 0), invalid_epoch);
+        assert_eq!(sessions.begin_fetch(&share_member("a"), &request(2, &[]), 10), invalid_epoch);
+        assert_eq!(sessions.begin_acknowledge(&share_member("a"), 0), invalid_epoch);
         let mut with_acknowledgement = request(0, &[0]);
         with_acknowledgement.topics[0].partitions[0]
             .acknowledgement_batches
             .push(AcknowledgementBatch::default());
         assert_eq!(
-            sessions.fetch(&share_member("a"), &with_acknowledgement, 10),
+            sessions.begin_fetch(&share_member("a"), &with_acknowledgement, 10),
             Err(ErrorCode::INVALID_REQUEST)
         );
-        sessions.fetch(&share_member("a"), &request(1, &[]), 10).expect("the session is still usable");
+        sessions.begin_fetch(&share_member("a"), &request(1, &[]), 10).expect("the session is still usable");
     }
 
     #[test]
     fn session_limits_apply_and_close_reports_the_last_session_of_a_group() {
         let mut sessions = ShareSessions::default();
-        sessions.fetch(&share_member("a"), &request(0, &[0]), 2).expect("opens");
-        let plan = sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("opens");
+        sessions.begin_fetch(&share_member("a"), &request(0, &[0]), 2).expect("opens");
+        let plan = sessions.begin_fetch(&share_member("b"), &request(0, &[0]), 2).expect("opens");
         let full = Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
-        assert_eq!(sessions.fetch(&share_member("c"), &request(0, &[0]), 2), full);
-        let again =
-            sessions.fetch(&share_member("b"), &request(0, &[0]), 2).expect("replaces the member's session");
+        assert_eq!(sessions.begin_fetch(&share_member("c"), &request(0, &[0]), 2), full);
+        let again = sessions
+            .begin_fetch(&share_member("b"), &request(0, &[0]), 2)
+            .expect("replaces the member's session");
         // When the connection of the replaced session closes, the member's new session stays open.
         assert_eq!(sessions.close(&share_member("b"), plan.opened_session), None);
         assert_eq!(sessions.close(&share_member("b"), again.opened_session), Some(false));
         assert_eq!(sessions.close(&share_member("a"), None), Some(true));
         let many: Vec<i32> = (0..=limits::SHARE_SESSION_PARTITIONS_MAX as i32).collect();
         assert_eq!(
-            sessions.fetch(&share_member("a"), &request(0, &many), 2),
+            sessions.begin_fetch(&share_member("a"), &request(0, &many), 2),
             Err(ErrorCode::INVALID_REQUEST)
         );
-        sessions.fetch(&share_member("a"), &request(0, &many[1..]), 2).expect("exactly at the limit");
+        sessions.begin_fetch(&share_member("a"), &request(0, &many[1..]), 2).expect("exactly at the limit");
     }
 
     #[test]

@@ -24,24 +24,24 @@ const INVALID_START_OFFSET: Offset = Offset(i64::MIN);
 /// An inter-broker request for share-partition state that maps to calls of the share coordinator.
 pub(crate) trait StateRequest: ShareStateRequest {
     /// Converts one partition of the request to its partition index and the coordinator call.
-    fn call(partition_data: Self::PartitionRequest) -> (i32, ShareCall);
+    fn to_call(partition_data: Self::PartitionRequest) -> (i32, ShareCall);
 
     /// Converts the coordinator's reply to the partition's result in the response.
-    fn result(partition: i32, reply: ShareReply) -> Self::Result;
+    fn to_result(partition: i32, reply: ShareReply) -> Self::Result;
 
     /// Converts a partition's result in a response back to the coordinator's reply.
-    fn reply(result: Self::Result) -> ShareReply;
+    fn to_reply(result: Self::Result) -> ShareReply;
 }
 
 /// Implements `result` and `reply` for requests whose partition results carry only an error code.
 macro_rules! error_only_result {
     ($module:ident) => {
-        fn result(partition: i32, reply: ShareReply) -> $module::PartitionResult {
+        fn to_result(partition: i32, reply: ShareReply) -> $module::PartitionResult {
             let error_code = reply.err().unwrap_or(ErrorCode::NONE);
             $module::PartitionResult { partition, error_code, error_message: None }
         }
 
-        fn reply(result: $module::PartitionResult) -> ShareReply {
+        fn to_reply(result: $module::PartitionResult) -> ShareReply {
             if result.error_code == ErrorCode::NONE {
                 Ok(ShareResponse::Done)
             } else {
@@ -52,7 +52,7 @@ macro_rules! error_only_result {
 }
 
 impl StateRequest for InitializeShareGroupStateRequest {
-    fn call(partition_data: initialize::PartitionData) -> (i32, ShareCall) {
+    fn to_call(partition_data: initialize::PartitionData) -> (i32, ShareCall) {
         let (state_epoch, start) = (partition_data.state_epoch, Offset(partition_data.start_offset));
         (partition_data.partition, ShareCall::Initialize { state_epoch, start })
     }
@@ -63,7 +63,7 @@ impl StateRequest for InitializeShareGroupStateRequest {
 impl StateRequest for WriteShareGroupStateRequest {
     /// Converts invalid state batches to a call with an invalid start offset, so that the coordinator rejects
     /// it.
-    fn call(partition_data: write::PartitionData) -> (i32, ShareCall) {
+    fn to_call(partition_data: write::PartitionData) -> (i32, ShareCall) {
         let start = from_wire_batches(&partition_data.state_batches)
             .map(|batches| (Offset(partition_data.start_offset), batches));
         let (start, batches) = start.unwrap_or((INVALID_START_OFFSET, Vec::new()));
@@ -76,7 +76,7 @@ impl StateRequest for WriteShareGroupStateRequest {
 }
 
 impl StateRequest for DeleteShareGroupStateRequest {
-    fn call(partition_data: delete::PartitionData) -> (i32, ShareCall) {
+    fn to_call(partition_data: delete::PartitionData) -> (i32, ShareCall) {
         (partition_data.partition, ShareCall::Delete)
     }
 
@@ -84,11 +84,11 @@ impl StateRequest for DeleteShareGroupStateRequest {
 }
 
 impl StateRequest for ReadShareGroupStateRequest {
-    fn call(partition_data: read::PartitionData) -> (i32, ShareCall) {
+    fn to_call(partition_data: read::PartitionData) -> (i32, ShareCall) {
         (partition_data.partition, ShareCall::Read { leader_epoch: LeaderEpoch(partition_data.leader_epoch) })
     }
 
-    fn result(partition: i32, reply: ShareReply) -> read::PartitionResult {
+    fn to_result(partition: i32, reply: ShareReply) -> read::PartitionResult {
         let empty_result = read::PartitionResult { partition, ..read::PartitionResult::default() };
         match reply {
             Ok(ShareResponse::State(persisted)) => read::PartitionResult {
@@ -102,7 +102,7 @@ impl StateRequest for ReadShareGroupStateRequest {
         }
     }
 
-    fn reply(result: read::PartitionResult) -> ShareReply {
+    fn to_reply(result: read::PartitionResult) -> ShareReply {
         if result.error_code != ErrorCode::NONE {
             return Err(result.error_code);
         }
@@ -114,11 +114,11 @@ impl StateRequest for ReadShareGroupStateRequest {
 }
 
 impl StateRequest for ReadShareGroupStateSummaryRequest {
-    fn call(partition_data: summary::PartitionData) -> (i32, ShareCall) {
+    fn to_call(partition_data: summary::PartitionData) -> (i32, ShareCall) {
         (partition_data.partition, ShareCall::Summarize)
     }
 
-    fn result(partition: i32, reply: ShareReply) -> summary::PartitionResult {
+    fn to_result(partition: i32, reply: ShareReply) -> summary::PartitionResult {
         let empty_result = summary::PartitionResult { partition, ..summary::PartitionResult::default() };
         match reply {
             Ok(ShareResponse::Summary(share_summary)) => summary::PartitionResult {
@@ -133,7 +133,7 @@ impl StateRequest for ReadShareGroupStateSummaryRequest {
         }
     }
 
-    fn reply(result: summary::PartitionResult) -> ShareReply {
+    fn to_reply(result: summary::PartitionResult) -> ShareReply {
         if result.error_code != ErrorCode::NONE {
             return Err(result.error_code);
         }

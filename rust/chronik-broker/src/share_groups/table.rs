@@ -47,7 +47,7 @@ impl ShareTable {
         request: &ShareFetchRequest,
         sessions_max: usize,
     ) -> Result<SessionPlan, ErrorCode> {
-        self.sessions.lock().fetch(share_member, request, sessions_max)
+        self.sessions.lock().begin_fetch(share_member, request, sessions_max)
     }
 
     /// Advances the session of a ShareAcknowledge request, and returns the request's plan.
@@ -59,7 +59,7 @@ impl ShareTable {
         share_member: &ShareMember,
         epoch: i32,
     ) -> Result<SessionPlan, ErrorCode> {
-        self.sessions.lock().acknowledge(share_member, epoch)
+        self.sessions.lock().begin_acknowledge(share_member, epoch)
     }
 
     /// Returns the partitions in a member's session; empty if it has no session.

@@ -422,7 +422,7 @@ impl TestCluster {
         if now_ms >= self.last_heartbeat_ms + HEARTBEAT_MS {
             self.last_heartbeat_ms = now_ms;
             for node in self.active_nodes() {
-                self.nodes[&node].broker.on_heartbeat(now_ms);
+                self.nodes[&node].broker.on_heartbeat_interval(now_ms);
             }
         }
         while self.run_pass() {}
@@ -446,10 +446,10 @@ impl TestCluster {
                 }
             }
             let mut out = Vec::new();
-            if node.host.borrow().is_dirty() {
+            if node.host.borrow().needs_turn() {
                 let turn = node.host.borrow_mut().turn(now_ms);
                 out.extend(turn.messages.into_iter().map(|(to, key, m)| (to, PeerMessage::Replica(key, m))));
-                node.broker.announce_leader_changes();
+                node.broker.process_replica_reports();
                 progressed = true;
             }
             let messages = node.broker.node().rpc.take_messages();

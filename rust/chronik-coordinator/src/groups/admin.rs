@@ -108,7 +108,7 @@ pub(crate) fn describe_group(
 /// Deletes an empty group, including its offsets and pending member ids.
 pub(crate) fn delete_group(ctx: &mut Context<'_>, classics: &mut ClassicGroups, group_id: &str) -> ErrorCode {
     let name: Arc<str> = Arc::from(group_id);
-    let records = match check_delete(ctx.state, classics, &name) {
+    let records = match build_deletion_tombstones(ctx.state, classics, &name) {
         Ok(records) => records,
         Err(error) => return error,
     };
@@ -119,7 +119,7 @@ pub(crate) fn delete_group(ctx: &mut Context<'_>, classics: &mut ClassicGroups, 
     ErrorCode::NONE
 }
 
-fn check_delete(
+fn build_deletion_tombstones(
     state: &GroupsState,
     classics: &ClassicGroups,
     name: &Arc<str>,
@@ -142,7 +142,7 @@ fn check_delete(
         return Err(ErrorCode::NON_EMPTY_GROUP);
     }
     let committed = group.offsets.committed().map(|(partition, _)| partition);
-    let open = group.offsets.open().map(|(_, partition, _)| partition);
+    let open = group.offsets.in_open_transactions().map(|(_, partition, _)| partition);
     let mut records: Vec<GroupRecord> =
         committed.chain(open).map(|partition| offsets::tombstone(name, partition)).collect();
     records.extend(offsets::group_tombstones(name, group));

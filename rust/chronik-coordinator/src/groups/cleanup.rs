@@ -40,7 +40,7 @@ impl CleanupSchedule {
     }
 
     /// Takes the earlier image if the check for deleted topics is due.
-    pub(crate) fn take_topics_due(&mut self, now_ms: i64) -> Option<Arc<MetaImage>> {
+    pub(crate) fn take_topics_before_if_due(&mut self, now_ms: i64) -> Option<Arc<MetaImage>> {
         self.topics_before.take_if(|(_, due_ms)| *due_ms <= now_ms).map(|(before, _)| before)
     }
 

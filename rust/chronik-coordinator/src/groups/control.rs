@@ -42,7 +42,7 @@ pub(super) fn select_members(
     name: &str,
     client_id: Option<&str>,
 ) -> Result<Vec<Arc<str>>, GroupControlError> {
-    let members = client_ids(state, classics, name);
+    let members = member_and_client_ids(state, classics, name);
     if members.is_empty() {
         return Err(GroupControlError::NoMembers);
     }
@@ -56,7 +56,7 @@ pub(super) fn select_members(
 }
 
 /// Returns the member id and client id of every member, in a group of any type.
-fn client_ids<'a>(
+fn member_and_client_ids<'a>(
     state: &'a GroupsState,
     classics: &'a ClassicGroups,
     name: &str,

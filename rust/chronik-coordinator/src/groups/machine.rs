@@ -142,7 +142,7 @@ impl Coordinator for Groups {
             output = output
                 .merge(self.with_context(inputs, |ctx, classics| on_timer(ctx, classics, &name, &timer)));
         }
-        if let Some(before) = self.cleanup.take_topics_due(inputs.now_ms) {
+        if let Some(before) = self.cleanup.take_topics_before_if_due(inputs.now_ms) {
             output =
                 output.merge(self.with_context(inputs, |ctx, _| cleanup::purge_deleted_topics(ctx, &before)));
         }
@@ -287,8 +287,8 @@ fn dispatch(
             GroupReply::ShareResetStates(share::prepare_offset_reset(ctx, classics, &group_id.into(), topics))
         }
         GroupCall::ShareDeleteStates { group_id, topics } => {
-            let forgotten = share::prepare_state_deletion(ctx, classics, &group_id.into(), topics.as_deref());
-            GroupReply::ShareDeleteStates(forgotten)
+            let to_delete = share::prepare_state_deletion(ctx, classics, &group_id.into(), topics.as_deref());
+            GroupReply::ShareDeleteStates(to_delete)
         }
         GroupCall::ShareStatesDeleted { group_id, topics } => {
             share::on_states_deleted(ctx, &group_id.into(), &topics);

@@ -74,7 +74,7 @@ pub(crate) fn ensure_consumer_group(
     let generation = classics.get(group).map_or(0, ClassicGroup::generation);
     delete_classic_group(ctx, classics, group);
     if !members.is_empty() {
-        write_members(ctx, group, generation, members);
+        write_upgraded_group(ctx, group, generation, members);
     }
     Ok(())
 }
@@ -173,7 +173,7 @@ pub(crate) fn resolve_topic_ids(image: &MetaImage, partitions: &[TopicPartition]
 }
 
 /// Encodes a classic member's assignment in the consumer protocol version that the member uses.
-pub(crate) fn assignment_bytes(image: &MetaImage, member: &Member) -> Bytes {
+pub(crate) fn encode_classic_assignment(image: &MetaImage, member: &Member) -> Bytes {
     let list = |(topic, partitions): (_, &std::collections::BTreeSet<i32>)| {
         image.topic_by_id(topic).map(|topic| TopicPartition {
             topic: topic.name.to_string(),
@@ -190,7 +190,12 @@ pub(crate) fn assignment_bytes(image: &MetaImage, member: &Member) -> Bytes {
     consumer_protocol::encode_assignment(&assignment, version)
 }
 
-fn write_members(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, members: Vec<(Arc<str>, Member)>) {
+fn write_upgraded_group(
+    ctx: &mut Context<'_>,
+    group: &Arc<str>,
+    epoch: i32,
+    members: Vec<(Arc<str>, Member)>,
+) {
     let ids: Vec<Arc<str>> = members.iter().map(|(id, _)| id.clone()).collect();
     for (id, member) in members {
         let group = || group.clone();
@@ -261,7 +266,7 @@ fn to_classic_member(image: &MetaImage, member: &Member) -> ClassicMember {
         rebalance_timeout_ms: member.metadata.rebalance_timeout_ms,
         session_timeout_ms: classic.session_timeout_ms,
         protocols,
-        assignment: assignment_bytes(image, member),
+        assignment: encode_classic_assignment(image, member),
         is_new: false,
         join: None,
         sync: None,

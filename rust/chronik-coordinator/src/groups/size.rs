@@ -51,7 +51,7 @@ impl StateSize {
         state: &GroupsState,
         bytes_max: usize,
     ) -> Result<(), StateFull> {
-        let written = bytes_written(call);
+        let written = estimate_bytes_to_write(call);
         let fits = self.measured_bytes + self.written_bytes + written <= bytes_max;
         if (written == 0 || fits) && self.changed.len() < limits::GROUPS_MAX {
             return Ok(());
@@ -86,7 +86,7 @@ impl StateSize {
 
 /// Estimates how many bytes a call requests to store; 0 for reads, deletions and heartbeats that report no
 /// change.
-fn bytes_written(call: &GroupCall) -> usize {
+fn estimate_bytes_to_write(call: &GroupCall) -> usize {
     let group = call.group_id().unwrap_or_default();
     let record = |payload: usize| group.len() + payload + RECORD_OVERHEAD_BYTES;
     let names = |names: &Option<Vec<String>>| names.iter().flatten().map(String::len).sum::<usize>();

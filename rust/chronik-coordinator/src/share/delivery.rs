@@ -85,7 +85,7 @@ pub fn merge_batches(existing: &[StateBatch], updates: &[StateBatch], start: Off
 }
 
 /// Counts the records at or after `start` that are acknowledged or archived.
-pub fn complete_count(batches: &[StateBatch], start: Offset) -> i64 {
+pub fn count_complete_records(batches: &[StateBatch], start: Offset) -> i64 {
     let done = batches.iter().filter(|batch| batch.state.is_final());
     done.map(|batch| (batch.last.0 - batch.first.0.max(start.0) + 1).max(0)).sum()
 }
@@ -163,8 +163,8 @@ mod tests {
         let merged = merge_batches(&existing, &updates, Offset(2));
         let expected = [batch(2, 4, Available, 2), batch(5, 9, Acknowledged, 1), batch(10, 12, Archived, 3)];
         assert_eq!(merged, expected);
-        assert_eq!(complete_count(&merged, Offset(2)), 8);
-        assert_eq!(complete_count(&merged, Offset(8)), 5);
+        assert_eq!(count_complete_records(&merged, Offset(2)), 8);
+        assert_eq!(count_complete_records(&merged, Offset(8)), 5);
     }
 
     #[test]

@@ -39,14 +39,15 @@ pub struct ShareConfig {
 
 impl ShareConfig {
     /// Resolves the configuration of `node` from the metadata image and the node's static configuration,
-    /// `statics`.
+    /// `static_config`.
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
-        statics: &BTreeMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> ShareConfig {
         let name = "share.coordinator.snapshot.update.records.per.snapshot";
-        let value = image.broker_config(name, node, statics).and_then(|resolved| resolved.value);
+        let value =
+            image.resolve_broker_config(name, node, static_config).and_then(|resolved| resolved.value);
         let updates_per_snapshot = value.and_then(|value| value.trim().parse().ok()).unwrap_or(0);
         ShareConfig {
             topics: image.clone(),
@@ -256,11 +257,12 @@ impl ShareCoordinator {
         }
     }
 
-    fn remove_deleted_topics(&mut self) -> ShareOutput {
+    fn purge_deleted_topics(&mut self) -> ShareOutput {
         let Some((before, _)) = self.pending_topic_cleanup.take() else { return Output::default() };
-        let now = &self.config.topics;
-        let is_deleted =
-            |key: &&ShareKey| before.topic_by_id(key.topic).is_some() && now.topic_by_id(key.topic).is_none();
+        let current = &self.config.topics;
+        let is_deleted = |key: &&ShareKey| {
+            before.topic_by_id(key.topic).is_some() && current.topic_by_id(key.topic).is_none()
+        };
         let records = self.state.keys().filter(is_deleted).flat_map(tombstones).collect();
         self.write_records(records)
     }
@@ -298,7 +300,7 @@ impl Coordinator for ShareCoordinator {
     fn on_time(&mut self, inputs: Inputs) -> ShareOutput {
         self.now_ms = inputs.now_ms;
         match &self.pending_topic_cleanup {
-            Some((_, due_ms)) if *due_ms <= inputs.now_ms => self.remove_deleted_topics(),
+            Some((_, due_ms)) if *due_ms <= inputs.now_ms => self.purge_deleted_topics(),
             _ => Output::default(),
         }
     }

@@ -17,12 +17,12 @@ pub struct ShareKey {
 
 impl ShareKey {
     /// Returns the coordinator key, `group:topic-id:partition`, with the topic ID in Kafka's Base64 form.
-    pub fn name(&self) -> String {
+    pub fn to_coordinator_key(&self) -> String {
         format!("{}:{}:{}", self.group, self.topic.to_base64(), self.partition)
     }
 
     /// Parses a coordinator key. The group ID may contain colons.
-    pub fn from_name(name: &str) -> Option<ShareKey> {
+    pub fn from_coordinator_key(name: &str) -> Option<ShareKey> {
         let (rest, partition) = name.rsplit_once(':')?;
         let (group, topic) = rest.rsplit_once(':')?;
         let partition = PartitionIndex(partition.parse().ok().filter(|partition| *partition >= 0)?);
@@ -118,12 +118,12 @@ mod tests {
         for group in ["readers", "a:b:c"] {
             let key =
                 ShareKey { group: Arc::from(group), topic: TopicId(7 << 70), partition: PartitionIndex(3) };
-            assert_eq!(ShareKey::from_name(&key.name()), Some(key));
+            assert_eq!(ShareKey::from_coordinator_key(&key.to_coordinator_key()), Some(key));
         }
         for invalid in
             ["", "readers", "readers:x:1", ":AAAAAAAAAAAAAAAAAAAAAQ:1", "r:AAAAAAAAAAAAAAAAAAAAAQ:-1"]
         {
-            assert_eq!(ShareKey::from_name(invalid), None, "{invalid}");
+            assert_eq!(ShareKey::from_coordinator_key(invalid), None, "{invalid}");
         }
     }
 }

@@ -48,7 +48,7 @@ impl ShareState {
         if self.start.0 < 0 {
             return -1;
         }
-        let done = delivery::complete_count(&self.batches, self.start);
+        let done = delivery::count_complete_records(&self.batches, self.start);
         i32::try_from(done).unwrap_or(i32::MAX)
     }
 

@@ -44,12 +44,12 @@ impl TransactionsConfig {
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,
-        statics: &BTreeMap<String, String>,
+        static_config: &BTreeMap<String, String>,
     ) -> TransactionsConfig {
         // The configuration catalogue has validated the values. Fall back to the default if one still does
         // not parse.
         let number = |name: &str| -> Option<i32> {
-            image.broker_config(name, node, statics)?.value?.trim().parse().ok()
+            image.resolve_broker_config(name, node, static_config)?.value?.trim().parse().ok()
         };
         let defaults = TransactionsConfig::default();
         TransactionsConfig {

@@ -80,7 +80,7 @@ impl TransactionCoordinator {
                 let transaction_version = if bumps_epoch { TRANSACTION_VERSION_2 } else { 0 };
                 let prepared =
                     current.prepared(request.committed, transaction_version, next_id, inputs.wall_ms);
-                self.prepare(&id, prepared, Some(request_id), inputs)
+                self.prepare_transaction(&id, prepared, Some(request_id), inputs)
             }
         }
     }

@@ -132,7 +132,7 @@ impl TransactionCoordinator {
                 init_error_reply(fencing_error(version, PRODUCER_FENCED_SINCE)),
             );
         }
-        let aborted = self.prepare(id, current.aborted_by_fencing(inputs.wall_ms), None, inputs);
+        let aborted = self.prepare_transaction(id, current.aborted_by_fencing(inputs.wall_ms), None, inputs);
         aborted.merge(Output::reply(request_id, init_error_reply(ErrorCode::CONCURRENT_TRANSACTIONS)))
     }
 }

@@ -89,7 +89,7 @@ impl TransactionCoordinator {
 
     /// Writes a prepared transaction and requests its markers. A transaction without partitions is completed
     /// immediately. `waiter` is the EndTxn request to respond to on completion.
-    pub(super) fn prepare(
+    pub(super) fn prepare_transaction(
         &mut self,
         id: &Arc<str>,
         prepared: Transaction,
@@ -98,7 +98,7 @@ impl TransactionCoordinator {
     ) -> TransactionOutput {
         assert!(prepared.status.is_prepared(), "only a prepared transaction has markers");
         if prepared.partitions.is_empty() {
-            return self.complete(id, &prepared, waiter, inputs);
+            return self.complete_transaction(id, &prepared, waiter, inputs);
         }
         self.markers.request_markers(id, &prepared, waiter);
         let output = self.write_transition(id, prepared, inputs);
@@ -109,7 +109,7 @@ impl TransactionCoordinator {
     }
 
     /// Completes a prepared transaction and responds to the waiting EndTxn, if there is one.
-    fn complete(
+    fn complete_transaction(
         &mut self,
         id: &Arc<str>,
         prepared: &Transaction,
@@ -137,7 +137,7 @@ impl TransactionCoordinator {
             return Output::default();
         }
         let waiter = self.markers.finish(&id);
-        self.complete(&id, &transaction, waiter, inputs)
+        self.complete_transaction(&id, &transaction, waiter, inputs)
     }
 
     /// Handles the deadline of a transactional ID. Returns whether the ID has expired, in which case the
@@ -147,7 +147,7 @@ impl TransactionCoordinator {
         match transaction.status {
             TransactionStatus::Ongoing => {
                 let expired = transaction.aborted_by_timeout(inputs.wall_ms);
-                let aborted = self.prepare(id, expired, None, inputs);
+                let aborted = self.prepare_transaction(id, expired, None, inputs);
                 *output = mem::take(output).merge(aborted);
                 false
             }
@@ -269,7 +269,7 @@ impl Coordinator for TransactionCoordinator {
                 expired.push(id);
             }
         }
-        output.batches.extend(tombstones(&expired));
+        output.batches.extend(build_tombstone_batches(&expired));
         output
     }
 
@@ -288,7 +288,7 @@ impl Coordinator for TransactionCoordinator {
     }
 
     fn take_markers(&mut self) -> Vec<MarkerRequest> {
-        self.markers.take_orders()
+        self.markers.take_requests()
     }
 
     fn take_rejection(&mut self) -> Option<StateFull> {
@@ -318,7 +318,7 @@ fn batch_output(records: Vec<CoordinatorRecord>) -> TransactionOutput {
 }
 
 /// Returns the tombstones of the expired transactional IDs, in batches of bounded size.
-fn tombstones(expired: &[Arc<str>]) -> Vec<CoordinatorBatch> {
+fn build_tombstone_batches(expired: &[Arc<str>]) -> Vec<CoordinatorBatch> {
     let mut batches: Vec<CoordinatorBatch> = Vec::new();
     let mut bytes_left = 0;
     for id in expired {

@@ -15,7 +15,7 @@ use crate::coordinator::{MarkerRequest, RequestId};
 pub(crate) struct PendingMarkers {
     /// The prepared transactions, by transactional ID.
     transactions: BTreeMap<Arc<str>, PreparedTransaction>,
-    orders: Vec<MarkerRequest>,
+    requests: Vec<MarkerRequest>,
 }
 
 /// A prepared transaction whose markers are being written.
@@ -36,7 +36,7 @@ impl PendingMarkers {
         prepared: &Transaction,
         waiter: Option<RequestId>,
     ) {
-        self.orders.push(MarkerRequest {
+        self.requests.push(MarkerRequest {
             transactional_id: id.clone(),
             producer_id: prepared.producer_id,
             producer_epoch: prepared.producer_epoch,
@@ -49,8 +49,8 @@ impl PendingMarkers {
     }
 
     /// Returns the marker orders created since the last call.
-    pub(crate) fn take_orders(&mut self) -> Vec<MarkerRequest> {
-        mem::take(&mut self.orders)
+    pub(crate) fn take_requests(&mut self) -> Vec<MarkerRequest> {
+        mem::take(&mut self.requests)
     }
 
     /// Records that the broker has written markers. Returns whether the transaction is tracked here and now

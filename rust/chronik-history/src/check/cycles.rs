@@ -316,13 +316,13 @@ fn transaction_and_end_time(event: &Event) -> Option<(Option<&Text>, Option<u64>
         Operation::Begin(call) => Some((Some(&call.args.transaction), None)),
         Operation::Send(Call { args, .. }) => match send_outcome(event, args) {
             SendOutcome::Failed => None,
-            SendOutcome::Acknowledged => Some((args.transaction.as_ref(), Some(event.settled_ns()))),
+            SendOutcome::Acknowledged => Some((args.transaction.as_ref(), Some(event.latest_effect_ns()))),
             SendOutcome::Provisional | SendOutcome::Unknown => {
                 Some((args.transaction.as_ref(), Some(u64::MAX)))
             }
         },
         Operation::Fetch(Call { args, .. }) if event.is_ok() => {
-            Some((args.transaction.as_ref(), Some(event.settled_ns())))
+            Some((args.transaction.as_ref(), Some(event.latest_effect_ns())))
         }
         _ => None,
     }

@@ -74,7 +74,9 @@ impl<'g> GapContext<'g> {
         }
         match (value.transaction, isolation) {
             (None, _) | (Some(_), Isolation::ReadUncommitted) => true,
-            (Some(transaction), Isolation::ReadCommitted) => self.transactions.get(transaction).is_visible(),
+            (Some(transaction), Isolation::ReadCommitted) => {
+                self.transactions.get(transaction).is_known_committed()
+            }
         }
     }
 }
@@ -210,7 +212,7 @@ fn check_final_phase(
             && history.returned_ns(acknowledged) < final_ns
             && (value.offset < 0 || value.offset >= gaps.log_start);
         let transaction = value.transaction.map(|id| gaps.transactions.get(id));
-        if !is_expected || transaction.is_some_and(|transaction| !transaction.is_visible()) {
+        if !is_expected || transaction.is_some_and(|transaction| !transaction.is_known_committed()) {
             continue;
         }
         let (text, offset, largest) = (value.text, value.offset, values.max_offset_read);

@@ -22,14 +22,14 @@ use crate::report::Rule;
 /// commit is in flight does not know the outcome.
 const UNKNOWN_OUTCOME_ERRORS: [i16; 6] = [-1, 7, 13, 14, 15, 16];
 
-/// A commit that may have taken effect at some instant between `invoked_ns` and `settled_ns`.
+/// A commit that may have taken effect at some instant between `invoked_ns` and `latest_effect_ns`.
 #[derive(Debug, Clone, Copy)]
 struct Commit {
     id: EventId,
     offset: i64,
     invoked_ns: u64,
     /// The time by which the commit had definitely taken effect, or `u64::MAX` if its outcome is unknown.
-    settled_ns: u64,
+    latest_effect_ns: u64,
 }
 
 /// The operations of one group on one partition.
@@ -68,9 +68,10 @@ pub(super) fn check_groups(
                 group.record_generation(history, id, result.generation);
             }
             Operation::Commit(Call { args, .. }) => {
-                let settled_ns = commit_settled_ns(event);
-                let Some(settled_ns) = settled_ns else { continue };
-                let commit = Commit { id, offset: args.offset, invoked_ns: event.invoked_ns, settled_ns };
+                let latest_effect_ns = commit_latest_effect_ns(event);
+                let Some(latest_effect_ns) = latest_effect_ns else { continue };
+                let commit =
+                    Commit { id, offset: args.offset, invoked_ns: event.invoked_ns, latest_effect_ns };
                 let group = groups.entry(&args.group).or_default();
                 group.commits.push(commit);
                 group.record_generation(history, id, args.generation);
@@ -84,7 +85,7 @@ pub(super) fn check_groups(
                 // A transactional commit takes effect at some instant while its transaction is being
                 // committed.
                 let (Some(_), Some(end), false) =
-                    (commit_settled_ns(event), transaction.commit_attempt, transaction.is_aborted())
+                    (commit_latest_effect_ns(event), transaction.commit_attempt, transaction.is_aborted())
                 else {
                     continue;
                 };
@@ -92,7 +93,7 @@ pub(super) fn check_groups(
                     id,
                     offset: args.offset,
                     invoked_ns: history.event(end).invoked_ns.max(event.invoked_ns),
-                    settled_ns: transaction.commit_ack.map_or(u64::MAX, |end| history.returned_ns(end)),
+                    latest_effect_ns: transaction.commit_ack.map_or(u64::MAX, |end| history.returned_ns(end)),
                 };
                 groups.entry(&args.group).or_default().commits.push(commit);
             }
@@ -111,7 +112,7 @@ pub(super) fn check_groups(
 
 /// Returns the time by which a commit had taken effect, `u64::MAX` if its outcome is unknown, or `None` if it
 /// definitely failed.
-fn commit_settled_ns(event: &Event) -> Option<u64> {
+fn commit_latest_effect_ns(event: &Event) -> Option<u64> {
     match event.status {
         Status::Ok => Some(event.returned_ns.unwrap_or(u64::MAX)),
         Status::Fail if !UNKNOWN_OUTCOME_ERRORS.contains(&event.error) => None,
@@ -147,7 +148,7 @@ fn check_generations(
     }
 }
 
-/// The commits of each offset, ordered by invocation time. Each is paired with the maximum `settled_ns` of
+/// The commits of each offset, ordered by invocation time. Each is paired with the maximum `latest_effect_ns` of
 /// that commit and the ones before it.
 type CommitsByOffset = BTreeMap<i64, Vec<(Commit, u64)>>;
 
@@ -161,16 +162,20 @@ fn check_offset_fetches(
     let mut by_offset = CommitsByOffset::new();
     for commit in &group.commits {
         let same_offset = by_offset.entry(commit.offset).or_default();
-        let latest = same_offset.last().map_or(0, |(_, settled_ns)| *settled_ns).max(commit.settled_ns);
+        let latest = same_offset
+            .last()
+            .map_or(0, |(_, latest_effect_ns)| *latest_effect_ns)
+            .max(commit.latest_effect_ns);
         same_offset.push((*commit, latest));
     }
     // Collect the commits that are known to have taken effect, by the time at which this became known. The
     // `number` of each proof is the commit's invocation time.
-    let acknowledged = group
-        .commits
-        .iter()
-        .filter(|commit| commit.settled_ns < u64::MAX)
-        .map(|commit| Proof { at_ns: commit.settled_ns, number: commit.invoked_ns as i64, event: commit.id });
+    let acknowledged =
+        group.commits.iter().filter(|commit| commit.latest_effect_ns < u64::MAX).map(|commit| Proof {
+            at_ns: commit.latest_effect_ns,
+            number: commit.invoked_ns as i64,
+            event: commit.id,
+        });
     let seen = group.reads.iter().filter_map(|(id, offset)| {
         let (first, _) = by_offset.get(offset)?.first()?;
         Some(Proof { at_ns: history.returned_ns(*id), number: first.invoked_ns as i64, event: *id })
@@ -199,7 +204,9 @@ fn check_offset_fetches(
                 format!("Group {name:?} returned offset {offset}, which no client had committed")
             }
             (Some(_), None) => continue,
-            (Some((_, settled_ns)), Some(newer)) if *settled_ns >= newer.number as u64 => continue,
+            (Some((_, latest_effect_ns)), Some(newer)) if *latest_effect_ns >= newer.number as u64 => {
+                continue;
+            }
             (Some(_), Some(_)) => {
                 format!("Group {name:?} returned offset {offset}, which a later commit had replaced")
             }

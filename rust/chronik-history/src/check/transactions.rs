@@ -45,7 +45,7 @@ pub(super) struct Transaction {
 
 impl Transaction {
     /// Whether the transaction definitely committed, so that `read_committed` consumers must see its records.
-    pub(super) fn is_visible(&self) -> bool {
+    pub(super) fn is_known_committed(&self) -> bool {
         self.commit_ack.is_some() || self.first_read.is_some()
     }
 }
@@ -80,7 +80,7 @@ impl Transactions {
                         id,
                         call.args.commit,
                         status,
-                        event.settled_ns(),
+                        event.latest_effect_ns(),
                     );
                 }
                 Operation::Init(call) if event.is_ok() => {
@@ -88,7 +88,7 @@ impl Transactions {
                     // InitProducerId ends all transactions that began before it. Transactions that begin
                     // later start a new list.
                     for transaction in by_transactional_id.remove(name.as_str()).unwrap_or_default() {
-                        transactions.get_mut(transaction).close(id, event.settled_ns());
+                        transactions.get_mut(transaction).record_closed(id, event.latest_effect_ns());
                     }
                 }
                 Operation::Send(call) => transactions.intern_if_present(call.args.transaction.as_ref()),
@@ -194,7 +194,7 @@ impl Transactions {
 }
 
 impl Transaction {
-    fn on_end(&mut self, id: EventId, commit: bool, status: Status, settled_ns: u64) {
+    fn on_end(&mut self, id: EventId, commit: bool, status: Status, latest_effect_ns: u64) {
         match (commit, status) {
             (true, Status::Fail) => {
                 self.abort_attempt.get_or_insert(id);
@@ -215,11 +215,11 @@ impl Transaction {
             }
         }
         if status == Status::Ok {
-            self.close(id, settled_ns);
+            self.record_closed(id, latest_effect_ns);
         }
     }
 
-    fn close(&mut self, id: EventId, at_ns: u64) {
+    fn record_closed(&mut self, id: EventId, at_ns: u64) {
         if at_ns < self.closed_ns {
             self.closed_ns = at_ns;
             self.closed_by = Some(id);

@@ -152,7 +152,7 @@ impl Client {
         };
         let result = (status == Status::Ok).then_some(SendResult { offset });
         let key = world.partition(partition_index).key.clone();
-        world.record(self, &key, Operation::Send(Call { args, result }), status, error);
+        world.record_event(self, &key, Operation::Send(Call { args, result }), status, error);
     }
 
     fn step_transaction(
@@ -173,7 +173,7 @@ impl Client {
                 let name = Text::from(format!("t{transaction}"));
                 world.transactions.push(name.clone());
                 let args = BeginArgs { transaction: name, transactional_id: self.name.clone() };
-                world.record(self, &Text::default(), Operation::Begin(Call::new(args)), Status::Ok, 0);
+                world.record_event(self, &Text::default(), Operation::Begin(Call::new(args)), Status::Ok, 0);
                 *open = Some(transaction);
             }
             Some(transaction) if world.random.chance(40) => {
@@ -192,7 +192,7 @@ impl Client {
         let id = world.last_producer_id;
         let args = InitArgs { transactional_id: Some(self.name.clone()), bound_ms: None };
         let init = Operation::Init(Call { args, result: Some(InitResult { id, epoch: 0 }) });
-        world.record(self, &Text::default(), init, Status::Ok, 0);
+        world.record_event(self, &Text::default(), init, Status::Ok, 0);
         id
     }
 
@@ -200,7 +200,7 @@ impl Client {
         world.partitions.iter_mut().for_each(|partition| partition.end_transaction(transaction, commit));
         let Some(name) = world.transactions.get(transaction).cloned() else { return };
         let args = EndArgs { transaction: name, commit, bound_ms: None };
-        world.record(self, &Text::default(), Operation::End(Call::new(args)), status, 0);
+        world.record_event(self, &Text::default(), Operation::End(Call::new(args)), status, 0);
     }
 
     fn read_sequentially(
@@ -214,7 +214,7 @@ impl Client {
         let Some(from) = *position else {
             let start = world.partition(partition_index).log_start();
             let assign = Operation::Assign(Call::new(AssignArgs { position: Some(start) }));
-            world.record(self, &key, assign, Status::Ok, 0);
+            world.record_event(self, &key, assign, Status::Ok, 0);
             *position = Some(start);
             return;
         };
@@ -261,7 +261,7 @@ impl Client {
                 }
             },
         };
-        world.record(self, &key, Operation::Fetch(Call { args, result }), status, error);
+        world.record_event(self, &key, Operation::Fetch(Call { args, result }), status, error);
         outcome
     }
 
@@ -278,7 +278,7 @@ impl Client {
         if world.random.chance(5) {
             let result = Some(MetaResult { topics: vec!["orders".into()] });
             let meta = Operation::Meta(Call { args: MetaArgs::default(), result });
-            world.record(self, &Text::default(), meta, Status::Ok, 0);
+            world.record_event(self, &Text::default(), meta, Status::Ok, 0);
             return;
         }
         let timestamp = if world.random.chance(80) { LATEST } else { EARLIEST };
@@ -291,7 +291,7 @@ impl Client {
         let key = partition.key.clone();
         let args = ListArgs { timestamp, isolation, ..ListArgs::default() };
         let list = Operation::List(Call { args, result: Some(ListResult { offset }) });
-        world.record(self, &key, list, Status::Ok, 0);
+        world.record_event(self, &key, list, Status::Ok, 0);
     }
 
     fn commit_or_fetch_offset(&mut self, world: &mut World, committed: &mut [i64]) {
@@ -302,7 +302,7 @@ impl Client {
             let args = OffsetFetchArgs { group: "group".into(), bound_ms: None };
             let fetch =
                 Operation::OffsetFetch(Call { args, result: Some(OffsetFetchResult { offset: *last }) });
-            world.record(self, &key, fetch, Status::Ok, 0);
+            world.record_event(self, &key, fetch, Status::Ok, 0);
             return;
         }
         // The offset may also decrease, because a consumer can seek backward.
@@ -312,7 +312,7 @@ impl Client {
             *last = offset;
         }
         let args = CommitArgs { group: "group".into(), generation: 1, offset, bound_ms: None };
-        world.record(self, &key, Operation::Commit(Call::new(args)), status, 0);
+        world.record_event(self, &key, Operation::Commit(Call::new(args)), status, 0);
     }
 
     fn inject_fault_or_delete_records(&mut self, world: &mut World) {

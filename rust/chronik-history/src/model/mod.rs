@@ -139,7 +139,14 @@ impl World {
 
     /// Records an event that takes effect at the current time, with a random node, invocation time and return
     /// time.
-    fn record(&mut self, client: &mut Client, key: &Text, operation: Operation, status: Status, error: i16) {
+    fn record_event(
+        &mut self,
+        client: &mut Client,
+        key: &Text,
+        operation: Operation,
+        status: Status,
+        error: i16,
+    ) {
         let invoked_ns =
             self.now_ns.saturating_sub(self.random.below(JITTER_NS_MAX)).max(client.busy_until_ns + 1);
         let returned_ns = (self.now_ns + self.random.below(JITTER_NS_MAX)).max(invoked_ns);
@@ -157,7 +164,7 @@ impl World {
     /// Records a `record_fault` event. It has no effect on the model.
     fn record_fault(&mut self, client: &mut Client) {
         let args = FaultArgs { text: "isolate the leader".into(), ..FaultArgs::default() };
-        self.record(client, &Text::default(), Operation::Fault(Call::new(args)), Status::Ok, 0);
+        self.record_event(client, &Text::default(), Operation::Fault(Call::new(args)), Status::Ok, 0);
     }
 
     /// Begins the final phase, reads every partition to its end, and dumps every replica.
@@ -165,7 +172,7 @@ impl World {
         self.now_ns += 10 * JITTER_NS_MAX;
         let mut client = Client::final_reader(self.now_ns - 2 * JITTER_NS_MAX);
         let phase = Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() }));
-        self.record(&mut client, &Text::default(), phase, Status::Ok, 0);
+        self.record_event(&mut client, &Text::default(), phase, Status::Ok, 0);
         for index in 0..self.partitions.len() {
             for isolation in [Isolation::ReadUncommitted, Isolation::ReadCommitted] {
                 client.read_to_end(self, index, isolation);
@@ -185,9 +192,9 @@ impl World {
         };
         let result = DumpResult { log_start: snapshot.log_start, hw: snapshot.hw, records: snapshot.records };
         let dump = Operation::Dump(Call { args: NoFields {}, result: Some(result) });
-        self.record(client, &key, dump, Status::Ok, 0);
+        self.record_event(client, &key, dump, Status::Ok, 0);
         let state = StateResult { applied: snapshot.hw as u64, hash: snapshot.hw as u64 ^ 0x5EED };
         let state = Operation::State(Call { args: NoFields {}, result: Some(state) });
-        self.record(client, &key, state, Status::Ok, 0);
+        self.record_event(client, &key, state, Status::Ok, 0);
     }
 }

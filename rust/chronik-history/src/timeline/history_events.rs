@@ -58,7 +58,7 @@ pub(super) fn append_history_events(
         others.retain(|event| api_name(&event.operation).is_some() && !cited.contains_key(&event.number));
         let kept = sample_events(&others, &cited, operations_max);
         operations_left_out = others.len() - kept.len();
-        lines.extend(kept.iter().map(|event| Line::Request(converter.request(event))));
+        lines.extend(kept.iter().map(|event| Line::Request(converter.convert_request(event))));
     }
     lines.push(Line::History { operations_left_out, changes_left_out, anomalies_left_out });
     for line in lines {
@@ -103,7 +103,7 @@ fn leader_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a Event]) -> 
     let mut lines = Vec::new();
     for run in writes.chunk_by(|previous, next| previous.0 == next.0 && previous.1.key == next.1.key) {
         let (node, first) = run[0];
-        let partition = converter.partition(first);
+        let partition = converter.convert_partition(first);
         let last_ns = run.iter().filter_map(|(_, event)| event.returned_ns).max().unwrap_or(first.invoked_ns);
         for (time_ns, leads) in [(first.invoked_ns, true), (last_ns, false)] {
             let at_us = converter.to_timeline_us(time_ns);
@@ -148,7 +148,7 @@ fn anomaly_line<'a>(
         rule: found.rule.name(),
         meaning: found.rule.description(),
         text: sentences.join("\n"),
-        proof: proof().map(|event| converter.request(event)).collect(),
+        proof: proof().map(|event| converter.convert_request(event)).collect(),
     }
 }
 

@@ -54,10 +54,10 @@ pub fn render_page(events: &str, histories: &[(&History, i64)]) -> String {
     TEMPLATE
         .replacen("<!-- style -->", &format!("<style>\n{STYLE}</style>"), 1)
         .replacen("<!-- script -->", &format!("<script type=\"module\">\n{script}</script>"), 1)
-        .replacen("<!-- events -->", &data_element(&lines), 1)
+        .replacen("<!-- events -->", &render_events_element(&lines), 1)
 }
 
-fn data_element(lines: &str) -> String {
+fn render_events_element(lines: &str) -> String {
     let lines = lines.replace('<', "\\u003c");
     format!("<script id=\"events\" type=\"application/x-ndjson\">\n{lines}</script>")
 }

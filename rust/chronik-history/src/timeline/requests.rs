@@ -1,4 +1,4 @@
-//! Converts an operation of a history into a `request` event of a timeline.
+//! Converts an operation of a history into a `convert_request` event of a timeline.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::check::{describe_request, describe_response};
 use crate::event::{Event, History, Status};
 use crate::operation::{Call, Operation};
 
-/// A timeline event of the kind `request`. `page/types.d.ts` describes its fields.
+/// A timeline event of the kind `convert_request`. `page/types.d.ts` describes its fields.
 #[derive(Debug, Serialize)]
 pub(super) struct Request<'a> {
     number: u64,
@@ -63,7 +63,7 @@ impl<'a> TimelineConverter<'a> {
         i64::try_from(time_ns).unwrap_or(i64::MAX).saturating_sub(self.began_ns) / 1_000
     }
 
-    pub(super) fn partition(&self, event: &'a Event) -> Partition<'a> {
+    pub(super) fn convert_partition(&self, event: &'a Event) -> Partition<'a> {
         let (id, number) = event.key.rsplit_once('/').unwrap_or((&event.key, ""));
         let records = match &event.operation {
             Operation::Send(call) => Some(call.args.values.len()),
@@ -73,7 +73,7 @@ impl<'a> TimelineConverter<'a> {
         Partition { topic: self.topic_names.get(id).unwrap_or(&id), partition: number.parse().ok(), records }
     }
 
-    pub(super) fn request(&self, event: &'a Event) -> Request<'a> {
+    pub(super) fn convert_request(&self, event: &'a Event) -> Request<'a> {
         let closed = match event.status {
             Status::Info if event.error == 0 => Some("the outcome is unknown"),
             Status::Fail if event.error == 0 => Some("the request failed before it was sent"),
@@ -91,7 +91,7 @@ impl<'a> TimelineConverter<'a> {
             group: group_id(&event.operation),
             error: (event.error != 0).then(|| error_name(event.error)),
             closed,
-            partitions: if event.key.is_empty() { Vec::new() } else { vec![self.partition(event)] },
+            partitions: if event.key.is_empty() { Vec::new() } else { vec![self.convert_partition(event)] },
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::partitions;
 use crate::request::Request;
 use crate::response::HttpError;
 
-pub(super) fn overview(context: &RequestContext<'_>) -> Value {
+pub(super) fn describe(context: &RequestContext<'_>) -> Value {
     let all: Vec<_> =
         context.visible_topics().flat_map(|topic| partitions::for_topic(context, topic)).collect();
     let live = context.live_nodes();
@@ -43,7 +43,10 @@ pub(super) fn overview(context: &RequestContext<'_>) -> Value {
     })
 }
 
-pub(super) async fn progress(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn list_background_tasks(
+    context: &RequestContext<'_>,
+    request: &Request,
+) -> Result<Value, HttpError> {
     let mut all = Vec::new();
     for node in context.live_nodes() {
         match context.describe_log_dirs(node, Vec::new()).await {
@@ -67,5 +70,5 @@ pub(super) async fn progress(context: &RequestContext<'_>, request: &Request) ->
             "unit": task.unit,
         })
     });
-    Ok(json!({ "total": all.len(), "work": task.collect::<Value>() }))
+    Ok(json!({ "total": all.len(), "work": tasks.collect::<Value>() }))
 }

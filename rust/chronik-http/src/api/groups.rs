@@ -15,9 +15,9 @@ use crate::{limits, partitions};
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
-    let (all, note) = all_groups(context, &request.name_filter()).await;
+    let (all, note) = list_matching_groups(context, &request.name_filter()).await;
     let mut shown = request.paginate(&all)?.to_vec();
-    groups::describe(context, &mut shown).await;
+    groups::fill_in_details(context, &mut shown).await;
     let groups = shown.iter().map(|group| {
         let members = group.members.as_ref().map(Vec::len);
         json!({ "name": group.name, "type": group.kind, "state": group.state, "members": members, "lag": group.lag() })
@@ -27,11 +27,11 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
 
 pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let name = request.required_param("name")?;
-    let (mut found, note) = all_groups(context, &|other| other == name).await;
+    let (mut found, note) = list_matching_groups(context, &|other| other == name).await;
     if let Some(note) = note.filter(|_| found.is_empty()) {
         return Err(Status::UNAVAILABLE.with_message(note));
     }
-    groups::describe(context, &mut found).await;
+    groups::fill_in_details(context, &mut found).await;
     let group = found
         .first()
         .ok_or_else(|| context.http_error(ErrorCode::GROUP_ID_NOT_FOUND, &format!("group {name}")))?;
@@ -55,7 +55,7 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
 
 /// Lists the groups that pass `name_filter` from all coordinators, sorted by name. Also returns a note if
 /// groups may be missing because a coordinator is unavailable.
-async fn all_groups(
+async fn list_matching_groups(
     context: &RequestContext<'_>,
     name_filter: &dyn Fn(&str) -> bool,
 ) -> (Vec<Group>, Option<String>) {

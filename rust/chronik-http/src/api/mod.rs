@@ -21,14 +21,14 @@ pub(crate) async fn handle_request(
     record_read_lock: &Mutex<()>,
 ) -> Result<Value, HttpError> {
     match request.path.as_str() {
-        "/api/cluster" => Ok(cluster::overview(context)),
-        "/api/progress" => cluster::progress(context, request).await,
+        "/api/cluster" => Ok(cluster::describe(context)),
+        "/api/progress" => cluster::list_background_tasks(context, request).await,
         "/api/topics" => topics::list(context, request).await,
         "/api/topic" => topics::describe(context, request).await,
         "/api/groups" => groups::list(context, request).await,
         "/api/group" => groups::describe(context, request).await,
-        "/api/quotas" => settings::quotas(context, request).await,
-        "/api/configs" => settings::configs(context, request).await,
+        "/api/quotas" => settings::list_quotas(context, request).await,
+        "/api/configs" => settings::describe_configs(context, request).await,
         "/api/records" => {
             let _guard = record_read_lock.lock().await;
             records::list(context, request).await
@@ -39,7 +39,7 @@ pub(crate) async fn handle_request(
         }
         "/api/schema" => {
             let _guard = record_read_lock.lock().await;
-            records::schema(context, request).await
+            records::find_schema(context, request).await
         }
         path => Err(Status::NOT_FOUND.with_message(format!("unknown path {path}; the web UI is at /"))),
     }

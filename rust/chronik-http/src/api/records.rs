@@ -75,7 +75,7 @@ fn truncate(bytes: &[u8], count: usize) -> &[u8] {
 }
 
 /// Finds the Avro schema with the requested schema registry `id` in the `_schemas` topic.
-pub(super) async fn schema(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn find_schema(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let id = request.number_param("id")?.unwrap_or_default();
     let reader = LogReader::new(context, SCHEMAS_TOPIC, 0)?;
     let mut found = None;

@@ -17,7 +17,7 @@ const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const GROUP: i8 = 32;
 
-pub(super) async fn quotas(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn list_quotas(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let response = context
         .send_request(context.node_id(), QUOTAS_VERSION, &DescribeClientQuotasRequest::default())
         .await?;
@@ -32,7 +32,10 @@ pub(super) async fn quotas(context: &RequestContext<'_>, request: &Request) -> R
     Ok(json!({ "total": all.len(), "quotas": quotas.collect::<Value>() }))
 }
 
-pub(super) async fn configs(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn describe_configs(
+    context: &RequestContext<'_>,
+    request: &Request,
+) -> Result<Value, HttpError> {
     let (kind, name) = (request.required_param("kind")?, request.required_param("name")?);
     let (resource_type, node) = match (kind.as_str(), name.parse()) {
         ("topic", _) => (TOPIC, context.node_id()),

@@ -31,7 +31,7 @@ pub(crate) async fn list(context: &RequestContext<'_>, coordinator: NodeId) -> R
 }
 
 /// Fills in the members, offsets and lag of each group. Anything that cannot be retrieved stays `None`.
-pub(crate) async fn describe(context: &RequestContext<'_>, groups: &mut [Group]) {
+pub(crate) async fn fill_in_details(context: &RequestContext<'_>, groups: &mut [Group]) {
     let mut remaining: Vec<&mut Group> = groups.iter_mut().collect();
     // Groups with the same type and coordinator are described together.
     while let Some((node, kind)) = remaining.first().map(|first| (first.coordinator, first.kind.clone())) {

@@ -10,7 +10,7 @@ pub(super) type Metric = (&'static str, &'static str);
 
 type Labels<'a> = &'a [(&'a str, &'a str)];
 
-const LEFT_OUT: Metric =
+const OMITTED_SERIES: Metric =
     ("chronik_series_left_out", "Partitions, groups or offsets omitted because of the limit on series.");
 
 #[derive(Default)]
@@ -34,7 +34,7 @@ impl Exposition {
 
     /// Reports how many partitions, groups or offsets have no series because of a limit.
     pub(super) fn add_omitted_count(&mut self, category: &str, count: usize) {
-        self.add_with_labels(LEFT_OUT, &[("of", category)], &count);
+        self.add_with_labels(OMITTED_SERIES, &[("of", category)], &count);
     }
 
     /// Adds a histogram of durations, converted to seconds.

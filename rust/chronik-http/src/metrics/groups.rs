@@ -22,7 +22,7 @@ pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
     groups.retain(|group| group.name.len() <= limits::LABEL_BYTES_MAX);
     groups.truncate(limits::GROUP_SERIES_MAX);
     out.add_omitted_count("groups", group_count - groups.len());
-    groups::describe(context, &mut groups).await;
+    groups::fill_in_details(context, &mut groups).await;
     let (mut topics, mut offsets) = (0, 0);
     for group in &groups {
         let name = ("consumergroup", group.name.as_str());

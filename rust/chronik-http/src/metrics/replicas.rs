@@ -58,30 +58,30 @@ const START: Metric = ("kafka_log_log_logstartoffset", "Log start offset of a re
 const END: Metric = ("kafka_log_log_logendoffset", "Log end offset of a replica.");
 const HIGH_WATERMARK: Metric =
     ("kafka_topic_partition_current_offset", "High watermark of a partition. Reported by its leader.");
-const WORK: Metric = (
+const BACKGROUND_TASKS: Metric = (
     "chronik_work_in_progress",
     "Running background tasks by kind: opening, moving, catching_up or compacting.",
 );
-const WORK_DONE: Metric =
+const BACKGROUND_TASKS_DONE: Metric =
     ("chronik_work_done_ratio", "Completed fraction of the running background tasks; 1 if there are none.");
 
 pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
     write_leaders(out, context);
-    let work =
+    let tasks =
         match run_on_shard(context.node, async |broker| (broker.inventory().await, broker.progress().await))
             .await
         {
-            Some((inventory, work)) => {
+            Some((inventory, tasks)) => {
                 write_inventory(out, context, &inventory);
-                work
+                tasks
             }
             None => context.state().background_tasks.progress(context.node_id(), &context.image),
         };
     for kind in BackgroundTaskKind::ALL {
-        let (count, done, total) = kind.summarize(&work);
-        out.add_with_labels(WORK, &[("kind", kind.name())], &count);
+        let (count, done, total) = kind.summarize(&tasks);
+        out.add_with_labels(BACKGROUND_TASKS, &[("kind", kind.name())], &count);
         out.add_with_labels(
-            WORK_DONE,
+            BACKGROUND_TASKS_DONE,
             &[("kind", kind.name())],
             &if total > 0 { done as f64 / total as f64 } else { 1.0 },
         );

@@ -382,7 +382,7 @@ impl SourceCursor {
                 none.insert(SegmentReader::new(file, source.id, source.size_bytes, SCAN_WINDOW_BYTES))
             }
         };
-        let Some(header) = reader.header(position).map_err(fault)? else {
+        let Some(header) = reader.read_header(position).map_err(fault)? else {
             *self = SourceCursor { source_index: self.source_index + 1, ..SourceCursor::default() };
             return Ok(NextEntry::Skipped(0));
         };
@@ -395,7 +395,7 @@ impl SourceCursor {
             return Ok(NextEntry::End);
         }
         yield_cpu();
-        let data: Bytes = reader.data(position, &header).map_err(fault)?;
+        let data: Bytes = reader.read_data(position, &header).map_err(fault)?;
         yield_cpu();
         self.position = position + header.stored_bytes();
         let batch =

@@ -61,7 +61,7 @@ impl Prefix {
     }
 
     /// Returns a check for the first file that is not yet verified, or `None` if there is no such file.
-    pub(crate) fn next_check(&self) -> Option<PrefixCheck> {
+    pub(crate) fn begin_next_check(&self) -> Option<PrefixCheck> {
         let file_index = self.files.iter().position(|file| file.segment.unverified)?;
         Some(PrefixCheck {
             id: self.segment_id_at(file_index),
@@ -143,13 +143,13 @@ impl PrefixFile {
         file: &dyn DiskFile,
     ) {
         let segment = &mut self.segment;
-        let Some(points) = segment.index.all() else { return };
+        let Some(points) = segment.index.all_points() else { return };
         let Ok(last) = file.read_at(segment.last_entry_position, ENTRY_HEADER_BYTES, ENTRY_HEADER_BYTES)
         else {
             return;
         };
         let mut summary = SegmentSummary {
-            header: file_header(segment_id(id, self.metadata.number), self.metadata.base_offset),
+            header: build_file_header(segment_id(id, self.metadata.number), self.metadata.base_offset),
             next_index: segment.next_index,
             end_offset: segment.end_offset,
             size_bytes: segment.size_bytes,
@@ -185,7 +185,7 @@ fn load_from_index_file(
     let file_id = segment_id(id, metadata.number);
     let name = index_file_name(&file_name(id, metadata.number));
     let Some((summary, points, index)) = index_file::load(disk, dir, name, file_id)? else { return Ok(None) };
-    let is_match = summary.header == file_header(file_id, metadata.base_offset)
+    let is_match = summary.header == build_file_header(file_id, metadata.base_offset)
         && (is_injected(Mutant::IndexFileUnverified) || summary.matches_file(file)?);
     Ok(is_match.then(|| {
         let mut segment = Segment::from_summary(&summary, SparseIndex::backed_by_file(points, index));
@@ -233,7 +233,7 @@ impl PrefixCheck {
 }
 
 /// Returns the header with which a prefix file starts.
-pub(super) fn file_header(id: SegmentId, base_offset: Offset) -> SegmentHeader {
+pub(super) fn build_file_header(id: SegmentId, base_offset: Offset) -> SegmentHeader {
     SegmentHeader {
         first_index: id.first_index,
         base_offset,
@@ -255,18 +255,18 @@ pub(super) fn scan_file(
     let corrupt = |position, reason| (position, ReadFault::Corrupt(reason));
     let header = reader.read_bytes(0, SEGMENT_HEADER_BYTES).map_err(|fault| (0, fault))?;
     let header = SegmentHeader::decode(&header).map_err(|reason| corrupt(0, reason))?;
-    if header != file_header(id, metadata.base_offset) || metadata.base_offset < previous_end {
+    if header != build_file_header(id, metadata.base_offset) || metadata.base_offset < previous_end {
         return Err(corrupt(0, "header belongs to a different file"));
     }
     let mut segment = Segment::new(metadata.first_index, metadata.base_offset);
     loop {
         let position = segment.size_bytes;
         let fault = |fault| (position, fault);
-        let Some(header) = reader.header(position).map_err(fault)? else { break };
+        let Some(header) = reader.read_header(position).map_err(fault)? else { break };
         if !is_valid_next_entry(&segment, &header) {
             return Err(corrupt(position, "batch is not contiguous with the previous batch"));
         }
-        reader.data(position, &header).map_err(fault)?;
+        reader.read_data(position, &header).map_err(fault)?;
         segment.record_compacted_entry(&header, index_interval_bytes);
     }
     Ok(segment)

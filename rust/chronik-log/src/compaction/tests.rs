@@ -243,7 +243,7 @@ fn check_lookups(log: &PartitionLog, history: &History, retained: &[Offset]) {
         .filter(|offset| history.records.iter().any(|(known, key, ..)| known == offset && key.is_some()))
         .collect();
     for probe in data.iter().step_by(3) {
-        let found = log.offset_for_timestamp(1_000 + probe.0, Offset(0), log.log_end()).unwrap().unwrap();
+        let found = log.find_batch_by_timestamp(1_000 + probe.0, Offset(0), log.log_end()).unwrap().unwrap();
         let view = BatchView::parse(found.batch).unwrap();
         assert!(
             found.base_offset <= *probe && view.header().next_offset() > *probe,
@@ -251,7 +251,7 @@ fn check_lookups(log: &PartitionLog, history: &History, retained: &[Offset]) {
         );
     }
     if let Some(last) = data.last() {
-        let found = log.max_timestamp(log.log_end()).unwrap().unwrap();
+        let found = log.find_batch_with_max_timestamp(log.log_end()).unwrap().unwrap();
         assert!(
             found.base_offset <= *last
                 && BatchView::parse(found.batch).unwrap().header().next_offset() > *last
@@ -386,7 +386,7 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
             drop(log);
             disk.crash(policy);
             let mut log = open(&disk, &config);
-            if log.compacted().unwrap().up_to == second.up_to {
+            if log.compacted_prefix_info().unwrap().up_to == second.up_to {
                 new += 1;
                 check_against_model(&log, &history, Some(second));
             } else {
@@ -664,7 +664,7 @@ fn lagging_replica_receives_the_prefix_and_returns_the_same_bytes() {
         compact(&mut sender, &history, plan).unwrap();
         transfer(&sender, &mut receiver, corrupt_chunk).unwrap();
         assert_eq!(receiver.first_index(), sender.first_index());
-        assert_eq!(receiver.compacted().map(|info| info.up_to), Some(plan.up_to));
+        assert_eq!(receiver.compacted_prefix_info().map(|info| info.up_to), Some(plan.up_to));
         fill(&mut receiver, &history, history.entries.len());
         check_against_model(&receiver, &history, Some(plan));
         assert_eq!(read_all(&receiver, 700), read_all(&sender, 700));

@@ -7,7 +7,7 @@ use chronik_wire::types::Offset;
 use crc32c::crc32c_append;
 
 use super::manifest::{PrefixFileMetadata, PrefixId, file_name, segment_id};
-use super::prefix::{PrefixFile, file_header};
+use super::prefix::{PrefixFile, build_file_header};
 use crate::Index;
 use crate::disk::{Disk, DiskFile};
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
@@ -125,7 +125,7 @@ impl PrefixWriter {
             pending_chunks: Vec::new(),
             pending_bytes: 0,
         };
-        open_file.push(file_header(segment_id(self.id, number), base_offset).encode());
+        open_file.push(build_file_header(segment_id(self.id, number), base_offset).encode());
         Ok(open_file)
     }
 

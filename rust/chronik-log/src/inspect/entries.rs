@@ -79,7 +79,7 @@ impl StoredEntries {
     fn read_next(&mut self) -> Result<Option<StoredEntry>, LogError> {
         while self.position < self.file.len() {
             let position = self.position;
-            let header = match self.reader.header(position) {
+            let header = match self.reader.read_header(position) {
                 Ok(None) => break,
                 Ok(Some(header)) => header,
                 Err(fault) => return self.skip_corruption(position, position + 1, fault),
@@ -88,7 +88,7 @@ impl StoredEntries {
             if self.is_before_start(&header) {
                 continue;
             }
-            return match self.reader.data(position, &header) {
+            return match self.reader.read_data(position, &header) {
                 Ok(data) => Ok(Some(StoredEntry { position, entry: header.into_entry(data) })),
                 Err(fault) => self.skip_corruption(position, self.position, fault),
             };

@@ -149,7 +149,7 @@ impl LogFiles {
     ///
     /// # Errors
     /// If the snapshot is corrupt or the disk fails.
-    pub fn snapshot(&self, index: Index) -> Result<Snapshot, LogError> {
+    pub fn read_snapshot(&self, index: Index) -> Result<Snapshot, LogError> {
         snapshot::load(&*self.disk, &self.dir, index)
     }
 
@@ -207,7 +207,8 @@ impl LogFiles {
         let mut newest = segment::describe(&self.disk, &self.dir, &self.files[last], true)?;
         self.first_offset = match last {
             0 => newest.base_offset,
-            _ => segment::base_offset(&*self.disk, &self.dir, &self.files[0])?.unwrap_or(self.first_offset),
+            _ => segment::read_base_offset(&*self.disk, &self.dir, &self.files[0])?
+                .unwrap_or(self.first_offset),
         };
         self.corruptions.append(&mut newest.corruptions);
         let last_index = newest.last_entry.map_or(newest.first_index.prev(), |(index, _)| index);

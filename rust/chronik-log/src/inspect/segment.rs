@@ -51,12 +51,12 @@ pub enum IndexCheck {
     /// There is no index file.
     None,
     /// The index file describes the whole segment.
-    Agrees,
+    Matches,
     /// The index file describes the first part of the segment, which is normal for the active segment.
     /// Recovery scans the rest.
-    Begins,
+    MatchesStart,
     /// The index file is corrupt or does not match the segment. Recovery scans the segment instead.
-    Differs,
+    Mismatch,
 }
 
 /// Describes a segment. `is_last` marks the last segment of the log, which may end in a torn write.
@@ -87,9 +87,9 @@ pub(super) fn describe(
                 segment.apply_summary(&summary);
                 return Ok(segment);
             }
-            Some(_) => segment.index = IndexCheck::Begins,
+            Some(_) => segment.index = IndexCheck::MatchesStart,
             None => {
-                segment.index = IndexCheck::Differs;
+                segment.index = IndexCheck::Mismatch;
                 let path = format!("{dir}/{}", file.index_name());
                 let reason = "index file does not describe its segment";
                 segment.corruptions.push(LogError::corrupt(path, 0, reason));
@@ -101,7 +101,11 @@ pub(super) fn describe(
 }
 
 /// Returns the base offset from a file's header, or `None` if the header is corrupt.
-pub(super) fn base_offset(disk: &dyn Disk, dir: &str, file: &EntryFile) -> Result<Option<Offset>, LogError> {
+pub(super) fn read_base_offset(
+    disk: &dyn Disk,
+    dir: &str,
+    file: &EntryFile,
+) -> Result<Option<Offset>, LogError> {
     let opened = disk.open(dir, &file.name)?;
     let mut reader = SegmentReader::new(Arc::clone(&opened), file.id, opened.len(), SEGMENT_HEADER_BYTES);
     Ok(read_segment_header(&mut reader)?.ok().map(|header| header.base_offset))
@@ -132,7 +136,7 @@ impl StoredSegment {
     fn apply_summary(&mut self, summary: &SegmentSummary) {
         let location = summary.id().location(summary.last_entry_position);
         let last = EntryHeader::decode(location, &summary.last_entry_header).ok();
-        self.index = IndexCheck::Agrees;
+        self.index = IndexCheck::Matches;
         self.last_entry = last.map(|last| (last.index, last.term));
         (self.base_offset, self.end_offset) = (summary.header.base_offset, summary.end_offset);
         self.first_timestamp_ms = timestamp_if_set(summary.first_timestamp);
@@ -160,7 +164,7 @@ impl StoredSegment {
         let mut end = size_bytes;
         let last = loop {
             let Some((at, last)) = search::find_last_entry(&**opened, file.id, end)? else { break None };
-            match reader.data(at, &last) {
+            match reader.read_data(at, &last) {
                 Err(ReadFault::Disk(error)) => return Err(error.into()),
                 // A power cut may leave an entry header without all of its payload.
                 Err(ReadFault::Corrupt(_)) if is_last && is_torn(&**opened, file.id, at)? => end = at,
@@ -182,8 +186,8 @@ impl StoredSegment {
         if let Some((_, last)) = last {
             self.last_entry = Some((last.index, last.term));
             self.end_offset = last.next_offset();
-            self.first_timestamp_ms = first_timestamp(&mut reader);
-            let newest = last_timestamp(&**opened, file.id, ends_at)?;
+            self.first_timestamp_ms = read_first_timestamp(&mut reader);
+            let newest = read_last_timestamp(&**opened, file.id, ends_at)?;
             self.max_timestamp_ms = newest.max(self.first_timestamp_ms);
         }
         Ok(())
@@ -191,10 +195,10 @@ impl StoredSegment {
 }
 
 /// Returns the timestamp of the first batch, skipping a bounded number of entries without a timestamp.
-fn first_timestamp(reader: &mut SegmentReader) -> Option<i64> {
+fn read_first_timestamp(reader: &mut SegmentReader) -> Option<i64> {
     let mut position = SEGMENT_HEADER_BYTES as u64;
     for _ in 0..ENTRIES_WITHOUT_BATCH_MAX {
-        let header = reader.header(position).ok()??;
+        let header = reader.read_header(position).ok()??;
         if header.max_timestamp != NO_TIMESTAMP {
             return Some(header.max_timestamp);
         }
@@ -205,7 +209,7 @@ fn first_timestamp(reader: &mut SegmentReader) -> Option<i64> {
 
 /// Returns the timestamp of the last batch before byte `end`, skipping a bounded number of entries without a
 /// timestamp.
-fn last_timestamp(file: &dyn DiskFile, id: SegmentId, end: u64) -> Result<Option<i64>, DiskError> {
+fn read_last_timestamp(file: &dyn DiskFile, id: SegmentId, end: u64) -> Result<Option<i64>, DiskError> {
     let mut end = end;
     for _ in 0..ENTRIES_WITHOUT_BATCH_MAX {
         match search::find_last_entry(file, id, end)? {

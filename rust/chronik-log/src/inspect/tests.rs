@@ -81,7 +81,7 @@ fn inspection_matches_the_open_log_and_changes_nothing() {
             (found.size_bytes, found.max_timestamp_ms),
             (expected.size_bytes, expected.max_timestamp_ms)
         );
-        assert_eq!(found.index, IndexCheck::Agrees);
+        assert_eq!(found.index, IndexCheck::Matches);
     }
     let (entries, errors) = read_entries(&files, 0);
     assert!(errors.is_empty() && entries.len() == 31);
@@ -149,7 +149,7 @@ fn corrupt_index_file_is_reported() {
     let index = disk.list(DIR).unwrap().into_iter().find(|name| name.ends_with(".index")).unwrap();
     assert!(disk.flip_bit(DIR, &index, 50, 1));
     let segment = inspect(&disk).segment(0).unwrap().unwrap();
-    assert_eq!(segment.index, IndexCheck::Differs);
+    assert_eq!(segment.index, IndexCheck::Mismatch);
     assert_eq!(
         segment.corruptions.iter().map(error_location).collect::<Vec<_>>(),
         [(&*format!("{DIR}/{index}"), 0)]
@@ -165,7 +165,7 @@ fn torn_tail_is_corruption_only_if_it_was_synced() {
     let files = inspect(&disk);
     assert_eq!(files.log_end(), Offset(62));
     let newest = files.segment(files.segment_count() - 1).unwrap().unwrap();
-    assert_eq!(newest.index, IndexCheck::Begins);
+    assert_eq!(newest.index, IndexCheck::MatchesStart);
     let name = disk.list(DIR).unwrap().into_iter().rfind(|name| name.ends_with(".log")).unwrap();
     for missing in [1, 300, 500] {
         let last = disk.open(DIR, &name).unwrap();

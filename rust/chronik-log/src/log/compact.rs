@@ -25,8 +25,9 @@ impl PartitionLog {
         rules: &CompactionRules,
         limit: Offset,
     ) -> Option<Offset> {
-        let (clean_end, clean_bytes) =
-            self.compacted().map_or((Offset::ZERO, 0), |compacted| (compacted.up_to, compacted.size_bytes));
+        let (clean_end, clean_bytes) = self
+            .compacted_prefix_info()
+            .map_or((Offset::ZERO, 0), |compacted| (compacted.up_to, compacted.size_bytes));
         let clean_end = clean_end.max(self.log_start());
         let closed = self.segments.closed().iter();
         let dirty = closed
@@ -84,7 +85,7 @@ impl PartitionLog {
             self.log_end()
         );
         let files =
-            self.compacted.prefix().into_iter().flat_map(|prefix| compaction_sources(prefix, true, |_| true));
+            self.compacted.prefix().into_iter().flat_map(|prefix| list_source_files(prefix, true, |_| true));
         let needed =
             |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
         // A manifest holds a limited number of terms. Dropping the oldest only makes their leader epochs
@@ -99,7 +100,7 @@ impl PartitionLog {
             log_start: self.log_start(),
             compacted_to,
             aborted: AbortedRanges::new(aborted),
-            sources: files.chain(compaction_sources(&self.segments, false, needed)).collect(),
+            sources: files.chain(list_source_files(&self.segments, false, needed)).collect(),
             terms,
             index_interval_bytes: self.config.index_interval_bytes,
         })))
@@ -125,7 +126,7 @@ impl PartitionLog {
     }
 }
 
-fn compaction_sources(
+fn list_source_files(
     files: &impl EntryFiles,
     compacted: bool,
     needed: impl Fn(&Segment) -> bool,

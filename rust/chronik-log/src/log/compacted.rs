@@ -196,11 +196,11 @@ impl CompactedState {
         else {
             return Ok(());
         };
-        let taken = incoming.write_chunk(dir.disk(), dir.name(), bytes, interval);
-        if taken.is_err() {
+        let written = incoming.write_chunk(dir.disk(), dir.name(), bytes, interval);
+        if written.is_err() {
             self.abort_incoming(dir);
         }
-        dir.poison_unless_transient(taken).map(drop)
+        dir.poison_unless_transient(written).map(drop)
     }
 
     /// Aborts the transfer in progress, if any, and removes its temporary files.
@@ -257,19 +257,19 @@ pub(super) fn decode_manifest(manifest: &Bytes, dir: &LogDir) -> Result<Manifest
     Manifest::decode(manifest).map_err(|reason| LogError::corrupt(dir.path_of(MANIFEST_FILE), 0, reason))
 }
 
-fn temporary_manifest() -> String {
+fn temporary_manifest_name() -> String {
     format!("{MANIFEST_FILE}{TEMPORARY_SUFFIX}")
 }
 
 /// Writes a manifest under its temporary name. It takes effect with [`publish_manifest`].
 fn write_temporary_manifest(manifest: &Manifest, dir: &mut LogDir) -> Result<(), LogError> {
-    let written = write_manifest(&**dir.disk(), dir.name(), &temporary_manifest(), manifest);
+    let written = write_manifest(&**dir.disk(), dir.name(), &temporary_manifest_name(), manifest);
     dir.poison_unless_transient(written)
 }
 
 /// Durably renames the temporary manifest, which makes it the current one.
 fn publish_manifest(dir: &mut LogDir) -> Result<(), LogError> {
-    dir.rename(&temporary_manifest(), MANIFEST_FILE)?;
+    dir.rename(&temporary_manifest_name(), MANIFEST_FILE)?;
     dir.sync()?;
     dir.mark_synced();
     Ok(())

@@ -15,13 +15,13 @@ pub(super) struct LogDir {
     disk: Arc<dyn Disk>,
     name: Box<str>,
     /// Whether the next sync must include the directory, because files were created in it.
-    dirty: bool,
+    needs_sync: bool,
     poisoned: bool,
 }
 
 impl LogDir {
     pub(super) fn new(disk: Arc<dyn Disk>, name: Box<str>) -> LogDir {
-        LogDir { disk, name, dirty: false, poisoned: false }
+        LogDir { disk, name, needs_sync: false, poisoned: false }
     }
 
     pub(super) fn disk(&self) -> &Arc<dyn Disk> {
@@ -53,7 +53,7 @@ impl LogDir {
     }
 
     /// Returns `result`, and poisons the log if it is any error other than a full disk.
-    pub(super) fn poison_on_error<T>(
+    pub(super) fn poison_unless_disk_full<T>(
         &mut self,
         result: Result<T, impl Into<LogError>>,
     ) -> Result<T, LogError> {
@@ -64,7 +64,7 @@ impl LogDir {
         })
     }
 
-    /// Like [`poison_on_error`](Self::poison_on_error), but tolerates every transient error, including a lack
+    /// Like [`poison_unless_disk_full`](Self::poison_unless_disk_full), but tolerates every transient error, including a lack
     /// of file descriptors. Use it only where nothing has been changed yet, so that the operation can be
     /// retried.
     pub(super) fn poison_unless_transient<T>(
@@ -79,18 +79,18 @@ impl LogDir {
     }
 
     /// Whether the next sync must include the directory.
-    pub(super) fn is_dirty(&self) -> bool {
-        self.dirty
+    pub(super) fn needs_sync(&self) -> bool {
+        self.needs_sync
     }
 
     /// Includes the directory in the next sync.
-    pub(super) fn mark_dirty(&mut self) {
-        self.dirty = true;
+    pub(super) fn mark_for_sync(&mut self) {
+        self.needs_sync = true;
     }
 
     /// Records that the directory has just been synced.
     pub(super) fn mark_synced(&mut self) {
-        self.dirty = false;
+        self.needs_sync = false;
     }
 
     /// Builds a sync batch from `files` and, if it is dirty, the directory. Clears the dirty flag.
@@ -99,7 +99,7 @@ impl LogDir {
             disk: Arc::clone(&self.disk),
             dir: self.name.clone(),
             files,
-            with_dir: std::mem::take(&mut self.dirty),
+            with_dir: std::mem::take(&mut self.needs_sync),
             last_segment: None,
             poisoned: self.poisoned,
             done,
@@ -109,7 +109,7 @@ impl LogDir {
     /// Syncs the directory, blocking until it is durable.
     pub(super) fn sync(&mut self) -> Result<(), LogError> {
         let synced = self.disk.sync_dir(&self.name);
-        self.poison_on_error(synced)
+        self.poison_unless_disk_full(synced)
     }
 
     pub(super) fn open(&self, file: &str) -> Result<Arc<dyn DiskFile>, LogError> {
@@ -123,18 +123,18 @@ impl LogDir {
 
     pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), LogError> {
         let renamed = self.disk.rename(&self.name, from, to);
-        self.poison_on_error(renamed)
+        self.poison_unless_disk_full(renamed)
     }
 
     pub(super) fn remove(&mut self, file: &str) -> Result<(), LogError> {
         let removed = self.disk.remove(&self.name, file);
-        self.poison_on_error(removed)
+        self.poison_unless_disk_full(removed)
     }
 
     pub(super) fn remove_if_exists(&mut self, file: &str) -> Result<(), LogError> {
         match self.disk.remove(&self.name, file) {
             Err(DiskError::NotFound { .. }) => Ok(()),
-            removed => self.poison_on_error(removed),
+            removed => self.poison_unless_disk_full(removed),
         }
     }
 

@@ -88,8 +88,8 @@ impl PartitionLog {
             self.terms.prepend(&prefix.manifest.terms, index);
         }
         self.tail.clear();
-        self.segments.replace_all(state.generation, index, snapshot.next_offset, &mut self.dir)?;
-        self.snapshots.replace_all(SnapshotMetadata::from(snapshot), &mut self.dir)?;
+        self.segments.reset_to_snapshot(state.generation, index, snapshot.next_offset, &mut self.dir)?;
+        self.snapshots.remove_all_except(SnapshotMetadata::from(snapshot), &mut self.dir)?;
         self.drop_segments_below_log_start()?;
         Ok(())
     }

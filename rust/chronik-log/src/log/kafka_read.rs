@@ -89,7 +89,7 @@ pub(super) fn read_batches(
         {
             return Ok(ControlFlow::Break(false));
         }
-        let batch = entry.data()?;
+        let batch = entry.read_data()?;
         collector.push(batch, entry.header.next_offset());
         Ok(ControlFlow::Continue(()))
     })?;
@@ -183,7 +183,7 @@ fn timestamp_visitor(
             base_offset: header.base_offset,
             max_timestamp: header.max_timestamp,
             term: header.term,
-            batch: entry.data()?,
+            batch: entry.read_data()?,
         })))
     }
 }

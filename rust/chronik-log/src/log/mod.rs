@@ -87,8 +87,8 @@ impl PartitionLog {
         self.tail.shrink(self.config.tail_bytes);
         if enables_fsync && self.state.exists() {
             self.segments.sync_all(&mut self.dir)?;
-            self.state.mark_dirty();
-            self.dir.mark_dirty();
+            self.state.mark_for_sync();
+            self.dir.mark_for_sync();
             self.sync_now()?;
         }
         Ok(())
@@ -122,7 +122,7 @@ impl PartitionLog {
         if must_sync {
             self.write_state(state)?;
             if self.config.fsync {
-                self.state.mark_dirty();
+                self.state.mark_for_sync();
             }
         } else if hard != self.hard_state() {
             self.state.write_best_effort(state, &mut self.dir, self.config.fsync)?;
@@ -131,14 +131,14 @@ impl PartitionLog {
     }
 
     /// Whether the log must be synced before the replica sends this turn's votes and acknowledgements.
-    pub fn is_dirty(&self) -> bool {
-        self.config.fsync && (self.state.is_dirty() || self.dir.is_dirty() || self.segments.is_dirty())
+    pub fn needs_sync(&self) -> bool {
+        self.config.fsync && (self.state.needs_sync() || self.dir.needs_sync() || self.segments.needs_sync())
     }
 
     /// Returns everything that must be synced, or `None` if the log is not dirty. Later writes belong to the
     /// next batch. Several batches may be in flight.
     pub fn take_sync(&mut self) -> Option<SyncBatch> {
-        if !self.is_dirty() {
+        if !self.needs_sync() {
             return None;
         }
         let mut files = self.segments.take_sync();
@@ -194,7 +194,7 @@ impl PartitionLog {
 
     /// Returns the total size of the segments and the compacted prefix.
     pub fn size_bytes(&self) -> u64 {
-        let compacted = self.compacted().map_or(0, |compacted| compacted.size_bytes);
+        let compacted = self.compacted_prefix_info().map_or(0, |compacted| compacted.size_bytes);
         compacted + self.segments.all().iter().map(|segment| segment.size_bytes).sum::<u64>()
     }
 
@@ -214,7 +214,7 @@ impl PartitionLog {
     }
 
     /// Returns what recovery found and repaired when the log was opened.
-    pub fn recovery(&self) -> RecoveryReport {
+    pub fn recovery_report(&self) -> RecoveryReport {
         self.recovery
     }
 

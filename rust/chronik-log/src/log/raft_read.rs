@@ -51,7 +51,7 @@ pub(super) fn read_entries(
             if !budget.try_consume(entry.header.data_length as usize) {
                 return Ok(ControlFlow::Break(true));
             }
-            found.push(entry.header.into_entry(entry.data()?));
+            found.push(entry.header.into_entry(entry.read_data()?));
         }
         Ok(ControlFlow::Continue(()))
     })?;

@@ -147,7 +147,7 @@ impl PartitionLog {
 
     /// Returns the first batch that ends after both `from` and the log start offset, ends at or below
     /// `up_to`, and has a timestamp of `timestamp_ms` or later.
-    pub fn offset_for_timestamp(
+    pub fn find_batch_by_timestamp(
         &self,
         timestamp_ms: i64,
         from: Offset,
@@ -168,7 +168,7 @@ impl PartitionLog {
 
     /// Returns the first batch with the largest timestamp among those that end after the log start offset and
     /// at or below `up_to`.
-    pub fn max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, LogError> {
+    pub fn find_batch_with_max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, LogError> {
         let log_start = self.log_start();
         let in_prefix = match self.compacted.prefix() {
             Some(prefix) => kafka_read::max_timestamp(prefix, log_start, up_to, &self.dir)?,
@@ -176,7 +176,11 @@ impl PartitionLog {
         };
         let from = log_start.max(self.compacted.end());
         let largest = in_prefix.max(kafka_read::max_timestamp(&self.segments, from, up_to, &self.dir)?);
-        if largest == NO_TIMESTAMP { Ok(None) } else { self.offset_for_timestamp(largest, log_start, up_to) }
+        if largest == NO_TIMESTAMP {
+            Ok(None)
+        } else {
+            self.find_batch_by_timestamp(largest, log_start, up_to)
+        }
     }
 
     /// Returns the end offset of the largest leader epoch that is at most `epoch`, or `None` if nothing is
@@ -201,11 +205,11 @@ impl PartitionLog {
     /// Returns the newest stored snapshot. A restarted replica loads it and then applies the entries after
     /// it.
     pub fn newest_snapshot(&self) -> Result<Option<Snapshot>, LogError> {
-        self.snapshots.newest().map(|index| snapshots::load(index, &self.dir)).transpose()
+        self.snapshots.newest_stored().map(|index| snapshots::load(index, &self.dir)).transpose()
     }
 
     /// Returns a description of the compacted prefix, if there is one.
-    pub fn compacted(&self) -> Option<CompactedInfo> {
+    pub fn compacted_prefix_info(&self) -> Option<CompactedInfo> {
         self.compacted.prefix().map(Prefix::info)
     }
 

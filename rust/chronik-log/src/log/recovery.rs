@@ -364,7 +364,7 @@ impl Recovery {
                 Some(SparseIndex::backed_by_file(points, index_file))
             }
         {
-            let segment = Segment::from_summary(&summary, index).following(self.segments.last());
+            let segment = Segment::from_summary(&summary, index).with_previous_segment(self.segments.last());
             for start in &summary.terms {
                 self.terms.record_entry(start.term, start.first_index, start.start_offset);
                 self.last_term = start.term;
@@ -431,7 +431,9 @@ impl Recovery {
                     Ok(header) if header != self.expected_header(first_index) => {
                         return invalid_at(0, "header belongs to a different segment", false);
                     }
-                    Ok(_) => Segment::new(first_index, self.end_offset).following(self.segments.last()),
+                    Ok(_) => {
+                        Segment::new(first_index, self.end_offset).with_previous_segment(self.segments.last())
+                    }
                 }
             }
         };
@@ -455,7 +457,7 @@ impl Recovery {
                 }
                 Err(fault) => {
                     let reason = self.invalid_data_reason(fault)?;
-                    let stored_bytes = match reader.header(position) {
+                    let stored_bytes = match reader.read_header(position) {
                         Ok(Some(header)) => header.stored_bytes(),
                         _ => ENTRY_HEADER_BYTES as u64,
                     };
@@ -482,7 +484,7 @@ impl Recovery {
         reader: &mut SegmentReader,
         position: u64,
     ) -> Result<Option<EntryHeader>, ReadFault> {
-        let Some(header) = reader.header(position)? else { return Ok(None) };
+        let Some(header) = reader.read_header(position)? else { return Ok(None) };
         let follows = header.index == self.next_index
             && header.base_offset == self.end_offset
             && header.term >= self.last_term
@@ -490,7 +492,7 @@ impl Recovery {
         if !follows {
             return Err(ReadFault::Corrupt("entry is not contiguous with the previous entry"));
         }
-        reader.data(position, &header)?;
+        reader.read_data(position, &header)?;
         Ok(Some(header))
     }
 

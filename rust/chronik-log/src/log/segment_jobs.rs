@@ -38,14 +38,14 @@ impl PartitionLog {
         let unverified = || all.iter().position(|segment| segment.unverified);
         let work = if let Some(ordinal) = unindexed.or_else(grown) {
             SegmentWork::Index {
-                summary: self.summary_of(&all[ordinal]),
-                points: all[ordinal].index.all().unwrap_or_default().to_vec(),
+                summary: self.build_summary(&all[ordinal]),
+                points: all[ordinal].index.all_points().unwrap_or_default().to_vec(),
                 needs_sync: !self.config.fsync,
             }
         } else if let Some(ordinal) = unverified() {
-            SegmentWork::Verify { summary: self.summary_of(&all[ordinal]), progress: None }
+            SegmentWork::Verify { summary: self.build_summary(&all[ordinal]), progress: None }
         } else {
-            SegmentWork::VerifyPrefix(Box::new(self.compacted.prefix()?.next_check()?))
+            SegmentWork::VerifyPrefix(Box::new(self.compacted.prefix()?.begin_next_check()?))
         };
         Some(SegmentJob {
             disk: Arc::clone(self.dir.disk()),
@@ -87,7 +87,7 @@ impl PartitionLog {
         closed.len() - closed.iter().rev().take_while(is_postponed).count()
     }
 
-    fn summary_of(&self, segment: &Segment) -> SegmentSummary {
+    fn build_summary(&self, segment: &Segment) -> SegmentSummary {
         SegmentSummary {
             header: SegmentHeader {
                 first_index: segment.first_index,
@@ -216,7 +216,8 @@ mod tests {
             if entry.next_offset() > entry.base_offset {
                 assert_eq!(log.index_of_offset(entry.base_offset).unwrap(), entry.index);
                 let timestamp = i64::try_from(entry.index.0).unwrap() * 10;
-                let batch = log.offset_for_timestamp(timestamp, Offset(0), log.log_end()).unwrap().unwrap();
+                let batch =
+                    log.find_batch_by_timestamp(timestamp, Offset(0), log.log_end()).unwrap().unwrap();
                 assert_eq!(batch.base_offset, entry.base_offset);
             }
         }
@@ -267,7 +268,7 @@ mod tests {
 
         let mut log = open();
         assert_log_contents(&log, 230, 1);
-        assert_eq!((log.recovery().skipped_segments, log.segments.active().is_some()), (1, true));
+        assert_eq!((log.recovery_report().skipped_segments, log.segments.active().is_some()), (1, true));
         log.append(&entries(231..=300, 1)).unwrap();
         log.sync_now().unwrap();
         run_segment_jobs(&mut log).unwrap();
@@ -280,7 +281,7 @@ mod tests {
         log.sync_now().unwrap();
         let log = open();
         assert_log_contents(&log, 310, 2);
-        assert_eq!(log.recovery().skipped_segments, 0);
+        assert_eq!(log.recovery_report().skipped_segments, 0);
     }
 
     #[test]

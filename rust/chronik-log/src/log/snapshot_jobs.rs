@@ -108,7 +108,7 @@ impl PartitionLog {
 
     /// Records a snapshot that a job has stored, and drops the snapshot that it supersedes.
     pub(super) fn on_snapshot_stored(&mut self, stored: SnapshotMetadata) {
-        let newest = self.snapshots.newest();
+        let newest = self.snapshots.newest_stored();
         if self.snapshots.mark_stored(stored) {
             // Only these two can have become superseded. Each older one was checked when it stopped being the
             // newest.
@@ -123,7 +123,10 @@ impl PartitionLog {
     /// segment boundary.
     fn drop_snapshot_if_superseded(&mut self, index: Index) {
         let before = self.first_index().prev();
-        if Some(index) != self.snapshots.newest() && index != before && !self.segments.is_boundary(index) {
+        if Some(index) != self.snapshots.newest_stored()
+            && index != before
+            && !self.segments.is_boundary(index)
+        {
             self.leftovers.add([self.snapshots.remove(index)]);
         }
     }

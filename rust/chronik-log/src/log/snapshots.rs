@@ -29,7 +29,7 @@ impl Snapshots {
         self.is_stored(index) || self.pending.iter().any(|snapshot| snapshot.index == index)
     }
 
-    pub(super) fn newest(&self) -> Option<Index> {
+    pub(super) fn newest_stored(&self) -> Option<Index> {
         self.stored.last().map(|metadata| metadata.index)
     }
 
@@ -69,7 +69,11 @@ impl Snapshots {
     }
 
     /// Deletes all snapshots except `kept`, which must already be stored.
-    pub(super) fn replace_all(&mut self, kept: SnapshotMetadata, dir: &mut LogDir) -> Result<(), LogError> {
+    pub(super) fn remove_all_except(
+        &mut self,
+        kept: SnapshotMetadata,
+        dir: &mut LogDir,
+    ) -> Result<(), LogError> {
         self.pending.clear();
         let old = std::mem::replace(&mut self.stored, vec![kept]);
         let mut others = old.iter().filter(|metadata| metadata.index != kept.index);

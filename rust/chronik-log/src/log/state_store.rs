@@ -19,14 +19,14 @@ pub(super) struct StateStore {
     file: StateFile,
     last_segment: LastSegment,
     /// Whether the next sync must include the file, for example because it holds a new vote.
-    dirty: bool,
-    /// The commit index at the last [`mark_dirty`](Self::mark_dirty) since the log was opened.
+    needs_sync: bool,
+    /// The commit index at the last [`mark_for_sync`](Self::mark_for_sync) since the log was opened.
     commit_marked_for_sync: Index,
 }
 
 impl StateStore {
     pub(super) fn new(state: LogState, file: StateFile, last_segment: LastSegment) -> StateStore {
-        StateStore { state, file, last_segment, dirty: false, commit_marked_for_sync: Index::ZERO }
+        StateStore { state, file, last_segment, needs_sync: false, commit_marked_for_sync: Index::ZERO }
     }
 
     pub(super) fn get(&self) -> LogState {
@@ -39,13 +39,13 @@ impl StateStore {
     }
 
     /// Whether the next sync must include the file.
-    pub(super) fn is_dirty(&self) -> bool {
-        self.dirty
+    pub(super) fn needs_sync(&self) -> bool {
+        self.needs_sync
     }
 
     /// Includes the file in the next sync.
-    pub(super) fn mark_dirty(&mut self) {
-        self.dirty = true;
+    pub(super) fn mark_for_sync(&mut self) {
+        self.needs_sync = true;
         self.commit_marked_for_sync = self.state.hard.commit;
     }
 
@@ -55,7 +55,7 @@ impl StateStore {
 
     /// Returns the file for syncing if it is dirty, and marks it clean.
     pub(super) fn take_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
-        if std::mem::take(&mut self.dirty) { self.file.prepare_sync() } else { None }
+        if std::mem::take(&mut self.needs_sync) { self.file.prepare_sync() } else { None }
     }
 
     /// Returns the file for a sync outside the Raft write path. The dirty flag is unchanged.
@@ -87,11 +87,11 @@ impl StateStore {
     pub(super) fn ensure_created(&mut self, dir: &mut LogDir, fsync: bool) -> Result<(), LogError> {
         if !self.file.exists() {
             let created = dir.disk().create_dir(dir.name());
-            dir.poison_on_error(created)?;
+            dir.poison_unless_disk_full(created)?;
             let created = self.file.create(&**dir.disk(), dir.name());
             dir.poison_unless_transient(created)?;
             if fsync {
-                dir.mark_dirty();
+                dir.mark_for_sync();
             }
         }
         Ok(())
@@ -130,7 +130,7 @@ impl StateStore {
     ) -> Result<(), LogError> {
         self.write(state, dir, fsync)?;
         if let Some(file) = self.file.prepare_sync() {
-            dir.poison_on_error(file.sync())?;
+            dir.poison_unless_disk_full(file.sync())?;
         }
         Ok(())
     }

@@ -42,7 +42,7 @@ impl PartitionLog {
                 return Ok(());
             }
             // The entries are durable, but the term and vote may not be. The next sync includes them.
-            self.state.mark_dirty();
+            self.state.mark_for_sync();
             return self.write_state(state);
         }
         for ordinal in self.segments.ordinal_of_index(state.synced_through.next())..self.segments.all().len()
@@ -84,7 +84,7 @@ fn rewrite_entries(
         if entry.header.index >= segment.next_index {
             return Ok(ControlFlow::Break(()));
         }
-        let data = entry.data()?;
+        let data = entry.read_data()?;
         encoded.clear();
         entry.header.encode(id.location(entry.position), &mut encoded);
         file.write_at(entry.position, &encoded)?;

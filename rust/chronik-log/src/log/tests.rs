@@ -182,12 +182,12 @@ fn only_synced_entries_and_votes_survive_power_failure() {
     let mut log = filled_log(&disk, 30);
     log.append(&entries(31..=40, 1)).unwrap();
     log.set_hard_state(HardState { term: Term(9), vote: 3, commit: Index(30) }, true).unwrap();
-    assert!(log.is_dirty() && disk.unsynced_bytes() > 0);
+    assert!(log.needs_sync() && disk.unsynced_bytes() > 0);
     disk.crash(UnsyncedPolicy::Drop);
     let log = open(&disk).unwrap();
     assert_eq!(log.last_index(), Index(30));
     assert_eq!(log.hard_state(), HardState { term: Term(1), vote: 1, commit: Index(30) });
-    assert!(!log.is_dirty());
+    assert!(!log.needs_sync());
 }
 
 #[test]
@@ -271,9 +271,9 @@ fn sync_batch_on_another_thread_covers_all_earlier_writes() {
     log.append(&entries(11..=30, 1)).unwrap();
     let batch = log.take_sync().unwrap();
     assert!(batch.file_count() > 1, "the append must have crossed segments");
-    assert!(!log.is_dirty());
+    assert!(!log.needs_sync());
     log.append(&entries(31..=31, 1)).unwrap();
-    assert!(log.is_dirty());
+    assert!(log.needs_sync());
     let done = std::thread::spawn(move || batch.sync()).join().unwrap().unwrap();
     log.on_synced(done);
     disk.crash(UnsyncedPolicy::Drop);
@@ -511,22 +511,22 @@ fn timestamps_and_epochs_are_looked_up_among_visible_batches() {
     log.append(&[batch_entry(32, 5, log.log_end().0, 1, b"x")]).unwrap();
     let end = log.log_end();
     for (timestamp, index) in [(0, 2), (20, 2), (21, 3), (155, 16), (300, 30), (301, 32)] {
-        let found = log.offset_for_timestamp(timestamp, Offset(0), end).unwrap().unwrap();
+        let found = log.find_batch_by_timestamp(timestamp, Offset(0), end).unwrap().unwrap();
         let expected = if index == 32 { offset_of(31) } else { offset_of(index) };
         assert_eq!((found.base_offset, found.max_timestamp), (expected, i64::try_from(index).unwrap() * 10));
     }
-    assert!(log.offset_for_timestamp(321, Offset(0), end).unwrap().is_none());
+    assert!(log.find_batch_by_timestamp(321, Offset(0), end).unwrap().is_none());
     assert!(
-        log.offset_for_timestamp(301, Offset(0), offset_of(31)).unwrap().is_none(),
+        log.find_batch_by_timestamp(301, Offset(0), offset_of(31)).unwrap().is_none(),
         "uncommitted batches are invisible"
     );
-    assert_eq!(log.max_timestamp(end).unwrap().unwrap().max_timestamp, 320);
+    assert_eq!(log.find_batch_with_max_timestamp(end).unwrap().unwrap().max_timestamp, 320);
     for index in 2..30 {
         let visible = offset_of(index + 1);
-        let newest = log.max_timestamp(visible).unwrap().unwrap();
+        let newest = log.find_batch_with_max_timestamp(visible).unwrap().unwrap();
         assert_eq!(newest.base_offset, offset_of(index));
     }
-    assert!(log.max_timestamp(Offset(0)).unwrap().is_none());
+    assert!(log.find_batch_with_max_timestamp(Offset(0)).unwrap().is_none());
     let epoch = log.epoch_end_offset(Term(3), Index(32)).unwrap().unwrap();
     assert_eq!((epoch.epoch, epoch.end_offset), (Term(1), offset_of(31)));
     let epoch = log.epoch_end_offset(Term(5), Index(31)).unwrap().unwrap();
@@ -534,7 +534,7 @@ fn timestamps_and_epochs_are_looked_up_among_visible_batches() {
 
     log.set_hard_state(HardState { term: Term(5), vote: 0, commit: Index(32) }, true).unwrap();
     log.set_log_start(Offset(40)).unwrap();
-    let first = log.offset_for_timestamp(0, Offset(0), end).unwrap().unwrap();
+    let first = log.find_batch_by_timestamp(0, Offset(0), end).unwrap().unwrap();
     assert_eq!(first.base_offset, Offset(39), "the batch that contains the log start is visible");
 }
 
@@ -555,7 +555,7 @@ fn timestamp_lookup_handles_unordered_timestamps_across_segments() {
         assert!(log.segments().len() > 10);
         for time in 0..time_of(last) + 400 {
             let expected = (1..=last).find(|index| time_of(*index) >= time).map(|index| offset_of(index + 1));
-            let found = log.offset_for_timestamp(time, Offset(0), log.log_end()).unwrap();
+            let found = log.find_batch_by_timestamp(time, Offset(0), log.log_end()).unwrap();
             assert_eq!(found.map(|found| found.base_offset), expected, "time {time}");
         }
     };
@@ -576,7 +576,7 @@ fn without_fsync_log_is_never_dirty_and_corruption_is_still_detected() {
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).unwrap();
     log.append(&entries(1..=5, 1)).unwrap();
     log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index(5) }, true).unwrap();
-    assert!(!log.is_dirty() && log.take_sync().is_none());
+    assert!(!log.needs_sync() && log.take_sync().is_none());
     assert_eq!(disk.sync_count(), 0);
     let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
     let position = 48 + 64 + 64 + 30;
@@ -738,7 +738,7 @@ fn fully_synced_log_opens_without_a_sync() {
     drop(fully_synced_log(&disk));
     let before = disk.sync_count();
     let log = open(&disk).unwrap();
-    assert_eq!((log.last_index(), log.is_dirty(), disk.sync_count()), (Index(10), false, before));
+    assert_eq!((log.last_index(), log.needs_sync(), disk.sync_count()), (Index(10), false, before));
 }
 
 #[test]

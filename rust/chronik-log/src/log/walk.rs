@@ -25,12 +25,12 @@ pub(super) struct VisitedEntry<'a> {
 
 impl VisitedEntry<'_> {
     /// Reads the payload and verifies its CRC.
-    pub(super) fn data(&mut self) -> Result<bytes::Bytes, ReadFault> {
+    pub(super) fn read_data(&mut self) -> Result<bytes::Bytes, ReadFault> {
         if is_injected(Mutant::PayloadsUnverified) {
             let position = self.position + ENTRY_HEADER_BYTES as u64;
             return self.reader.read_bytes(position, self.header.data_length as usize);
         }
-        self.reader.data(self.position, &self.header)
+        self.reader.read_data(self.position, &self.header)
     }
 }
 
@@ -109,7 +109,7 @@ fn walk_file<B>(
 ) -> Result<Option<B>, (u64, ReadFault)> {
     while position < end {
         let fault = |fault| (position, fault);
-        let Some(header) = reader.header(position).map_err(fault)? else { break };
+        let Some(header) = reader.read_header(position).map_err(fault)? else { break };
         let mut entry = VisitedEntry { header, position, reader };
         if let ControlFlow::Break(value) = visit(&mut entry).map_err(fault)? {
             return Ok(Some(value));

@@ -185,12 +185,12 @@ fn apply_list_op(key: &ConfigKey, current: Option<&String>, op: &ConfigOp) -> Re
 fn find_key(resource: &ConfigResource, name: &str) -> Result<&'static ConfigKey, ItemError> {
     match resource {
         ConfigResource::Topic(_) => {
-            config_catalogue::topic_key(name).ok_or_else(|| config_catalogue::unknown_topic_key(name))
+            config_catalogue::topic_key(name).ok_or_else(|| config_catalogue::unknown_topic_key_error(name))
         }
         ConfigResource::Broker(_) => config_catalogue::controller_broker_key(name)
-            .ok_or_else(|| config_catalogue::unknown_broker_key(name)),
+            .ok_or_else(|| config_catalogue::unknown_broker_key_error(name)),
         ConfigResource::Group(_) => {
-            config_catalogue::group_key(name).ok_or_else(|| config_catalogue::unknown_group_key(name))
+            config_catalogue::group_key(name).ok_or_else(|| config_catalogue::unknown_group_key_error(name))
         }
     }
 }

@@ -5,8 +5,8 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, TopicId};
 
 use crate::apply::topics::{
-    build_placement, check_partition_limit, check_replicas, find_duplicates, resolve_partition_count,
-    resolve_replication_factor, unknown_topic_error,
+    build_manual_assignment, build_placement, check_partition_limit, find_duplicates,
+    resolve_partition_count, resolve_replication_factor, unknown_topic_error,
 };
 use crate::assignment::Assignment;
 use crate::command::{CreatePartitions, MorePartitions, TopicRef};
@@ -59,7 +59,7 @@ fn add_partitions(
     let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
     let replicas = factor - vacancies.len();
     let mut partitions = match &request.assignments {
-        Some(manual_assignments) => check_manual_assignments(state, added, replicas, manual_assignments)?,
+        Some(manual_assignments) => build_manual_assignments(state, added, replicas, manual_assignments)?,
         None => assign_replicas(state, live, added, replicas)?,
     };
     check_partition_limit(state, added)?;
@@ -73,7 +73,7 @@ fn add_partitions(
     Ok(id)
 }
 
-fn check_manual_assignments(
+fn build_manual_assignments(
     state: &ControllerState,
     added: usize,
     replicas: usize,
@@ -88,7 +88,7 @@ fn check_manual_assignments(
             ),
         ));
     }
-    manual_assignments.iter().map(|nodes| check_replicas(state, nodes, replicas)).collect()
+    manual_assignments.iter().map(|nodes| build_manual_assignment(state, nodes, replicas)).collect()
 }
 
 fn assign_replicas(

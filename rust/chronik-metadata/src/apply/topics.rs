@@ -43,11 +43,11 @@ fn create_topic(
 ) -> Result<CreatedTopic, ItemError> {
     check_topic_name(&topic.name)?;
     check_is_new(state, topic)?;
-    let configs = check_configs(topic)?;
+    let configs = parse_configs(topic)?;
     let partitions = if topic.assignments.is_empty() {
         assign_replicas(state, topic, live, defaults)?
     } else {
-        check_manual_assignment(state, topic)?
+        build_manual_assignments(state, topic)?
     };
     check_cluster_limits(state, partitions.len())?;
 
@@ -126,7 +126,7 @@ fn check_is_new(state: &ControllerState, topic: &NewTopic) -> Result<(), ItemErr
     Ok(())
 }
 
-fn check_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ItemError> {
+fn parse_configs(topic: &NewTopic) -> Result<BTreeMap<String, String>, ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     if topic.configs.len() > limits::CONFIGS_PER_RESOURCE_MAX {
         return reject(format!(
@@ -234,7 +234,7 @@ pub(crate) fn resolve_partition_count(requested: i32, default: i32) -> Result<us
     }
 }
 
-fn check_manual_assignment(state: &ControllerState, topic: &NewTopic) -> Result<Vec<Assignment>, ItemError> {
+fn build_manual_assignments(state: &ControllerState, topic: &NewTopic) -> Result<Vec<Assignment>, ItemError> {
     if topic.partitions != -1 || topic.replication_factor != -1 {
         let field = if topic.replication_factor == -1 { "numPartitions" } else { "replication factor" };
         return Err(ItemError::new(
@@ -257,14 +257,14 @@ fn check_manual_assignment(state: &ControllerState, topic: &NewTopic) -> Result<
                 "partitions should be a consecutive 0-based integer sequence, but partition {expected} is missing"
             ));
         }
-        partitions.push(check_replicas(state, replicas, expected_count)?);
+        partitions.push(build_manual_assignment(state, replicas, expected_count)?);
     }
     Ok(partitions)
 }
 
 /// Validates the manually assigned replicas of a new partition and returns its assignment. The list must have
 /// exactly `expected_count` brokers.
-pub(crate) fn check_replicas(
+pub(crate) fn build_manual_assignment(
     state: &ControllerState,
     replicas: &[NodeId],
     expected_count: usize,

@@ -7,7 +7,7 @@ use chronik_wire::error_code::ErrorCode;
 use super::key::{ConfigEffect, ConfigKey, ConfigKind, ConfigScope, ValueRule};
 use super::{
     AutoOffsetReset, SettingName, broker_key, controller_broker_key, displayable_name, group_key, security,
-    topic_key, unknown_broker_key, unknown_group_key, unknown_topic_key,
+    topic_key, unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error,
 };
 use crate::command::ConfigRules;
 use crate::limits;
@@ -31,7 +31,7 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Validate
                 "invalid setting name that begins with {:?}; expected name=value",
                 displayable_name(name)
             )),
-            None => errors.push(unknown_broker_key(name).message),
+            None => errors.push(unknown_broker_key_error(name).message),
             Some(_) if name.ends_with("jwks.endpoint.url") && url_has_credentials(value) => {
                 errors.push(format!(
                     "{name}: the URL contains credentials, which DescribeConfigs would reveal; use a URL without \
@@ -79,7 +79,7 @@ pub fn is_secret(name: &str) -> bool {
 /// # Errors
 /// INVALID_CONFIG if the key is unknown or the value is invalid.
 pub fn check_topic_config(name: &str, value: &str) -> Result<(), ItemError> {
-    let key = topic_key(name).ok_or_else(|| unknown_topic_key(name))?;
+    let key = topic_key(name).ok_or_else(|| unknown_topic_key_error(name))?;
     check_value(key, value).map_err(|reason| invalid_value_error(name, value, &reason))
 }
 
@@ -89,7 +89,7 @@ pub fn check_topic_config(name: &str, value: &str) -> Result<(), ItemError> {
 /// # Errors
 /// INVALID_CONFIG if the key is unknown or the value is invalid.
 pub fn check_group_config(name: &str, value: &str) -> Result<(), ItemError> {
-    let key = group_key(name).ok_or_else(|| unknown_group_key(name))?;
+    let key = group_key(name).ok_or_else(|| unknown_group_key_error(name))?;
     check_value(key, value).map_err(|reason| invalid_value_error(name, value, &reason))
 }
 
@@ -104,7 +104,7 @@ pub fn check_dynamic_broker_config(
     is_per_broker: bool,
     rules: ConfigRules,
 ) -> Result<(), ItemError> {
-    let key = controller_broker_key(name).ok_or_else(|| unknown_broker_key(name))?;
+    let key = controller_broker_key(name).ok_or_else(|| unknown_broker_key_error(name))?;
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     if key.scope == ConfigScope::ReadOnly || rules < key.dynamic_since {
         return reject(format!(

@@ -31,10 +31,10 @@ pub use key::{ConfigEffect, ConfigKey, ConfigKind, ConfigScope, ValueRule};
 pub use listener_prefix::SettingName;
 pub use nearest::{did_you_mean, nearest_among};
 pub use offset_reset::AutoOffsetReset;
-pub use pre_proposal::check_new_topic_settings;
+pub use pre_proposal::check_additional_topic_rules;
 pub use security::{displayable_name, is_security_critical};
 pub(crate) use topic_keys::{UnitConversion, synonyms};
-pub(crate) use unknown::{unknown_broker_key, unknown_group_key, unknown_topic_key};
+pub(crate) use unknown::{unknown_broker_key_error, unknown_group_key_error, unknown_topic_key_error};
 
 /// Returns all broker keys, sorted by name.
 pub fn broker_keys() -> &'static [ConfigKey] {

@@ -32,7 +32,7 @@ const DYNAMIC_MINIMUMS: [(&str, i64); 5] = [
 ///
 /// # Errors
 /// INVALID_CONFIG if Kafka would reject the configuration.
-pub fn check_new_topic_settings(settings: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
+pub fn check_additional_topic_rules(settings: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     let number = |name: &str| {
         let text = settings.get(name).copied().or_else(|| topic_key(name)?.default)?;
@@ -76,7 +76,7 @@ impl MetaImage {
         let Some(topic) = self.topic(name) else { return Ok(()) };
         let after = configs::overrides_after_change(&topic.configs, change, ConfigRules::CURRENT)?;
         let check = |settings: &BTreeMap<String, String>| {
-            check_new_topic_settings(
+            check_additional_topic_rules(
                 &settings.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
             )
         };
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn values_that_kafka_rejects_are_rejected() {
         let check =
-            |name: &str, value: &str| check_new_topic_settings(&BTreeMap::from([(name, value)])).is_ok();
+            |name: &str, value: &str| check_additional_topic_rules(&BTreeMap::from([(name, value)])).is_ok();
         let throttled = "leader.replication.throttled.replicas";
         for (name, value) in [
             ("cleanup.policy", "compact,delete"),
@@ -182,6 +182,6 @@ mod tests {
             assert!(check_dynamic_broker_value(name, bad).is_err(), "{name}={bad}");
         }
         let lags = BTreeMap::from([("min.compaction.lag.ms", "9"), ("max.compaction.lag.ms", "5")]);
-        assert!(check_new_topic_settings(&lags).is_err());
+        assert!(check_additional_topic_rules(&lags).is_err());
     }
 }

@@ -16,14 +16,14 @@ use crate::reply::ItemError;
 const DISPLAYED_CHARS_MAX: usize = 100;
 
 /// Returns the error for a name that is not a topic setting.
-pub(crate) fn unknown_topic_key(name: &str) -> ItemError {
+pub(crate) fn unknown_topic_key_error(name: &str) -> ItemError {
     let counterpart = topic_keys().iter().find(|key| broker_synonyms(key.name).any(|other| other == name));
     let hint = build_hint(name, "topic", topic_keys(), counterpart.map(|key| key.name));
     invalid_config_error(format!("Unknown topic config name: {}{hint}", escape_and_truncate(name)))
 }
 
 /// Returns the error for a name that is not a group setting.
-pub(crate) fn unknown_group_key(name: &str) -> ItemError {
+pub(crate) fn unknown_group_key_error(name: &str) -> ItemError {
     let counterpart =
         group_keys().iter().find(|key| group_bounds(key.name).is_some_and(|bounds| bounds.broker == name));
     let hint = build_hint(name, "group", group_keys(), counterpart.map(|key| key.name));
@@ -32,7 +32,7 @@ pub(crate) fn unknown_group_key(name: &str) -> ItemError {
 
 /// Returns the error for a name that is not a broker setting. Kafka accepts any name here, so there is no
 /// Kafka wording to match.
-pub(crate) fn unknown_broker_key(name: &str) -> ItemError {
+pub(crate) fn unknown_broker_key_error(name: &str) -> ItemError {
     let counterpart = broker_synonyms(name).next().or_else(|| Some(group_bounds(name)?.broker));
     let hint = build_hint(name, "broker", controller_broker_keys(), counterpart);
     invalid_config_error(format!("unknown configuration \"{}\"{hint}", escape_and_truncate(name)))
@@ -66,11 +66,14 @@ mod tests {
     #[test]
     fn key_of_another_resource_type_suggests_its_counterpart() {
         for (error, ending) in [
-            (unknown_broker_key("cleanup.policy"), "the broker setting is \"log.cleanup.policy\""),
-            (unknown_broker_key("share.session.timeout.ms"), "is \"group.share.session.timeout.ms\""),
-            (unknown_broker_key("share.isolation.level"), "this is a group setting, so set it on a group"),
-            (unknown_topic_key("log.retention.hours"), "the topic setting is \"retention.ms\""),
-            (unknown_group_key("group.share.session.timeout.ms"), "is \"share.session.timeout.ms\""),
+            (unknown_broker_key_error("cleanup.policy"), "the broker setting is \"log.cleanup.policy\""),
+            (unknown_broker_key_error("share.session.timeout.ms"), "is \"group.share.session.timeout.ms\""),
+            (
+                unknown_broker_key_error("share.isolation.level"),
+                "this is a group setting, so set it on a group",
+            ),
+            (unknown_topic_key_error("log.retention.hours"), "the topic setting is \"retention.ms\""),
+            (unknown_group_key_error("group.share.session.timeout.ms"), "is \"share.session.timeout.ms\""),
         ] {
             assert!(error.message.ends_with(ending), "{error}");
         }
@@ -78,7 +81,12 @@ mod tests {
 
     #[test]
     fn only_names_of_the_same_kind_of_resource_are_suggested() {
-        assert!(unknown_topic_key("retention.msec").message.ends_with("did you mean \"retention.ms\"?"));
-        assert_eq!(unknown_topic_key("num.partition").message, "Unknown topic config name: num.partition");
+        assert!(
+            unknown_topic_key_error("retention.msec").message.ends_with("did you mean \"retention.ms\"?")
+        );
+        assert_eq!(
+            unknown_topic_key_error("num.partition").message,
+            "Unknown topic config name: num.partition"
+        );
     }
 }

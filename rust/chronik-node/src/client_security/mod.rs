@@ -140,7 +140,7 @@ impl ClientSecurity {
     /// Returns the settings of a listener. An unknown name gets the settings of the default listener.
     pub(crate) fn for_listener(&self, kind: &ListenerKind) -> Arc<ListenerSecurity> {
         let named = match kind {
-            ListenerKind::Ordinary | ListenerKind::Pinned => None,
+            ListenerKind::Default | ListenerKind::Pinned => None,
             ListenerKind::Named(name) => self.named.get(name),
         };
         Arc::clone(named.unwrap_or(&self.default_listener))

@@ -32,7 +32,7 @@ impl PrincipalMapper {
     /// Returns the principal of a DER-encoded certificate, as `User:name`.
     pub(super) fn map_certificate(&self, certificate: &[u8]) -> Result<String, PrincipalError> {
         let subject = DistinguishedName::from_certificate(certificate).ok_or(PrincipalError::Subject)?;
-        let principal = self.rules.principal(&subject)?;
+        let principal = self.rules.map_subject(&subject)?;
         let (text, legacy_text) = (subject.to_string(), subject.to_legacy_string());
         if text != legacy_text && self.mark_checked(&text) {
             self.warn_if_mapping_changed(&text, &legacy_text, &principal);
@@ -50,7 +50,7 @@ impl PrincipalMapper {
     }
 
     fn warn_if_mapping_changed(&self, subject: &str, legacy_subject: &str, principal: &str) {
-        if !self.rules.map(subject).is_ok_and(|kafka_principal| kafka_principal == principal) {
+        if !self.rules.map_formatted_name(subject).is_ok_and(|kafka_principal| kafka_principal == principal) {
             tracing::warn!(
                 "a rule in ssl.principal.mapping.rules matches {} only in the form of release 0.1; rewrite it for \
                  {}, the form that Apache Kafka uses",
@@ -61,7 +61,7 @@ impl PrincipalMapper {
         let inherited_principal = LegacyPrincipal::from_principal(principal, true)
             .filter(|legacy| legacy.grants)
             .map(|legacy| legacy.name);
-        if let Ok(legacy_principal) = self.rules.map(legacy_subject)
+        if let Ok(legacy_principal) = self.rules.map_formatted_name(legacy_subject)
             && legacy_principal != principal
             && Some(&legacy_principal) != inherited_principal.as_ref()
         {

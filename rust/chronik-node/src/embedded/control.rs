@@ -23,7 +23,7 @@ impl Cluster {
     /// Shuts the node down as `chronik-server` does on SIGTERM: it transfers its leaderships, writes its index files,
     /// and then closes its connections.
     pub fn stop_node(&self, node: NodeId) -> Result<(), ClusterError> {
-        match *self.nodes.get(node)?.run_state() {
+        match *self.nodes.get(node)?.lock_run_state() {
             RunState::Running { frozen: false, .. } => {}
             RunState::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node }),
             RunState::Down(_) => return Err(ClusterError::NotRunning { node }),
@@ -33,8 +33,9 @@ impl Cluster {
         })?;
         if self.options.data_dir.is_some() {
             let deadline = Instant::now() + limits::SHUTDOWN_INDEX_TIMEOUT;
-            self.shards
-                .call_all("writing index files", move |shard| shutdown::index_logs(shard, node, deadline))?;
+            self.shards.call_all("writing index files", move |shard| {
+                shutdown::write_index_files(shard, node, deadline)
+            })?;
         }
         self.runner.stop_node(node, StopMode::Stop)
     }
@@ -135,7 +136,7 @@ impl Cluster {
     /// member of each of its Raft groups, and votes again once it has caught up. Returns at that point, with
     /// a warning if partitions were lost with the old disk.
     pub fn readmit(&self, node: NodeId) -> Result<Option<String>, ClusterError> {
-        if !matches!(*self.nodes.get(node)?.run_state(), RunState::Running { .. }) {
+        if !matches!(*self.nodes.get(node)?.lock_run_state(), RunState::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
         }
         membership::readmit(&self.shards, node)

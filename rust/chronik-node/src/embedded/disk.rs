@@ -74,7 +74,7 @@ impl NodeDisk {
     /// The disk is not in memory.
     pub(crate) fn image(&self) -> Result<DiskImage, ClusterError> {
         match self {
-            NodeDisk::Memory(disk) => Ok(disk.image()),
+            NodeDisk::Memory(disk) => Ok(disk.capture_image()),
             NodeDisk::Files { .. } => Err(ClusterError::NotInMemory),
         }
     }

@@ -10,7 +10,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::Cluster;
 use super::error::{ClusterError, timeout_error};
-use super::quorums::{Quorums, await_call, poll};
+use super::quorums::{Quorums, await_coordinator_call, poll_until};
 use super::requests::kafka_error;
 use crate::limits;
 
@@ -87,13 +87,14 @@ impl Cluster {
         call: impl Fn(LocalCoordinator) -> F,
     ) -> Result<(NodeId, T), ClusterError> {
         let deadline = Instant::now() + limits::ADMIN_TIMEOUT;
-        let found = poll(&self.runner, deadline, |quorums| {
+        let found = poll_until(&self.runner, deadline, |quorums| {
             if !quorums.has_quorum(key) {
                 return Err(ClusterError::NoQuorum { what: format!("the coordinator of group {group:?}") });
             }
             let Some(coordinator) = quorums.coordinator(key) else { return Ok(None) };
             let node = coordinator.node().config.node;
-            Ok(await_call(&self.runner, deadline, call(coordinator))?.map(|result| (node, result)))
+            Ok(await_coordinator_call(&self.runner, deadline, call(coordinator))?
+                .map(|result| (node, result)))
         })?;
         found.ok_or_else(|| {
             let what = format!("a response from the coordinator of group {group:?}");
@@ -117,7 +118,9 @@ impl Cluster {
         let mut groups = Vec::new();
         let keys = LocalCoordinator::group_partitions(&quorums.image);
         for coordinator in keys.into_iter().filter_map(|key| quorums.coordinator(key)) {
-            groups.extend(await_call(&self.runner, deadline, coordinator.groups())?.unwrap_or_default());
+            groups.extend(
+                await_coordinator_call(&self.runner, deadline, coordinator.groups())?.unwrap_or_default(),
+            );
         }
         Ok(groups)
     }

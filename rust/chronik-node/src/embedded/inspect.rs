@@ -78,7 +78,11 @@ impl Cluster {
     ///
     /// # Errors
     /// As for [`Cluster::ca_certificate`].
-    pub fn client_certificate(&self, user: &str, flaw: CertificateFlaw) -> Result<PemKeyPair, ClusterError> {
+    pub fn issue_client_certificate(
+        &self,
+        user: &str,
+        flaw: CertificateFlaw,
+    ) -> Result<PemKeyPair, ClusterError> {
         self.access.issue_client_certificate(user, flaw)
     }
 
@@ -87,7 +91,7 @@ impl Cluster {
     ///
     /// # Errors
     /// The cluster does not use SASL, or uses a key set from its configuration.
-    pub fn token(&self, user: &str, lifetime_ms: i64) -> Result<String, ClusterError> {
+    pub fn issue_token(&self, user: &str, lifetime_ms: i64) -> Result<String, ClusterError> {
         let now_ms = self.context.clock.wall_ms();
         self.access.issue_token(
             user,
@@ -115,7 +119,7 @@ impl Cluster {
     /// Returns a node's addresses and current state.
     pub fn node(&self, node: NodeId) -> Result<NodeInfo, ClusterError> {
         let record = self.nodes.get(node)?;
-        let (running, frozen, has_vote) = match &*record.run_state() {
+        let (running, frozen, has_vote) = match &*record.lock_run_state() {
             RunState::Running { frozen, state } => (true, *frozen, state.membership.has_vote()),
             RunState::Down(_) => (false, false, false),
         };

@@ -11,7 +11,7 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use super::Cluster;
 use super::error::{ClusterError, timeout_error};
-use super::quorums::{Quorums, poll};
+use super::quorums::{Quorums, poll_until};
 use super::runner::NodeRunner;
 use crate::shard::Shard;
 use crate::{launch, limits};
@@ -30,7 +30,7 @@ enum CleanupPhase {
 /// What a replica reports after one step of the cleanup.
 struct ReplicaStatus {
     term: Term,
-    is_confirmed_leader: bool,
+    is_established_leader: bool,
     is_stopped: bool,
     is_clean: bool,
     applied: Index,
@@ -69,12 +69,12 @@ impl Cluster {
         }
         let pending =
             keys.into_iter().map(|key| (key, CleanupPhase::FindingEnd { is_forced: true })).collect();
-        let deadline = Instant::now() + limits::SETTLE_TIMEOUT;
+        let deadline = Instant::now() + limits::DUE_WORK_TIMEOUT;
         run_cleanup(&self.runner, pending, self.context.clock.wall_ms(), deadline)?.ok_or_else(|| {
             let what = format!("the compaction of topic {topic:?}");
             timeout_error(
                 &what,
-                limits::SETTLE_TIMEOUT,
+                limits::DUE_WORK_TIMEOUT,
                 "check the links between the nodes and the node logs",
             )
         })
@@ -83,7 +83,7 @@ impl Cluster {
 
 /// Runs the cleanup that is due at `wall_ms` in every partition that has a quorum. Returns `None` if
 /// `deadline` passes first.
-pub(super) fn run_due(
+pub(super) fn run_due_cleanup(
     runner: &NodeRunner,
     wall_ms: i64,
     deadline: Instant,
@@ -102,7 +102,7 @@ fn run_cleanup(
     wall_ms: i64,
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
-    poll(runner, deadline, |quorums| {
+    poll_until(runner, deadline, |quorums| {
         pending.retain(|key, _| quorums.has_quorum(*key));
         let phases = Arc::new(pending.clone());
         let step = move |shard: std::rc::Rc<Shard>| launch::ready(step_replicas(&shard, &phases, wall_ms));
@@ -129,7 +129,7 @@ fn step_replicas(shard: &Shard, phases: &BTreeMap<PartitionKey, CleanupPhase>, w
             let (Some(replica), Ok(view)) = (host.replica(*key), host.view(*key)) else { continue };
             let status = ReplicaStatus {
                 term: replica.term(),
-                is_confirmed_leader: view.confirmed && !view.stopped,
+                is_established_leader: view.is_established_leader && !view.stopped,
                 is_stopped: view.stopped,
                 is_clean,
                 applied: view.applied,
@@ -154,7 +154,7 @@ fn advance_phase(
     let status = |node: NodeId| statuses.get(&(key, node));
     // A replica with a lower term than a follower has been deposed, even if it has not noticed yet.
     let current_leader = |node: NodeId| {
-        let leader = status(node).filter(|status| status.is_confirmed_leader)?;
+        let leader = status(node).filter(|status| status.is_established_leader)?;
         let replicas = quorums.reachable_from(node, key);
         let is_current =
             replicas.iter().filter_map(|node| status(*node)).all(|other| other.term <= leader.term);

@@ -13,7 +13,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::error::{ClusterError, timeout_error};
-use super::node_record::{HeldPorts, NodeRecord};
+use super::node_record::{NodeRecord, ReservedPorts};
 use super::runner::NodeRunner;
 use super::shards::Shards;
 use crate::launch;
@@ -26,7 +26,7 @@ use crate::shard::hosted::HostedNode;
 pub(super) fn add_node(
     runner: &NodeRunner,
     record: Arc<NodeRecord>,
-    ports: HeldPorts,
+    ports: ReservedPorts,
 ) -> Result<(), ClusterError> {
     let node = record.node();
     runner.nodes.add(Arc::clone(&record));

@@ -46,7 +46,7 @@ pub use self::in_process::{NoResponse, PendingResponse};
 pub use self::inspect::{NodeInfo, PartitionLeader};
 pub use self::intercept::InterceptionSpec;
 use self::links::NodeLinks;
-use self::node_record::{ClusterContext, HeldPorts, NodeRecord, RunState};
+use self::node_record::{ClusterContext, NodeRecord, ReservedPorts, RunState};
 use self::nodes::Nodes;
 pub use self::options::{ClusterOptions, NewNode, Transport, Unsynced};
 use self::runner::NodeRunner;
@@ -137,7 +137,7 @@ impl Cluster {
             seed,
             ports: Arc::clone(shards.ports()),
         };
-        let cluster_key = cluster_key(seed, &records);
+        let cluster_key = derive_cluster_key(seed, &records);
         let snapshot = options.snapshot.take();
         let next_id = snapshot
             .as_ref()
@@ -149,7 +149,7 @@ impl Cluster {
             nodes: Arc::clone(&nodes),
             links: Arc::clone(&links),
             cluster_key,
-            admission: ConnectionLimiter::new(ClientLocation::ThisProcess, options.data_dir.is_some()),
+            limiter: ConnectionLimiter::new(ClientLocation::ThisProcess, options.data_dir.is_some()),
         };
         let http = options.http.map(|port| http::listen((&options.host, port), &context, &nodes, &shards));
         let cluster = Cluster {
@@ -192,7 +192,11 @@ impl Cluster {
     }
 
     /// Starts the nodes of a new cluster from the state in a snapshot, instead of bootstrapping them.
-    fn start_from_snapshot(&self, snapshot: &Snapshot, ports: Vec<HeldPorts>) -> Result<(), ClusterError> {
+    fn start_from_snapshot(
+        &self,
+        snapshot: &Snapshot,
+        ports: Vec<ReservedPorts>,
+    ) -> Result<(), ClusterError> {
         let adds_users_or_acls =
             !self.options.users.is_empty() || self.options.acls.iter().flatten().next().is_some();
         if adds_users_or_acls
@@ -206,7 +210,7 @@ impl Cluster {
         clock.advance(snapshot.wall_ms.saturating_sub(clock.wall_ms()));
         producer_id_base.start_at(snapshot.next_producer_id);
         for (record, node_ports) in self.nodes.all().iter().zip(ports) {
-            *record.run_state() = RunState::Down(Some(node_ports));
+            *record.lock_run_state() = RunState::Down(Some(node_ports));
         }
         self.restore(snapshot)
     }
@@ -305,7 +309,7 @@ impl Drop for Cluster {
 
 /// Derives the key that identifies this cluster in peer handshakes. It keeps the nodes of two clusters in one
 /// process from accepting each other when a port is reused.
-fn cluster_key(seed: u64, nodes: &[NodeRecord]) -> u128 {
+fn derive_cluster_key(seed: u64, nodes: &[NodeRecord]) -> u128 {
     let ports = nodes.iter().map(|record| u128::from(record.addresses.default_listener.port()));
     ports.fold(u128::from(seed), |key, port| key.rotate_left(17) ^ port)
 }

@@ -27,7 +27,7 @@ use crate::telemetry::logs::{LogScope, NodeLog};
 use crate::telemetry::stats::NodeCounters;
 
 /// The bound ports of a node that is about to start, or that is down and reserves them for its restart.
-pub(crate) struct HeldPorts {
+pub(crate) struct ReservedPorts {
     pub(crate) listeners: BoundListeners,
     pub(crate) peer: Option<BoundPort>,
 }
@@ -43,8 +43,8 @@ pub(crate) struct NodeAddresses {
 
 impl NodeAddresses {
     /// Binds the addresses again after the node has closed its listeners.
-    pub(crate) fn rebind(&self) -> std::io::Result<HeldPorts> {
-        Ok(HeldPorts {
+    pub(crate) fn rebind(&self) -> std::io::Result<ReservedPorts> {
+        Ok(ReservedPorts {
             listeners: BoundListeners {
                 default_listener: BoundPort::bind_address(self.default_listener)?,
                 default_listener_name: None,
@@ -69,7 +69,7 @@ pub(crate) enum RunState {
     },
     /// The node's ports are reserved for its restart. `None` if they could not be bound again or have been
     /// released.
-    Down(Option<HeldPorts>),
+    Down(Option<ReservedPorts>),
 }
 
 /// The state that all nodes of a cluster share, across restarts.
@@ -115,13 +115,13 @@ impl NodeRecord {
     }
 
     /// Locks the node's run state. Callers hold the lock while they stop or freeze the node.
-    pub(crate) fn run_state(&self) -> MutexGuard<'_, RunState> {
+    pub(crate) fn lock_run_state(&self) -> MutexGuard<'_, RunState> {
         self.run_state.lock()
     }
 
     /// Returns the node's shared state if the node is running and not frozen.
     pub(crate) fn live_state(&self) -> Option<Arc<NodeState>> {
-        match &*self.run_state() {
+        match &*self.lock_run_state() {
             RunState::Running { state, frozen: false } => Some(Arc::clone(state)),
             _ => None,
         }
@@ -142,7 +142,8 @@ impl NodeRecord {
     /// Releases the node's ports and disk, after the cluster has stopped or the node has been removed.
     pub(crate) fn release_resources(&self) {
         self.disk.release();
-        if let RunState::Running { .. } = std::mem::replace(&mut *self.run_state(), RunState::Down(None)) {
+        if let RunState::Running { .. } = std::mem::replace(&mut *self.lock_run_state(), RunState::Down(None))
+        {
             self.log_info("stopped");
             self.record_status(NodeStatus::Down, "stopped");
         }
@@ -153,20 +154,20 @@ impl NodeRecord {
 pub(crate) fn prepare_nodes(
     options: &ClusterOptions,
     context: &ClusterContext,
-) -> Result<(Vec<NodeRecord>, Vec<HeldPorts>), ClusterError> {
+) -> Result<(Vec<NodeRecord>, Vec<ReservedPorts>), ClusterError> {
     let saved = options.snapshot.as_ref().map(|snapshot| snapshot.nodes.keys().copied().collect());
     let nodes = saved.unwrap_or_else(|| options.initial_members());
     let mut records = Vec::with_capacity(nodes.len());
-    let mut held_ports = Vec::with_capacity(nodes.len());
+    let mut reserved_ports = Vec::with_capacity(nodes.len());
     for (index, node) in nodes.iter().enumerate() {
         let port = options.ports.as_ref().and_then(|ports| ports.get(index)).copied();
         let rack = options.racks.as_ref().and_then(|racks| racks.get(index)).cloned();
         let new_node = NewNode { rack, port };
-        let (record, held) = prepare_node(*node, &new_node, options, context)?;
+        let (record, reserved) = prepare_node(*node, &new_node, options, context)?;
         records.push(record);
-        held_ports.push(held);
+        reserved_ports.push(reserved);
     }
-    Ok((records, held_ports))
+    Ok((records, reserved_ports))
 }
 
 /// Binds the ports and opens the disk of one node, and builds its record. The node is not started.
@@ -175,7 +176,7 @@ pub(crate) fn prepare_node(
     new_node: &NewNode,
     options: &ClusterOptions,
     context: &ClusterContext,
-) -> Result<(NodeRecord, HeldPorts), ClusterError> {
+) -> Result<(NodeRecord, ReservedPorts), ClusterError> {
     let ClusterContext { name: cluster, seed, config, security, .. } = context;
     let index = node.0 - options.first_node_id;
     // Without `listeners`, `advertised.listeners` describes the default listener, as in Kafka.
@@ -186,7 +187,7 @@ pub(crate) fn prepare_node(
         None => new_node.port.unwrap_or_else(|| offset_port(advertised_port, index)),
     };
     let (named, listeners) = bind_named_listeners(config, &options.host, index)?;
-    let held = HeldPorts {
+    let reserved = ReservedPorts {
         listeners: BoundListeners {
             default_listener: bind(&options.host, port)?,
             default_listener_name: None,
@@ -198,13 +199,18 @@ pub(crate) fn prepare_node(
             Transport::Tcp => Some(bind(&options.host, 0)?),
         },
     };
-    let default_address = held.listeners.default_listener.address();
-    let pinned = held.listeners.pinned.as_ref().map_or(default_address, BoundPort::address);
+    let default_address = reserved.listeners.default_listener.address();
+    let pinned = reserved.listeners.pinned.as_ref().map_or(default_address, BoundPort::address);
     let addresses = NodeAddresses {
         default_listener: default_address,
         pinned,
-        named: held.listeners.named.iter().map(|(name, port)| (Arc::clone(name), port.address())).collect(),
-        peer: held.peer.as_ref().map(BoundPort::address),
+        named: reserved
+            .listeners
+            .named
+            .iter()
+            .map(|(name, port)| (Arc::clone(name), port.address()))
+            .collect(),
+        peer: reserved.peer.as_ref().map(BoundPort::address),
     };
     let directory = options.data_dir.as_ref().map(|directory| directory.join(format!("node-{node}")));
     let disk = match &directory {
@@ -268,7 +274,7 @@ pub(crate) fn prepare_node(
             run_state,
             clock: context.clock.clone(),
         },
-        held,
+        reserved,
     ))
 }
 

@@ -94,25 +94,25 @@ impl Quorums {
 /// first.
 ///
 /// Polling is necessary because the awaited work happens on all shards and on the threads that compact logs.
-pub(super) fn poll<T>(
+pub(super) fn poll_until<T>(
     runner: &NodeRunner,
     deadline: Instant,
     mut check: impl FnMut(&Quorums) -> Result<Option<T>, ClusterError>,
 ) -> Result<Option<T>, ClusterError> {
-    let mut pause = limits::SETTLE_PAUSE_MIN;
+    let mut pause = limits::POLL_PAUSE_MIN;
     loop {
         let found = check(&Quorums::capture(runner)?)?;
         if found.is_some() || Instant::now() >= deadline {
             return Ok(found);
         }
         std::thread::sleep(pause);
-        pause = (pause * 2).min(limits::SETTLE_PAUSE_MAX);
+        pause = (pause * 2).min(limits::POLL_PAUSE_MAX);
     }
 }
 
 /// Runs a call to a coordinator on shard 0 and waits for it. Returns `None` if it has no result by
 /// `deadline`.
-pub(super) fn await_call<T: Send + 'static>(
+pub(super) fn await_coordinator_call<T: Send + 'static>(
     runner: &NodeRunner,
     deadline: Instant,
     call: impl Future<Output = Option<T>> + Send + 'static,

@@ -10,7 +10,7 @@ use chronik_wire::types::NodeId;
 
 use super::error::{ClusterError, timeout_error};
 use super::links::NodeLinks;
-use super::node_record::{HeldPorts, NodeRecord, RunState};
+use super::node_record::{NodeRecord, ReservedPorts, RunState};
 use super::nodes::Nodes;
 use super::options::Unsynced;
 use super::shards::Shards;
@@ -43,13 +43,13 @@ pub(super) struct NodeRunner {
     /// Identifies the cluster in peer handshakes, so that the nodes of two clusters in one process do not
     /// accept each other when a port is reused.
     pub(super) cluster_key: u128,
-    pub(super) admission: Arc<ConnectionLimiter>,
+    pub(super) limiter: Arc<ConnectionLimiter>,
 }
 
 impl NodeRunner {
     /// Starts all nodes of a new cluster: first their replicas and peer connections, then their brokers. The
     /// listeners open last, after a controller has been elected.
-    pub(super) fn start_all(&self, ports: Vec<HeldPorts>) -> Result<(), ClusterError> {
+    pub(super) fn start_all(&self, ports: Vec<ReservedPorts>) -> Result<(), ClusterError> {
         let listeners = self.host_nodes(&self.nodes.all(), ports)?;
         self.start_brokers(self.nodes.ids())?;
         self.await_joined(limits::START_TIMEOUT)?;
@@ -60,8 +60,9 @@ impl NodeRunner {
     /// Starts several nodes that are down at the same instant, with their disks and addresses. Returns when
     /// they accept clients and, if [`NodeRunner::can_all_nodes_join`], know each other.
     pub(super) fn start_together(&self, records: &[Arc<NodeRecord>]) -> Result<(), ClusterError> {
-        let held = records.iter().map(|record| take_held_ports(record)).collect::<Result<Vec<_>, _>>()?;
-        let listeners = self.host_nodes(records, held)?;
+        let reserved =
+            records.iter().map(|record| take_reserved_ports(record)).collect::<Result<Vec<_>, _>>()?;
+        let listeners = self.host_nodes(records, reserved)?;
         let ids: Vec<NodeId> = records.iter().map(|record| record.node()).collect();
         self.start_brokers(ids.clone())?;
         if self.can_all_nodes_join() {
@@ -76,8 +77,8 @@ impl NodeRunner {
     /// [`NodeRunner::can_all_nodes_join`], the other nodes have seen the restart.
     pub(super) fn restart(&self, node: NodeId) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
-        let held = take_held_ports(&record)?;
-        for listeners in self.host_nodes(&[Arc::clone(&record)], vec![held])? {
+        let reserved = take_reserved_ports(&record)?;
+        for listeners in self.host_nodes(&[Arc::clone(&record)], vec![reserved])? {
             self.start_brokers(vec![node])?;
             self.open_listeners(node, listeners)?;
         }
@@ -97,13 +98,14 @@ impl NodeRunner {
         let voters = records.iter().filter(is_live_voter).count();
         let frozen = records
             .iter()
-            .any(|record| matches!(*record.run_state(), RunState::Running { frozen: true, .. }));
+            .any(|record| matches!(*record.lock_run_state(), RunState::Running { frozen: true, .. }));
         2 * voters > records.len() && !frozen && !self.links.has_faults()
     }
 
     /// Kills all nodes at the same instant. Returns the nodes that were running.
     pub(super) fn stop_all(&self) -> Result<Vec<Arc<NodeRecord>>, ClusterError> {
-        let is_running = |record: &Arc<NodeRecord>| matches!(*record.run_state(), RunState::Running { .. });
+        let is_running =
+            |record: &Arc<NodeRecord>| matches!(*record.lock_run_state(), RunState::Running { .. });
         let running: Vec<Arc<NodeRecord>> = self.nodes.all().into_iter().filter(is_running).collect();
         self.shards.call_all("all nodes to stop", |shard| {
             Box::pin(async move {
@@ -113,7 +115,7 @@ impl NodeRunner {
             })
         })?;
         for record in &running {
-            *record.run_state() = RunState::Down(record.addresses.rebind().ok());
+            *record.lock_run_state() = RunState::Down(record.addresses.rebind().ok());
             record.record_status(NodeStatus::Down, "ended with all others");
         }
         Ok(running)
@@ -121,7 +123,7 @@ impl NodeRunner {
 
     pub(super) fn stop_node(&self, node: NodeId, mode: StopMode) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
-        let mut run_state = record.run_state();
+        let mut run_state = record.lock_run_state();
         if !matches!(*run_state, RunState::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
         }
@@ -170,7 +172,7 @@ impl NodeRunner {
 
     pub(super) fn set_frozen(&self, node: NodeId, frozen: bool) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
-        let mut run_state = record.run_state();
+        let mut run_state = record.lock_run_state();
         let RunState::Running { frozen: was_frozen, .. } = &mut *run_state else {
             return Err(ClusterError::NotRunning { node });
         };
@@ -200,21 +202,21 @@ impl NodeRunner {
     pub(super) fn host_nodes(
         &self,
         records: &[Arc<NodeRecord>],
-        held: Vec<HeldPorts>,
+        reserved: Vec<ReservedPorts>,
     ) -> Result<Vec<BoundListeners>, ClusterError> {
         let mut plans = Vec::with_capacity(records.len());
         let mut peers = Vec::with_capacity(records.len());
         let mut listeners = Vec::with_capacity(records.len());
-        for (record, held) in records.iter().zip(held) {
+        for (record, reserved) in records.iter().zip(reserved) {
             let mut setup = record.setup.clone();
             // A simulated kill or crash may have invalidated the previous incarnation's disk handle.
             setup.disk = record.disk.handle();
             setup.contacts = self.nodes.ids();
-            let plan = setup.plan(self.shards.ports());
-            let peer_plan = self.peer_plan(record, plan.host.incarnation)?;
-            peers.push(held.peer.map(|port| PeerSetup { plan: peer_plan, port }));
+            let plan = setup.build_plan(self.shards.ports());
+            let peers_config = self.build_peers_config(record, plan.host.incarnation)?;
+            peers.push(reserved.peer.map(|port| PeerSetup { config: peers_config, port }));
             plans.push(plan);
-            listeners.push(held.listeners);
+            listeners.push(reserved.listeners);
             record.record_status(NodeStatus::Running, "started");
         }
         for index in (0..self.shards.ports().len()).rev() {
@@ -225,12 +227,12 @@ impl NodeRunner {
             hosted.map_err(|(node, problem)| NodeError::Start { node, problem })?;
         }
         for (record, plan) in records.iter().zip(plans) {
-            *record.run_state() = RunState::Running { state: plan.node, frozen: false };
+            *record.lock_run_state() = RunState::Running { state: plan.node, frozen: false };
         }
         Ok(listeners)
     }
 
-    fn peer_plan(&self, record: &NodeRecord, incarnation: u64) -> Result<PeersConfig, ClusterError> {
+    fn build_peers_config(&self, record: &NodeRecord, incarnation: u64) -> Result<PeersConfig, ClusterError> {
         let records = self.nodes.all();
         let others = records.iter().filter(|other| other.node() != record.node());
         let addresses = others.filter_map(|other| Some((other.node(), other.addresses.peer?.to_string())));
@@ -254,10 +256,10 @@ impl NodeRunner {
     }
 
     pub(super) fn open_listeners(&self, node: NodeId, listeners: BoundListeners) -> Result<(), ClusterError> {
-        let admission = Arc::clone(&self.admission);
+        let limiter = Arc::clone(&self.limiter);
         self.shards
             .call(0, "a node to open its listeners", move |shard| {
-                launch::ready(launch::open_listeners(&shard, node, listeners, &admission))
+                launch::ready(launch::open_listeners(&shard, node, listeners, &limiter))
             })?
             .map_err(|source| NodeError::System { what: "a listening socket", source }.into())
     }
@@ -294,13 +296,13 @@ impl NodeRunner {
 }
 
 /// Takes the reserved ports of a node that is down, or binds its addresses again if none are reserved.
-fn take_held_ports(record: &NodeRecord) -> Result<HeldPorts, ClusterError> {
-    let held = match &mut *record.run_state() {
+fn take_reserved_ports(record: &NodeRecord) -> Result<ReservedPorts, ClusterError> {
+    let reserved = match &mut *record.lock_run_state() {
         RunState::Running { .. } => return Err(ClusterError::AlreadyRunning { node: record.node() }),
-        RunState::Down(held) => held.take(),
+        RunState::Down(reserved) => reserved.take(),
     };
-    match held {
-        Some(held) => Ok(held),
+    match reserved {
+        Some(reserved) => Ok(reserved),
         None => record.addresses.rebind().map_err(|source| {
             NodeError::Bind { address: record.addresses.default_listener.to_string(), source }.into()
         }),

@@ -199,9 +199,9 @@ fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
         let file = disk.open(&dir, &name).or_else(|_| disk.create(&dir, &name))?;
         file.append(&[reader.take(length)?])?;
     }
-    let nodes = nodes
-        .into_iter()
-        .map(|(node, rack, was_running, disk)| (node, NodeImage { rack, was_running, disk: disk.image() }));
+    let nodes = nodes.into_iter().map(|(node, rack, was_running, disk)| {
+        (node, NodeImage { rack, was_running, disk: disk.capture_image() })
+    });
     Ok(Snapshot { initial_members, next_node_id, wall_ms, next_producer_id, config, nodes: nodes.collect() })
 }
 

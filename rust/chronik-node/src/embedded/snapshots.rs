@@ -45,7 +45,7 @@ impl Snapshot {
         set_all_paused(true, nodes, shards)?;
         let records = nodes.all();
         let images = records.iter().map(|record| {
-            let was_running = matches!(*record.run_state(), RunState::Running { .. });
+            let was_running = matches!(*record.lock_run_state(), RunState::Running { .. });
             Ok((
                 record.node(),
                 NodeImage { rack: record.rack.clone(), disk: record.disk.image()?, was_running },
@@ -104,8 +104,9 @@ impl Snapshot {
 
 /// Pauses all nodes between two messages, or resumes them. Nodes that the test has frozen stay frozen.
 fn set_all_paused(paused: bool, nodes: &Nodes, shards: &Shards) -> Result<(), ClusterError> {
-    let is_frozen =
-        |record: &&Arc<NodeRecord>| matches!(*record.run_state(), RunState::Running { frozen: true, .. });
+    let is_frozen = |record: &&Arc<NodeRecord>| {
+        matches!(*record.lock_run_state(), RunState::Running { frozen: true, .. })
+    };
     let records = nodes.all();
     let frozen_by_test: Vec<NodeId> = records.iter().filter(is_frozen).map(|record| record.node()).collect();
     shards.run_on_all(move |shard| {

@@ -8,7 +8,7 @@ use chronik_broker::{AbortingTransaction, GroupControl, LocalCoordinator};
 use chronik_wire::types::PartitionKey;
 
 use super::error::{ClusterError, timeout_error};
-use super::quorums::{Quorums, await_call, poll};
+use super::quorums::{Quorums, await_coordinator_call, poll_until};
 use super::runner::NodeRunner;
 use super::{Cluster, log_cleanup};
 use crate::limits;
@@ -19,10 +19,10 @@ impl Cluster {
     /// Partitions without a quorum and frozen nodes are skipped. Raft timers and request timeouts are not affected.
     ///
     /// # Errors
-    /// The work did not finish within [`limits::SETTLE_TIMEOUT`] although no link has a fault. The clock has advanced.
+    /// The work did not finish within [`limits::DUE_WORK_TIMEOUT`] although no link has a fault. The clock has advanced.
     pub fn advance(&self, by_ms: i64) -> Result<(), ClusterError> {
         let has_faults = self.links.has_faults();
-        let limit = if has_faults { limits::SETTLE_WITH_FAULTS_TIMEOUT } else { limits::SETTLE_TIMEOUT };
+        let limit = if has_faults { limits::DUE_WORK_WITH_FAULTS_TIMEOUT } else { limits::DUE_WORK_TIMEOUT };
         // A coordinator restarts all timeouts when it becomes active, so one that became active after the
         // clock moved would expire nothing.
         match await_coordinators(&self.runner, Instant::now() + limit) {
@@ -49,7 +49,7 @@ impl Cluster {
 }
 
 fn await_coordinators(runner: &NodeRunner, deadline: Instant) -> Result<Option<()>, ClusterError> {
-    poll(runner, deadline, |quorums| {
+    poll_until(runner, deadline, |quorums| {
         let mut keys = LocalCoordinator::group_partitions(&quorums.image);
         keys.extend(LocalCoordinator::transaction_partitions(&quorums.image));
         let is_ready = |key: PartitionKey| !quorums.has_quorum(key) || quorums.coordinator(key).is_some();
@@ -76,7 +76,9 @@ fn run_due_work(
             return Ok(Some("the expiry of sessions and offsets"));
         }
     }
-    Ok(log_cleanup::run_due(runner, wall_ms, deadline)?.is_none().then_some("retention and compaction"))
+    Ok(log_cleanup::run_due_cleanup(runner, wall_ms, deadline)?
+        .is_none()
+        .then_some("retention and compaction"))
 }
 
 /// Waits until the coordinator of `key` has aborted its timed-out transactions. Only the aborts in the first
@@ -87,11 +89,12 @@ fn await_timeout_aborts(
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
     let mut awaited: Option<Vec<AbortingTransaction>> = None;
-    poll(runner, deadline, |quorums| {
+    poll_until(runner, deadline, |quorums| {
         let Some(coordinator) = quorums.coordinator(key) else {
             return Ok((!quorums.has_quorum(key)).then_some(()));
         };
-        let Some(aborting) = await_call(runner, deadline, coordinator.aborting_transactions())? else {
+        let Some(aborting) = await_coordinator_call(runner, deadline, coordinator.aborting_transactions())?
+        else {
             return Ok(None);
         };
         let awaited = awaited.get_or_insert_with(|| aborting.clone());
@@ -117,9 +120,10 @@ fn expire_sessions_and_offsets(
     key: PartitionKey,
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
-    poll(runner, deadline, |quorums| match quorums.coordinator(key) {
+    poll_until(runner, deadline, |quorums| match quorums.coordinator(key) {
         Some(coordinator) => {
-            Ok(await_call(runner, deadline, coordinator.control(GroupControl::ExpireOffsets))?.map(drop))
+            Ok(await_coordinator_call(runner, deadline, coordinator.control(GroupControl::ExpireOffsets))?
+                .map(drop))
         }
         None => Ok((!quorums.has_quorum(key)).then_some(())),
     })

@@ -81,7 +81,7 @@ pub(super) fn transfer_leader(
     (topic, partition): (&str, i32),
     to: NodeId,
 ) -> Result<(), ClusterError> {
-    match &*nodes.get(to)?.run_state() {
+    match &*nodes.get(to)?.lock_run_state() {
         RunState::Running { frozen: false, .. } => {}
         RunState::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node: to }),
         RunState::Down(_) => return Err(ClusterError::NotRunning { node: to }),

@@ -59,7 +59,7 @@ impl LocalNode for RunningNode {
         self.clock.wall_ms()
     }
 
-    fn run(&self, work: BrokerTask) {
+    fn submit_task(&self, work: BrokerTask) {
         let node = self.state.config.node;
         self.port.send(ShardEvent::Run(Box::new(move |shard| {
             if let Some(hosted) = shard.hosted(node) {
@@ -83,17 +83,17 @@ impl HttpListener {
     /// URL.
     pub(crate) fn start(
         port: BoundPort,
-        offer: Endpoints,
+        endpoints: Endpoints,
         hosts: Vec<String>,
         security: &ClientSecurity,
         nodes: LocalNodes,
     ) -> io::Result<HttpListener> {
-        let security = security.for_listener(&ListenerKind::Ordinary);
+        let security = security.for_listener(&ListenerKind::Default);
         let address =
             HostPort { host: hosts.first().cloned().unwrap_or_default(), port: port.address().port() };
         let url = format!("{}://{address}", if security.tls.is_some() { "https" } else { "http" });
         if !port.address().ip().is_loopback() {
-            warn_if_insecure(&url, offer, &security);
+            warn_if_insecure(&url, endpoints, &security);
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listeners = {
@@ -102,7 +102,7 @@ impl HttpListener {
         };
         let (shutdown, shutdown_receiver) = oneshot::channel();
         let work = move || {
-            let site = Rc::new(Site::new(offer, hosts, security.sasl.clone(), nodes));
+            let site = Rc::new(Site::new(endpoints, hosts, security.sasl.clone(), nodes));
             let tasks = LocalSet::new();
             for listener in listeners {
                 tasks.spawn_local(accept(listener, Rc::clone(&site), Arc::clone(&security)));
@@ -129,13 +129,13 @@ impl Drop for HttpListener {
     }
 }
 
-fn warn_if_insecure(url: &str, offer: Endpoints, security: &ListenerSecurity) {
+fn warn_if_insecure(url: &str, endpoints: Endpoints, security: &ListenerSecurity) {
     if security.sasl.is_some() && security.tls.is_none() {
         tracing::warn!(
             "passwords are sent to {url} unencrypted; enable TLS on the Kafka listener, or bind HTTP to \
              loopback"
         );
-    } else if offer == Endpoints::All && security.allows_anonymous_clients() {
+    } else if endpoints == Endpoints::All && security.allows_anonymous_clients() {
         tracing::warn!(
             "{url} shows records without authentication; secure the Kafka listener, or bind HTTP to loopback"
         );

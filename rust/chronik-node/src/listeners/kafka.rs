@@ -43,13 +43,13 @@ pub(crate) async fn accept(
     node: NodeId,
     listener: ListeningPort,
     kind: ListenerKind,
-    admission: Arc<ConnectionLimiter>,
+    limiter: Arc<ConnectionLimiter>,
 ) {
     let mut warning = RateLimitedWarning::default();
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                let permit = admission.admit(node, address.ip(), || connection_settings(&shard, node)).await;
+                let permit = limiter.admit(node, address.ip(), || connection_settings(&shard, node)).await;
                 let permit = permit.map_err(|error| error.to_string());
                 let admitted = permit
                     .and_then(|permit| dispatch_connection(&shard, node, stream, address, &kind, permit));

@@ -60,7 +60,7 @@ pub(crate) enum ConnectionLimitError {
 /// dropped.
 #[derive(Debug)]
 pub(crate) struct ConnectionPermit {
-    admission: Arc<ConnectionLimiter>,
+    limiter: Arc<ConnectionLimiter>,
     node: NodeId,
     address: IpAddr,
 }
@@ -130,14 +130,14 @@ impl ConnectionLimiter {
         }
         clients.open += 1;
         clients.per_address.insert(address, address_count + 1);
-        Some(Ok(ConnectionPermit { admission: Arc::clone(self), node, address }))
+        Some(Ok(ConnectionPermit { limiter: Arc::clone(self), node, address }))
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         PROCESS_CONNECTIONS.fetch_sub(1, Ordering::Relaxed);
-        if let Some(clients) = self.admission.clients.lock().get_mut(&self.node) {
+        if let Some(clients) = self.limiter.clients.lock().get_mut(&self.node) {
             clients.open -= 1;
             if let Some(open) = clients.per_address.get_mut(&self.address) {
                 *open -= 1;
@@ -146,7 +146,7 @@ impl Drop for ConnectionPermit {
                 }
             }
         }
-        self.admission.freed.notify_waiters();
+        self.limiter.freed.notify_waiters();
     }
 }
 
@@ -174,45 +174,45 @@ mod tests {
 
     #[test]
     fn per_ip_limit_applies_per_node_and_is_released_on_drop() {
-        let admission = ConnectionLimiter::with_process_max(usize::MAX);
+        let limiter = ConnectionLimiter::with_process_max(usize::MAX);
         let settings = settings(usize::MAX, 3);
         let permits: Vec<ConnectionPermit> =
-            (0..3).map(|_| admission.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().unwrap()).collect();
+            (0..3).map(|_| limiter.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().unwrap()).collect();
         assert_eq!(
-            admission.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().unwrap_err(),
+            limiter.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().unwrap_err(),
             ConnectionLimitError::Address { max: 3 }
         );
-        assert!(admission.try_admit(NODE_2, CLIENT_IP, &settings).unwrap().is_ok());
-        let other = admission.try_admit(NODE_1, OVERRIDDEN_IP, &settings).unwrap().unwrap();
+        assert!(limiter.try_admit(NODE_2, CLIENT_IP, &settings).unwrap().is_ok());
+        let other = limiter.try_admit(NODE_1, OVERRIDDEN_IP, &settings).unwrap().unwrap();
         assert_eq!(
-            admission.try_admit(NODE_1, OVERRIDDEN_IP, &settings).unwrap().unwrap_err(),
+            limiter.try_admit(NODE_1, OVERRIDDEN_IP, &settings).unwrap().unwrap_err(),
             ConnectionLimitError::Address { max: 1 }
         );
         drop((permits, other));
-        assert!(admission.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().is_ok());
-        assert!(admission.clients.lock()[&NODE_1].per_address.is_empty());
+        assert!(limiter.try_admit(NODE_1, CLIENT_IP, &settings).unwrap().is_ok());
+        assert!(limiter.clients.lock()[&NODE_1].per_address.is_empty());
     }
 
     #[test]
     fn connection_is_rejected_at_the_process_limit() {
-        let admission = ConnectionLimiter::with_process_max(0);
-        let error = admission.try_admit(NODE_1, CLIENT_IP, &settings(9, 9)).unwrap().unwrap_err();
+        let limiter = ConnectionLimiter::with_process_max(0);
+        let error = limiter.try_admit(NODE_1, CLIENT_IP, &settings(9, 9)).unwrap().unwrap_err();
         assert_eq!(error, ConnectionLimitError::Process { max: 0 });
     }
 
     #[tokio::test(start_paused = true)]
     async fn full_node_admits_client_after_disconnect_or_limit_increase() {
-        let admission = ConnectionLimiter::with_process_max(usize::MAX);
-        let permit = admission.try_admit(NODE_1, CLIENT_IP, &settings(1, 9)).unwrap().unwrap();
-        let full = admission.admit(NODE_1, CLIENT_IP, || settings(1, 9));
+        let limiter = ConnectionLimiter::with_process_max(usize::MAX);
+        let permit = limiter.try_admit(NODE_1, CLIENT_IP, &settings(1, 9)).unwrap().unwrap();
+        let full = limiter.admit(NODE_1, CLIENT_IP, || settings(1, 9));
         let waited = tokio::time::timeout(10 * limits::ADMISSION_RECHECK_INTERVAL, full).await;
         assert!(waited.is_err());
-        drop(admission.admit(NODE_1, CLIENT_IP, || settings(2, 9)).await.unwrap());
+        drop(limiter.admit(NODE_1, CLIENT_IP, || settings(2, 9)).await.unwrap());
         let freed = async { drop(permit) };
         let wait = || {
             tokio::time::timeout(
                 10 * limits::ADMISSION_RECHECK_INTERVAL,
-                admission.admit(NODE_1, CLIENT_IP, || settings(1, 9)),
+                limiter.admit(NODE_1, CLIENT_IP, || settings(1, 9)),
             )
         };
         let (first, second, ()) = tokio::join!(wait(), wait(), freed);

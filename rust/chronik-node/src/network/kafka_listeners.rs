@@ -16,7 +16,7 @@ use crate::network::address::HostPort;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ListenerKind {
     /// The main listener, which every node has.
-    Ordinary,
+    Default,
     /// The listener of the pinned address: this node serves every read that arrives through it.
     Pinned,
     /// One of several entries of `listeners`. Its clients receive the addresses advertised under this name.

@@ -19,11 +19,11 @@ pub(super) fn start_listeners(
 ) -> Result<Vec<HttpListener>, NodeError> {
     let (id, advertised) = (options.node, node.state.config.advertised.host.clone());
     let nodes: LocalNodes = Arc::new(move || vec![Box::new(node.clone())]);
-    let start = |address: &HostPort, offer| {
+    let start = |address: &HostPort, endpoints| {
         let bound = Some(&address.host).filter(|_| !address.is_unspecified());
         let hosts = bound.into_iter().chain([&advertised]).chain(&options.http_hosts).cloned().collect();
         BoundPort::bind(&address.host, address.port)
-            .and_then(|port| HttpListener::start(port, offer, hosts, security, Arc::clone(&nodes)))
+            .and_then(|port| HttpListener::start(port, endpoints, hosts, security, Arc::clone(&nodes)))
             .map_err(|source| NodeError::Bind { address: address.to_string(), source })
     };
     let mut listeners = Vec::new();

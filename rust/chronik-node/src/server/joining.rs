@@ -53,8 +53,8 @@ pub(super) fn resolve_membership(
     let new_directory_id = DirectoryId((u128::from(os_random_u64()) << 64) | u128::from(os_random_u64()));
     chronik_broker::check_identity(disk).map_err(to_node_error)?;
     let mut identity = NodeIdentity::open(Arc::clone(disk), new_directory_id, node).map_err(to_node_error)?;
-    if !identity.members().is_empty() {
-        let initial_members = identity.members().keys().copied().collect();
+    if !identity.initial_members().is_empty() {
+        let initial_members = identity.initial_members().keys().copied().collect();
         return Ok(StartupMembership { initial_members, contacts: addresses_of(&options.peers) });
     }
     if options.join.is_empty() {
@@ -67,7 +67,7 @@ pub(super) fn resolve_membership(
     let own_address = own_address.map_or_else(String::new, HostPort::to_string);
     let (initial_members, contacts) = discover_cluster(options, own_address, security)?;
     // The node learns the cluster level from the first heartbeat of a member.
-    identity.set_members(initial_members.clone(), identity.levels()).map_err(to_node_error)?;
+    identity.set_initial_members(initial_members.clone(), identity.levels()).map_err(to_node_error)?;
     Ok(StartupMembership { initial_members: initial_members.into_keys().collect(), contacts })
 }
 

@@ -55,7 +55,7 @@ impl LevelClient {
     ///
     /// # Errors
     /// No node responds.
-    pub fn nodes(&self) -> Result<Vec<NodeRelease>, NodeError> {
+    pub fn fetch_releases(&self) -> Result<Vec<NodeRelease>, NodeError> {
         let query_node = |(node, address): (NodeId, String)| {
             let result = self.runtime.block_on(admin::fetch_handshake(
                 &address,
@@ -69,7 +69,7 @@ impl LevelClient {
             };
             NodeRelease { node, address, levels }
         };
-        Ok(self.members()?.into_iter().map(query_node).collect())
+        Ok(self.fetch_members()?.into_iter().map(query_node).collect())
     }
 
     /// Raises the cluster to the highest level that this binary supports.
@@ -80,7 +80,7 @@ impl LevelClient {
         let level = Level::LATEST;
         let is_capable =
             |node: &NodeRelease| node.levels.as_ref().is_ok_and(|(support, _)| support.includes(level));
-        let Some(NodeRelease { address, .. }) = self.nodes()?.into_iter().find(is_capable) else {
+        let Some(NodeRelease { address, .. }) = self.fetch_releases()?.into_iter().find(is_capable) else {
             return Err(NodeError::Level(format!(
                 "no reachable node supports level {level}; upgrade all nodes first"
             )));
@@ -93,7 +93,7 @@ impl LevelClient {
         Err(NodeError::Level(format!("cannot raise the level: {problem}")))
     }
 
-    fn members(&self) -> Result<BTreeMap<NodeId, String>, NodeError> {
+    fn fetch_members(&self) -> Result<BTreeMap<NodeId, String>, NodeError> {
         let mut problems = Vec::new();
         for address in &self.addresses {
             match self.request(address, AdminRequest::Join) {

@@ -80,7 +80,7 @@ impl NodeServer {
     pub fn start(options: NodeOptions) -> Result<NodeServer, NodeError> {
         options.validate()?;
         // This also raises the file descriptor limit, so it must run before any log is opened.
-        let admission = ConnectionLimiter::new(ClientLocation::OtherProcesses, options.data_dir.is_some());
+        let limiter = ConnectionLimiter::new(ClientLocation::OtherProcesses, options.data_dir.is_some());
         let (config, warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
         let named = kafka_listeners(&config).map_err(NodeError::InvalidOption)?;
@@ -143,7 +143,7 @@ impl NodeServer {
         .with_data_dir(options.data_dir.as_deref());
         let shards = options.shards.unwrap_or_else(default_shards);
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
-        let plan = setup.plan(&ports);
+        let plan = setup.build_plan(&ports);
         let removed = watch::Sender::new(false);
         let tls = setup.security.tls_contexts().chain(peer_security.tls_context()).collect();
         let peers_config = PeersConfig {
@@ -192,7 +192,7 @@ impl NodeServer {
                 .map_err(|source| NodeError::System { what: "a thread", source })?;
             server.threads.lock().push(thread);
         }
-        server.launch(&plan, peers_config, bound, admission)?;
+        server.launch(&plan, peers_config, bound, limiter)?;
         if let Some(disk_space) = disk_space {
             server.spawn_disk_space_monitor(disk_space)?;
         }
@@ -214,9 +214,9 @@ impl NodeServer {
         plan: &crate::shard::hosted::NodePlan,
         peers_config: PeersConfig,
         bound: BoundPorts,
-        admission: Arc<ConnectionLimiter>,
+        limiter: Arc<ConnectionLimiter>,
     ) -> Result<(), NodeError> {
-        let mut peers = bound.raft.map(|port| PeerSetup { plan: peers_config, port });
+        let mut peers = bound.raft.map(|port| PeerSetup { config: peers_config, port });
         // Start shard 0 last. It runs the metadata group and the peer connections, which hand work to the
         // other shards.
         for (index, port) in self.ports.iter().enumerate().rev() {
@@ -234,7 +234,7 @@ impl NodeServer {
         let started: Vec<_> = self.ports.iter().map(|port| port.call(start)).collect();
         started.iter().try_for_each(|started| self.wait_for_startup_step(started))?;
         let opened = self.ports[0].call(move |shard| {
-            launch::ready(launch::open_listeners(&shard, node, bound.listeners, &admission))
+            launch::ready(launch::open_listeners(&shard, node, bound.listeners, &limiter))
         });
         self.wait_for_startup_step(&opened)?
             .map_err(|source| NodeError::System { what: "a listening socket", source })
@@ -291,7 +291,7 @@ impl NodeServer {
     /// nothing.
     pub fn stop(&self) -> Result<(), NodeError> {
         self.transfer_leaderships();
-        self.index_logs();
+        self.write_index_files();
         self.stop_threads(limits::STOP_TIMEOUT)
     }
 
@@ -302,14 +302,14 @@ impl NodeServer {
         });
     }
 
-    fn index_logs(&self) {
+    fn write_index_files(&self) {
         // An in-memory node has no logs to reopen, so it needs no index files.
         if self.lock.lock().is_none() {
             return;
         }
         let (node, deadline) = (self.node, Instant::now() + limits::SHUTDOWN_INDEX_TIMEOUT);
         self.run_on_all_shards(limits::SHUTDOWN_INDEX_TIMEOUT * 2, move |shard| {
-            shutdown::index_logs(shard, node, deadline)
+            shutdown::write_index_files(shard, node, deadline)
         });
     }
 

@@ -202,12 +202,12 @@ impl HostedNode {
     /// Runs one turn of the host, and starts the sync job, cold reads and log tasks that result from it.
     /// Returns `None` if the host has no pending work.
     pub(crate) fn turn(&self, now_ms: u64) -> Option<TurnOutput> {
-        if !self.host.borrow().is_dirty() {
+        if !self.host.borrow().needs_turn() {
             return None;
         }
         let _scope = self.scope.log_scope();
         let mut output = self.host.borrow_mut().turn(now_ms);
-        self.broker.announce_leader_changes();
+        self.broker.process_replica_reports();
         if let (Some(job), Some(thread)) = (output.sync.take(), &self.disk_thread) {
             thread.submit(job);
         }
@@ -286,7 +286,7 @@ impl HostedNode {
 
     /// Checks the disk space and, on shard 0, runs the node heartbeat. `is_late` means that the shard itself
     /// was stalled, so a lack of messages from peers is no evidence that they have failed.
-    pub(crate) fn heartbeat(&self, now_ms: u64, is_late: bool) {
+    pub(crate) fn run_heartbeat(&self, now_ms: u64, is_late: bool) {
         let _scope = self.scope.log_scope();
         self.host.borrow_mut().check_disk_space(now_ms);
         if self.shard != 0 {
@@ -295,7 +295,7 @@ impl HostedNode {
         if is_late {
             self.state.view(|view| view.reset_contact_times(now_ms));
         }
-        self.broker.on_heartbeat(now_ms);
+        self.broker.on_heartbeat_interval(now_ms);
     }
 }
 

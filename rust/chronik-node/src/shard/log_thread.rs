@@ -103,10 +103,10 @@ impl Worker {
 /// Returns how long to pause after a step, to stay within the byte rate limit. An integrity check is also
 /// limited to a fraction of the time, which takes effect if the disk or CPU is too slow to reach the rate
 /// limit.
-fn throttle_pause(is_integrity_check: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
+fn throttle_pause(is_verification: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
     let duration_at_rate =
         |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);
-    let target_duration = if is_integrity_check {
+    let target_duration = if is_verification {
         duration_at_rate(limits::VERIFY_BYTES_PER_SECOND_MAX).max(elapsed * limits::VERIFY_TIME_DIVISOR)
     } else {
         duration_at_rate(limits::LOG_TASK_BYTES_PER_SECOND_MAX)
@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn integrity_check_is_throttled_by_byte_rate_and_by_time_share() {
+    fn verification_is_throttled_by_byte_rate_and_by_time_share() {
         let (bytes, ms) = (limits::VERIFY_BYTES_PER_SECOND_MAX / 8, Duration::from_millis);
         assert_eq!(throttle_pause(true, bytes, ms(5)), ms(120));
         assert_eq!(throttle_pause(true, bytes, ms(100)), ms(900));

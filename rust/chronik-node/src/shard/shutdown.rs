@@ -29,7 +29,7 @@ pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFutur
 }
 
 /// Writes missing index files until `deadline`, so that the next start has less of each log to scan.
-pub(crate) fn index_logs(shard: Rc<Shard>, node: NodeId, deadline: Instant) -> LocalFuture<()> {
+pub(crate) fn write_index_files(shard: Rc<Shard>, node: NodeId, deadline: Instant) -> LocalFuture<()> {
     Box::pin(async move {
         if let Some(hosted) = shard.hosted(node) {
             hosted.host.borrow_mut().write_index_files(|| Instant::now() < deadline);

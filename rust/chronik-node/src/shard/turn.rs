@@ -111,7 +111,7 @@ impl Shard {
         }
         if timers.peer_heartbeat_ms <= now_ms {
             let is_late = now_ms - timers.peer_heartbeat_ms > self.config.profile.peer_heartbeat_ms;
-            running().for_each(|hosted| hosted.heartbeat(now_ms, is_late));
+            running().for_each(|hosted| hosted.run_heartbeat(now_ms, is_late));
             timers.peer_heartbeat_ms =
                 next_due(timers.peer_heartbeat_ms, self.config.profile.peer_heartbeat_ms, now_ms);
         }
@@ -159,7 +159,7 @@ impl Shard {
         for _ in 0..limits::TURN_PASSES_MAX {
             let mut made_progress = false;
             for (index, hosted) in running() {
-                if has_responses && hosted.host.borrow().is_dirty() {
+                if has_responses && hosted.host.borrow().needs_turn() {
                     self.next_node.set(index);
                     return false;
                 }

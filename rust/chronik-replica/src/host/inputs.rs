@@ -75,8 +75,9 @@ impl Host {
     /// new group campaigns once it becomes a voter.
     pub fn set_voter_status(&mut self, voter_status: VoterStatus) {
         if std::mem::replace(&mut self.replicas.shared.env.voter_status, voter_status) != voter_status {
-            self.replicas
-                .with_each(|replica, shared| replica.on_voter_status(&shared.env, &mut shared.queues));
+            self.replicas.with_each(|replica, shared| {
+                replica.on_voter_status_changed(&shared.env, &mut shared.queues)
+            });
         }
     }
 

@@ -104,13 +104,13 @@ impl Host {
         if self.replicas.contains(spec.key) {
             return Err(ReplicaError::AlreadyHosted(spec.key));
         }
-        let log = self.log_recovery(spec.key, &spec.dir, &spec.log).run();
+        let log = self.prepare_log_recovery(spec.key, &spec.dir, &spec.log).run();
         self.create_replica_with_log(spec, log)
     }
 
     /// Prepares the blocking part of [`Host::create_replica`], opening the log, so that another thread can
     /// run it. The partition must not be hosted here yet.
-    pub fn log_recovery(&self, key: PartitionKey, dir: &str, config: &Arc<LogConfig>) -> LogRecovery {
+    pub fn prepare_log_recovery(&self, key: PartitionKey, dir: &str, config: &Arc<LogConfig>) -> LogRecovery {
         LogRecovery::new(key, dir, config, &self.replicas.shared.env)
     }
 
@@ -220,7 +220,7 @@ impl Host {
     }
 
     /// Whether the host has work for another turn.
-    pub fn is_dirty(&self) -> bool {
+    pub fn needs_turn(&self) -> bool {
         self.replicas.shared.needs_turn() || self.sync.needs_turn(&self.replicas.shared.queues)
     }
 

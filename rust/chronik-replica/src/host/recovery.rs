@@ -34,14 +34,14 @@ impl LogRecovery {
         config: &Arc<LogConfig>,
         env: &Environment,
     ) -> LogRecovery {
-        let config = env.config.sync.log_config(Arc::clone(config));
+        let config = env.config.sync.apply_to_log_config(Arc::clone(config));
         LogRecovery { key, disk: Arc::clone(&env.disk), dir: dir.to_owned(), config, must_exist: false }
     }
 
     /// Requires the log to exist. Used for a [registered](chronik_log::ReplicaRegistry) replica, for which a
     /// log without files is corrupt and not new.
     #[must_use]
-    pub fn existing(self) -> LogRecovery {
+    pub fn require_existing(self) -> LogRecovery {
         LogRecovery { must_exist: true, ..self }
     }
 

@@ -235,7 +235,7 @@ impl Host {
     ///
     /// # Errors
     /// The replica is not hosted here or has stopped, or the log cannot be read.
-    pub fn max_timestamp(
+    pub fn batch_with_max_timestamp(
         &mut self,
         key: PartitionKey,
         up_to: Offset,

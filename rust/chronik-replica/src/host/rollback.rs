@@ -31,7 +31,7 @@ impl Host {
         std::mem::take(&mut self.replicas.shared.outbox.disk_activity)
     }
 
-    /// Suspends the votes of all replicas, including those that are opened before [`Host::end_suspension`].
+    /// Suspends the votes of all replicas, including those that are opened before [`Host::try_finish_rollback_recovery`].
     pub fn suspend_votes(&mut self) {
         self.replicas.shared.env.is_suspended = true;
         self.replicas.with_each(|replica, shared| replica.suspend(&shared.env, &mut shared.queues));
@@ -39,8 +39,8 @@ impl Host {
 
     /// Lets a suspended replica vote again. The caller must have established that it has all committed
     /// entries.
-    pub fn reinstate(&mut self, key: PartitionKey) {
-        self.replicas.with(key, |replica, shared| replica.reinstate(shared));
+    pub fn end_suspension(&mut self, key: PartitionKey) {
+        self.replicas.with(key, |replica, shared| replica.end_suspension(shared));
     }
 
     /// Wakes the leader of a partition, so that it contacts the replica on this host.
@@ -50,7 +50,7 @@ impl Host {
     }
 
     /// Ends [`Host::suspend_votes`] if no replica is suspended any more. Returns whether it did.
-    pub fn end_suspension(&mut self) -> bool {
+    pub fn try_finish_rollback_recovery(&mut self) -> bool {
         let is_over = !self.keys().any(|key| self.replica(key).is_some_and(Replica::is_suspended));
         self.replicas.shared.env.is_suspended &= !is_over;
         is_over

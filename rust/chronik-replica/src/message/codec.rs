@@ -458,7 +458,7 @@ fn decode_snapshot_header(reader: &mut Reader) -> Result<(Snapshot, usize), Deco
     snapshot.mut_metadata().term = reader.read_unsigned_varlong()?;
     let mut state = ConfState::default();
     for members in [&mut state.voters, &mut state.learners] {
-        let count = reader.read_count(limits::VOTERS_MAX, 1)?;
+        let count = reader.read_count(limits::RAFT_MEMBERS_MAX, 1)?;
         for _ in 0..count {
             members.push(reader.read_unsigned_varlong()?);
         }
@@ -485,7 +485,7 @@ mod tests {
         assert!(ReplicaMessage::decode(Bytes::from(longer)).is_err());
     }
 
-    fn append() -> Message {
+    fn append_message() -> Message {
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgAppend);
         (message.to, message.from, message.term, message.log_term) = (1, 2, 300, 299);
@@ -506,7 +506,7 @@ mod tests {
 
     #[test]
     fn every_message_round_trips_and_truncated_ones_are_rejected() {
-        round_trip(ReplicaMessage::Raft(append()));
+        round_trip(ReplicaMessage::Raft(append_message()));
         let mut reply = Message::default();
         reply.set_msg_type(MessageType::MsgHeartbeatResponse);
         (reply.reject, reply.reject_hint, reply.priority) = (true, 7, -3);
@@ -565,7 +565,7 @@ mod tests {
         let prefix_position =
             PrefixPosition { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 300 };
         assert_eq!(
-            encoded(ReplicaMessage::Raft(append())),
+            encoded(ReplicaMessage::Raft(append_message())),
             b"\x01\x01\x00\x01\x02\xac\x02\xab\x02\xc0\x84=\xbf\x84=\x00\x00\x00\x00\x00\x04\x00\xac\
               \x02\x05\x01\xac\x02\x07\x00\xad\x02\x00\x02\xad\x02\x07batchcontrolmembers"
         );
@@ -589,7 +589,7 @@ mod tests {
 
     #[test]
     fn payloads_are_shared_not_copied() {
-        let message = append();
+        let message = append_message();
         let payload = message.get_entries()[0].data.as_ptr();
         let buffers = ReplicaMessage::Raft(message).encode();
         assert_eq!(buffers.len(), 4, "header and three payloads");
@@ -615,7 +615,7 @@ mod tests {
 
         #[test]
         fn garbled_appends_never_panic(at in 0usize..40, byte in any::<u8>()) {
-            let buffers = ReplicaMessage::Raft(append()).encode();
+            let buffers = ReplicaMessage::Raft(append_message()).encode();
             let mut encoded: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
             let at = at % encoded.len();
             encoded[at] = byte;

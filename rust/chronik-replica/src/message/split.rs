@@ -72,7 +72,7 @@ mod tests {
     use super::*;
     use bytes::Bytes;
 
-    fn append(sizes: &[usize]) -> Message {
+    fn append_message(sizes: &[usize]) -> Message {
         let mut message = Message { index: 7, log_term: 2, term: 5, commit: 9, ..Message::default() };
         let entry = |(position, size): (usize, &usize)| Entry {
             index: 8 + position as u64,
@@ -86,14 +86,14 @@ mod tests {
 
     #[test]
     fn small_append_or_single_large_entry_is_not_oversized() {
-        for message in [append(&[]), append(&[10, 20]), append(&[3 << 20])] {
+        for message in [append_message(&[]), append_message(&[10, 20]), append_message(&[3 << 20])] {
             assert!(!is_oversized(&message));
         }
     }
 
     #[test]
     fn split_appends_are_consecutive_and_contain_all_entries() {
-        let original = append(&[600 << 10, 400 << 10, 300 << 10, 2 << 20, 0, 5]);
+        let original = append_message(&[600 << 10, 400 << 10, 300 << 10, 2 << 20, 0, 5]);
         let chunks = split_append(original.clone());
         assert!(is_oversized(&original) && !chunks.iter().any(is_oversized));
         let lengths: Vec<usize> = chunks.iter().map(|chunk| chunk.get_entries().len()).collect();
@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn only_appends_that_follow_each_other_are_merged() {
-        let original = Message { msg_type: MessageType::MsgAppend, ..append(&[600 << 10, 600 << 10]) };
+        let original =
+            Message { msg_type: MessageType::MsgAppend, ..append_message(&[600 << 10, 600 << 10]) };
         let [first, next] = <[Message; 2]>::try_from(split_append(original.clone())).unwrap();
         let merged = |first: &Message, mut next: Message| {
             let mut first = first.clone();
@@ -128,7 +129,7 @@ mod tests {
 
     #[test]
     fn empty_entries_are_bounded_in_number() {
-        let chunks = split_append(append(&vec![0; limits::MESSAGE_ENTRIES_MAX + 1]));
+        let chunks = split_append(append_message(&vec![0; limits::MESSAGE_ENTRIES_MAX + 1]));
         assert!(chunks.iter().all(|chunk| chunk.get_entries().len() <= limits::MESSAGE_ENTRIES_MAX));
         assert_eq!(chunks.len(), 2);
     }

@@ -130,7 +130,7 @@ mod tests {
         }
     }
 
-    fn open(epoch: i16) -> ProducerStatus {
+    fn status_with_open_transaction(epoch: i16) -> ProducerStatus {
         ProducerStatus { transaction_start: Some(Offset(7)), ..ProducerStatus::new(epoch) }
     }
 
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn only_batches_of_the_open_transaction_are_accepted() {
         let known = [accepted(0, 4, 100)];
-        let decide = |batch| check_batch(&batch, open(3), known.iter());
+        let decide = |batch| check_batch(&batch, status_with_open_transaction(3), known.iter());
         let transactional = |batch| ProducerBatch { transactional: true, ..batch };
         assert_eq!(decide(transactional(batch(3, 5, 5))), BatchDecision::Append);
         assert_eq!(
@@ -197,7 +197,7 @@ mod tests {
             coordinator_epoch,
         };
         let closed = ProducerStatus { coordinator_epoch: 5, ..ProducerStatus::new(3) };
-        let open = ProducerStatus { coordinator_epoch: 5, ..open(3) };
+        let open = ProducerStatus { coordinator_epoch: 5, ..status_with_open_transaction(3) };
         let check = |marker, status| check_marker(&marker, false, Some(status));
         assert_eq!(check_marker(&marker(0, 0), false, None), MarkerDecision::Append);
         assert_eq!(check(marker(2, 9), open), MarkerDecision::Fenced(3));
@@ -216,9 +216,9 @@ mod tests {
     #[test]
     fn a_marker_that_bumped_the_epoch_never_ends_the_next_transaction() {
         let marker = TransactionMarker { producer: 1, epoch: 3, commit: true, coordinator_epoch: 5 };
-        let next = ProducerStatus { coordinator_epoch: 5, ..open(3) };
+        let next = ProducerStatus { coordinator_epoch: 5, ..status_with_open_transaction(3) };
         assert_eq!(check_marker(&marker, true, Some(next)), MarkerDecision::AlreadyEnded);
-        let matching = ProducerStatus { coordinator_epoch: 5, ..open(2) };
+        let matching = ProducerStatus { coordinator_epoch: 5, ..status_with_open_transaction(2) };
         assert_eq!(check_marker(&marker, true, Some(matching)), MarkerDecision::Append);
     }
 }

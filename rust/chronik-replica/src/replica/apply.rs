@@ -13,8 +13,8 @@ use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 use raft::eraftpb::{Entry, Snapshot as RaftSnapshot};
 
-use super::disk_budget::is_disk_full;
-use super::open::restore_error;
+use super::disk_budget::is_disk_full_or_transient;
+use super::open::convert_restore_error;
 use super::{Replica, segments, snapshots};
 use crate::batch::{self, ProducerEffect};
 use crate::checksum::LogChecksum;
@@ -159,17 +159,17 @@ impl Replica {
         let log = member.log_mut();
         match log.set_log_start(offset).and_then(|()| log.drop_segments_below_log_start()) {
             Ok(_) => {}
-            Err(error) if is_disk_full(&error) => {
+            Err(error) if is_disk_full_or_transient(&error) => {
                 member.disk_budget.record_disk_full(env);
                 self.unwritten_log_start = Some(offset);
             }
             Err(error) => return Err(error),
         }
-        snapshots::schedule_job(member, env, queues)
+        snapshots::schedule_snapshot_job(member, env, queues)
     }
 
     /// Returns a snapshot of the state at the applied index.
-    pub(super) fn snapshot(&self, level: Level) -> Snapshot {
+    pub(super) fn build_snapshot(&self, level: Level) -> Snapshot {
         let member = &self.member;
         Snapshot {
             index: member.applied(),
@@ -193,7 +193,7 @@ impl Replica {
         if self.log().next_snapshot_boundary(applied) != Some(applied) {
             return Ok(());
         }
-        let snapshot = self.snapshot(env.level);
+        let snapshot = self.build_snapshot(env.level);
         if !snapshot.is_storable() {
             // The replica keeps running, so that deletions can still shrink the state. Until then the log
             // keeps its segments.
@@ -209,8 +209,8 @@ impl Replica {
             return Ok(());
         }
         match self.member.log_mut().save_snapshot(&snapshot) {
-            Err(error) if !is_disk_full(&error) => return Err(error),
-            _ => snapshots::schedule_job(&mut self.member, env, queues)?,
+            Err(error) if !is_disk_full_or_transient(&error) => return Err(error),
+            _ => snapshots::schedule_snapshot_job(&mut self.member, env, queues)?,
         }
         self.enforce_retention_bytes(env, queues);
         segments::request_segment_job(&self.member, queues);
@@ -231,7 +231,7 @@ impl Replica {
         match self.state.restore(stored.state_machine.clone()) {
             Ok(checksum) => member.checksum = LogChecksum::restored(stored.index, checksum),
             Err(error) => {
-                let error = restore_error(member.key(), error);
+                let error = convert_restore_error(member.key(), error);
                 self.stop(error.to_string(), shared);
                 return Ok(());
             }
@@ -255,10 +255,10 @@ impl Replica {
     fn after_apply(&mut self, visible_before: (Offset, Offset), shared: &mut Shared) {
         self.read_index.on_applied(&self.member, &shared.env);
         if visible_before != (self.high_watermark, self.log().log_start()) {
-            self.wake_parked();
+            self.wake_parked_fetches();
         }
         let lag_max_ms = self.settings.replica_lag_max_ms;
-        self.followers.announce_if_newly_confirmed(
+        self.followers.announce_if_newly_established(
             lag_max_ms,
             &self.member,
             &shared.env,

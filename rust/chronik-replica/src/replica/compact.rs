@@ -10,7 +10,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::Offset;
 
 use super::Replica;
-use super::disk_budget::is_disk_full;
+use super::disk_budget::is_disk_full_or_transient;
 use crate::disk_space::DiskSpace;
 use crate::shared::{Shared, WorkQueues};
 
@@ -29,7 +29,7 @@ impl Replica {
         // A follower with a full disk may never finish its transfer, so it must not block compaction on the
         // leader.
         let is_prefix_in_transfer =
-            member.snapshot_receivers().any(|node| member.space_of(node) == DiskSpace::Available);
+            member.snapshot_receivers().any(|node| member.reported_space_of(node) == DiskSpace::Available);
         if member.is_stopped() || is_prefix_in_transfer {
             return None;
         }
@@ -72,7 +72,9 @@ impl Replica {
             Err(LogError::Disk(DiskError::NotFound { file })) => {
                 self.recheck_segment(&file, &mut shared.queues)
             }
-            Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
+            Err(error) if is_disk_full_or_transient(&error) => {
+                member.disk_budget.record_disk_full(&shared.env)
+            }
             Err(error) => self.stop_on_log_error("background log task failed", &error, shared),
         }
     }
@@ -81,7 +83,7 @@ impl Replica {
     /// without bound. Their records are gone too, both here and on any replica that installs a snapshot of
     /// this state with its compacted files.
     fn forget_compacted_aborts(&mut self) {
-        let tombstones_below = self.log().compacted().map(|compacted| compacted.tombstones_below);
+        let tombstones_below = self.log().compacted_prefix_info().map(|compacted| compacted.tombstones_below);
         if let Some(tombstones_below) =
             tombstones_below.filter(|_| !is_injected(Mutant::CompactedAbortsReported))
         {

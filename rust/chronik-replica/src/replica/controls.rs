@@ -70,7 +70,7 @@ impl PendingControls {
     }
 
     /// Whether no entry waits to be proposed.
-    pub(super) fn is_empty(&self) -> bool {
+    pub(super) fn is_queue_empty(&self) -> bool {
         [&self.log_start, &self.producer_clock, &self.compaction, &self.checksum_restart]
             .iter()
             .all(|slot| slot.waiting.is_none())

@@ -59,7 +59,8 @@ impl DiskBudget {
 
     /// Whether a leader may append `bytes` of records.
     pub(super) fn has_space_to_append(&self, bytes: usize, env: &Environment) -> bool {
-        env.has_free_space(bytes, self.reserve_bytes(env)) || self.may_use_reserved(bytes, false, env)
+        env.has_free_space(bytes, self.reserve_bytes(env))
+            || self.may_use_preallocated_reserve(bytes, false, env)
     }
 
     /// Whether a follower may write the entries that its leader sent. A follower may use more of the reserve
@@ -70,7 +71,7 @@ impl DiskBudget {
         let reserve_bytes = if is_housekeeping { 0 } else { self.reserve_bytes(env) / 2 };
         bytes == 0
             || env.has_free_space(bytes, reserve_bytes)
-            || self.may_use_reserved(bytes, is_housekeeping, env)
+            || self.may_use_preallocated_reserve(bytes, is_housekeeping, env)
     }
 
     /// Whether a follower may write a chunk of a compacted file.
@@ -80,7 +81,7 @@ impl DiskBudget {
 
     /// Whether this partition may use `bytes` of the set-aside space. Coordinator partitions may use half of
     /// it, housekeeping entries a further quarter, and the metadata partition all of it.
-    fn may_use_reserved(&self, bytes: usize, is_housekeeping: bool, env: &Environment) -> bool {
+    fn may_use_preallocated_reserve(&self, bytes: usize, is_housekeeping: bool, env: &Environment) -> bool {
         let kept_bytes = match (self.is_metadata, is_housekeeping, self.has_state_machine) {
             (true, _, _) => 0,
             (_, true, _) => limits::PREALLOCATED_RESERVE_BYTES / 4,
@@ -92,15 +93,15 @@ impl DiskBudget {
 
     /// Releases set-aside space for entries whose write failed, if they may use it. Returns true if it did;
     /// the caller must then retry the write immediately.
-    pub(super) fn release_reserved_space(
+    pub(super) fn release_preallocated_reserve(
         &self,
         entries: &[Entry],
         error: &LogError,
         env: &Environment,
     ) -> bool {
         let bytes = data_bytes(entries);
-        matches!(error, LogError::DiskFull { shortage: DiskFullCause::Space | DiskFullCause::Quota, .. })
-            && self.may_use_reserved(bytes, entries.iter().all(is_housekeeping_entry), env)
+        matches!(error, LogError::DiskFull { cause: DiskFullCause::Space | DiskFullCause::Quota, .. })
+            && self.may_use_preallocated_reserve(bytes, entries.iter().all(is_housekeeping_entry), env)
             && env.disk.release_reserved(bytes as u64 + limits::RESERVE_RELEASE_OVERHEAD_BYTES)
     }
 
@@ -142,6 +143,6 @@ fn data_bytes(entries: &[Entry]) -> usize {
 
 /// Whether an error is transient, which mostly means a full disk but includes a lack of file descriptors. The
 /// replica then waits and retries instead of stopping.
-pub(super) fn is_disk_full(error: &LogError) -> bool {
+pub(super) fn is_disk_full_or_transient(error: &LogError) -> bool {
     error.is_transient()
 }

@@ -233,12 +233,12 @@ impl Replica {
         let is_undecided = self.divergence.is_undecided();
         if !self.member.is_leader()
             || shared.env.level < Level::V2
-            || !(self.member.is_confirmed() || is_undecided)
+            || !(self.member.is_established_leader() || is_undecided)
         {
             return;
         }
-        if self.member.checksum.current().is_none() && self.member.others().next().is_some() {
-            self.restart_checksum(self.applied(), &shared.env, &mut shared.queues);
+        if self.member.checksum.current().is_none() && self.member.other_members().next().is_some() {
+            self.request_checksum_restart(self.applied(), &shared.env, &mut shared.queues);
         }
         let ticks_left = &mut self.divergence.ticks_until_check;
         *ticks_left = ticks_left.saturating_sub(1);
@@ -258,7 +258,7 @@ impl Replica {
         let Some(checkpoint) = self.member.checksum.checkpoint(self.applied()).filter(|_| is_useful) else {
             return;
         };
-        for node in self.member.others() {
+        for node in self.member.other_members() {
             let message = ReplicaMessage::Checksum { term: self.term(), checkpoint, wants_reply };
             outbox.send(node, self.key(), message, env.level);
         }
@@ -266,7 +266,7 @@ impl Replica {
 
     /// Proposes an entry at which all replicas restart their checksums, because one of them does not know its
     /// checksum at `index`.
-    fn restart_checksum(&mut self, index: Index, env: &Environment, queues: &mut WorkQueues) {
+    fn request_checksum_restart(&mut self, index: Index, env: &Environment, queues: &mut WorkQueues) {
         if !self.controls.is_checksum_restart_pending(index) {
             self.controls.request(Control::RestartChecksum);
             self.member.wake_up(env, queues);
@@ -292,7 +292,9 @@ impl Replica {
                 self.resolve_conflicts(shared);
             }
             ChecksumComparison::Mismatch => self.record_mismatch(member, index, shared),
-            ChecksumComparison::Unknown => self.restart_checksum(index, &shared.env, &mut shared.queues),
+            ChecksumComparison::Unknown => {
+                self.request_checksum_restart(index, &shared.env, &mut shared.queues)
+            }
         }
     }
 
@@ -333,7 +335,8 @@ impl Replica {
             }
         }
         let is_supported = |conflict: LogConflict| {
-            member.is_confirmed() && tally.is_leader_supported(voters, conflict.index.min(member.applied()))
+            member.is_established_leader()
+                && tally.is_leader_supported(voters, conflict.index.min(member.applied()))
         };
         if divergence.conflict.is_some_and(is_supported) {
             self.end_conflict();

@@ -18,13 +18,13 @@ impl Replica {
         let Replica { member, followers, reassignment, settings, .. } = self;
         let own = member.disk_budget.space(env);
         if own == DiskSpace::Available
-            || !member.is_confirmed()
+            || !member.is_established_leader()
             || is_injected(Mutant::FullDiskKeepsLeadership)
         {
             return None;
         }
         let has_more_space = |node: &NodeId| {
-            member.space_of(*node) > own
+            member.reported_space_of(*node) > own
                 && followers.may_lead(*node, env)
                 // A new leader assumes that all followers are in sync, but has space reports only from those
                 // that have responded.

@@ -35,7 +35,7 @@ impl Replica {
     /// Reduces the tick rate of an idle replica if many are awake. On a leader, counts the quiet ticks and
     /// schedules hibernation when it is due.
     pub(super) fn tick_hibernation(&mut self, env: &Environment, queues: &mut WorkQueues) {
-        if self.is_idle(env) {
+        if self.may_reduce_tick_rate(env) {
             queues.awake.slow_down(self.key(), &env.config);
         }
         if env.config.hibernate_after_ticks == 0 || !self.member.is_leader() {
@@ -58,7 +58,7 @@ impl Replica {
     }
 
     /// Whether the replica is not in use and its leader is not known to be down.
-    fn is_idle(&self, env: &Environment) -> bool {
+    fn may_reduce_tick_rate(&self, env: &Environment) -> bool {
         !self.is_in_use() && !self.member.leader().is_some_and(|leader| env.down.contains(&leader))
     }
 
@@ -88,8 +88,9 @@ impl Replica {
         let checksum = member.checksum.current().filter(|_| shared.env.level >= Level::V2);
         let message = ReplicaMessage::Hibernate { term: member.term(), index: member.applied(), checksum };
         // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
-        for node in
-            member.others().filter(|node| !followers.is_out_of_sync_voter(*node, lag_max_ms, member, now_ms))
+        for node in member
+            .other_members()
+            .filter(|node| !followers.is_out_of_sync_voter(*node, lag_max_ms, member, now_ms))
         {
             shared.outbox.send(node, member.key(), message.clone(), shared.env.level);
         }
@@ -119,16 +120,16 @@ impl Replica {
         let last = member.last_index();
         let (lag_max_ms, contact_timeout_ms) =
             (self.settings.replica_lag_max_ms, queues.unresponsive_timeout_ms(env));
-        let has_pending_work = !self.controls.is_empty()
+        let has_pending_work = !self.controls.is_queue_empty()
             || self.reassignment.is_in_progress()
             || self.reassignment.is_completion_unreported()
             || member.is_sending_snapshots()
             || self.successor_with_space(env, queues).is_some();
         self.is_drained_at(last)
-            && member.is_confirmed()
+            && member.is_established_leader()
             && member.transferee().is_none()
             && !has_pending_work
-            && member.others().all(|node| {
+            && member.other_members().all(|node| {
                 if let Some(has_responded) =
                     followers.learners.has_responded_within(node, contact_timeout_ms, env.now_ms)
                 {

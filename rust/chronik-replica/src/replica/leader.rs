@@ -90,12 +90,12 @@ impl Followers {
                 last_contact_and_lag_ms: self.isr.last_contact_and_lag_ms(node, now_ms),
             }
         };
-        member.others().map(progress).collect()
+        member.other_members().map(progress).collect()
     }
 
     /// Announces the leader once it has applied the first entry of its term, and schedules a turn to propose
     /// the queued appends.
-    pub(super) fn announce_if_newly_confirmed(
+    pub(super) fn announce_if_newly_established(
         &mut self,
         lag_max_ms: u64,
         member: &RaftMember,
@@ -103,7 +103,7 @@ impl Followers {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        if member.is_confirmed() && self.announced_isr.is_none() {
+        if member.is_established_leader() && self.announced_isr.is_none() {
             self.announce_isr(lag_max_ms, member, env, outbox, queues);
             member.mark_dirty(queues);
         }
@@ -118,7 +118,7 @@ impl Followers {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        if !member.is_confirmed() {
+        if !member.is_established_leader() {
             return;
         }
         // This runs in every turn, so the comparison does not allocate.
@@ -204,7 +204,7 @@ impl Followers {
         if to == member.node() {
             return Ok(());
         }
-        if member.space_of(to) < member.disk_budget.space(env) {
+        if member.reported_space_of(to) < member.disk_budget.space(env) {
             // The member's latest space report may have been lost. Waking the group sends a heartbeat, whose
             // response updates the report before the caller retries.
             member.wake_up(env, queues);
@@ -249,5 +249,5 @@ pub(super) fn report_leader_change(
 /// Returns the node with the most disk space. Ties go to the node with the most entries, and then to the
 /// lowest node id.
 pub(super) fn best_successor(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
-    nodes.max_by_key(|node| (member.space_of(*node), member.matched(*node), Reverse(*node)))
+    nodes.max_by_key(|node| (member.reported_space_of(*node), member.matched(*node), Reverse(*node)))
 }

@@ -121,7 +121,7 @@ impl Learners {
 /// Resets a voter's progress if its rejection of an append shows that it has fewer entries than it had
 /// acknowledged. With durability `os`, a power failure can lose acknowledged entries. Raft would treat the
 /// rejection as stale and never resend them.
-pub(super) fn detect_lost_entries(
+pub(super) fn reset_progress_if_entries_lost(
     from: NodeId,
     message: &Message,
     member: &mut RaftMember,

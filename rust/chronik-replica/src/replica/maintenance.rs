@@ -42,12 +42,17 @@ impl Replica {
 
     /// Runs the periodic checks for retention, producer expiry and compaction.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, shared: &mut Shared) {
-        self.propose_expiry(now_wall_ms, &shared.env, &mut shared.queues);
+        self.propose_retention_and_producer_expiry(now_wall_ms, &shared.env, &mut shared.queues);
         self.run_compaction(now_wall_ms, shared);
     }
 
-    fn propose_expiry(&mut self, now_wall_ms: i64, env: &Environment, queues: &mut WorkQueues) {
-        if !self.member.is_confirmed() {
+    fn propose_retention_and_producer_expiry(
+        &mut self,
+        now_wall_ms: i64,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        if !self.member.is_established_leader() {
             return;
         }
         let settings = &self.settings;
@@ -77,7 +82,7 @@ impl Replica {
     /// memory, long before the next periodic check.
     pub(super) fn enforce_retention_bytes(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let limit_bytes = self.settings.retention_bytes;
-        if limit_bytes.is_none() || !self.member.is_confirmed() {
+        if limit_bytes.is_none() || !self.member.is_established_leader() {
             return;
         }
         let candidate = self.log().retention_candidate(0, None, limit_bytes, self.high_watermark);
@@ -104,8 +109,10 @@ impl Replica {
         self.request_compaction_job(&mut shared.queues);
         self.schedule_delayed_indexing(&shared.env, &mut shared.queues);
         self.request_snapshot_job(shared);
-        let Some(rules) = self.settings.compaction.filter(|_| self.member.is_confirmed()) else { return };
-        if self.is_compacting() {
+        let Some(rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
+            return;
+        };
+        if self.has_unfinished_compaction() {
             return;
         }
         self.close_idle_segment(now_wall_ms, shared);
@@ -114,7 +121,7 @@ impl Replica {
     }
 
     /// Whether a compaction is proposed but not applied, or applied but not yet executed on this replica.
-    fn is_compacting(&self) -> bool {
+    fn has_unfinished_compaction(&self) -> bool {
         self.controls.is_compaction_pending(self.applied())
             || !self.state.compaction.is_plan_executed(self.log())
     }
@@ -126,12 +133,12 @@ impl Replica {
         let next_plan = |rules| {
             self.state.compaction.next_plan(self.log(), now_wall_ms, &rules, self.last_stable_offset())
         };
-        !self.is_compacting() && rules.and_then(next_plan).is_none()
+        !self.has_unfinished_compaction() && rules.and_then(next_plan).is_none()
     }
 
     /// Whether no control entry and no compaction is in flight.
     fn is_cleanup_idle(&self) -> bool {
-        !self.controls.is_any_pending(self.applied()) && !self.is_compacting()
+        !self.controls.is_any_pending(self.applied()) && !self.has_unfinished_compaction()
     }
 
     /// Runs one step of a cleanup that a test waits for, and returns whether it is complete; see
@@ -147,9 +154,9 @@ impl Replica {
     ) -> bool {
         self.request_compaction_job(&mut shared.queues);
         if self.log().log_start() < end {
-            self.propose_expiry(now_wall_ms, &shared.env, &mut shared.queues);
+            self.propose_retention_and_producer_expiry(now_wall_ms, &shared.env, &mut shared.queues);
         }
-        let Some(mut rules) = self.settings.compaction.filter(|_| self.member.is_confirmed()) else {
+        let Some(mut rules) = self.settings.compaction.filter(|_| self.member.is_established_leader()) else {
             return self.is_cleanup_idle();
         };
         if self.log().active_segment_has_records_below(end) {
@@ -209,7 +216,7 @@ impl Replica {
         let (member, applied) = (&self.member, self.applied());
         let lag_max_ms = self.settings.replica_lag_max_ms;
         let in_sync = member
-            .others()
+            .other_members()
             .filter(|node| self.followers.isr.is_in_sync_or_suspected(*node, lag_max_ms, env.now_ms));
         let slowest = in_sync.map(|node| member.matched(node)).min().unwrap_or(applied).min(applied);
         self.log().offset_after_index(slowest).unwrap_or_else(|_| self.log().log_start())

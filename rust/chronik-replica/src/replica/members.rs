@@ -29,7 +29,7 @@ use chronik_wire::types::NodeId;
 use raft::eraftpb::Entry;
 
 use super::Replica;
-use super::disk_budget::is_disk_full;
+use super::disk_budget::is_disk_full_or_transient;
 use super::persist::{persist_commit_index, sync_or_schedule};
 use crate::entry;
 use crate::ids::raft_id;
@@ -76,7 +76,9 @@ impl Replica {
         {
             Ok(()) => {}
             // The next membership change persists the commit index again.
-            Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
+            Err(error) if is_disk_full_or_transient(&error) => {
+                member.disk_budget.record_disk_full(&shared.env)
+            }
             Err(error) => return Err(error.to_string()),
         }
         Ok(())
@@ -95,8 +97,8 @@ impl Replica {
         let (MemberChange::Add(changed) | MemberChange::Promote(changed) | MemberChange::Remove(changed)) =
             change;
         let id = raft_id(changed);
-        if member.is_successor(id) && !matches!(change, MemberChange::Remove(_)) {
-            member.become_successor(&shared.env);
+        if member.is_successor_id(id) && !matches!(change, MemberChange::Remove(_)) {
+            member.switch_to_successor_id(&shared.env);
         }
         let ignored = is_injected(Mutant::RemovedKeepsVote) && matches!(change, MemberChange::Remove(_));
         if !ignored {

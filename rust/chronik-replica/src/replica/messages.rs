@@ -9,7 +9,7 @@ use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
 use super::Replica;
-use super::learners::detect_lost_entries;
+use super::learners::reset_progress_if_entries_lost;
 use super::prefix_transfer::send_prefix_chunk;
 use super::raft_member::{MessageAdmission, RaftMember};
 use super::read_index::reject_request_while_stopped;
@@ -160,7 +160,7 @@ impl Replica {
         add_self_to_snapshot_members(member, &mut message);
         if member.is_leader() {
             followers.learners.forget(from);
-            detect_lost_entries(from, &message, member, &shared.env);
+            reset_progress_if_entries_lost(from, &message, member, &shared.env);
         }
         let is_response = is_replication_response(message.get_msg_type());
         if is_response {

@@ -188,7 +188,7 @@ impl Replica {
     }
 
     /// Returns this replica's member id in its group.
-    pub fn member(&self) -> MemberId {
+    pub fn member_id(&self) -> MemberId {
         self.member.member_id()
     }
 
@@ -243,7 +243,7 @@ impl Replica {
         epoch: i16,
         guard: Option<VerificationGuard>,
     ) -> bool {
-        self.appends.is_verified((producer, epoch), guard, &self.state.producers)
+        self.appends.is_transaction_verified((producer, epoch), guard, &self.state.producers)
     }
 
     /// Adds a read to the read gate. The receiver always gets a result, at the latest at `deadline_ms`.
@@ -287,7 +287,7 @@ impl Replica {
         self.parked.unpark(waiter);
     }
 
-    fn wake_parked(&self) {
+    fn wake_parked_fetches(&self) {
         self.parked.wake_all(self.key());
     }
 
@@ -300,7 +300,7 @@ impl Replica {
     }
 
     pub(crate) fn set_log_config(&mut self, config: Arc<LogConfig>, shared: &mut Shared) {
-        let config = shared.env.config.sync.log_config(config);
+        let config = shared.env.config.sync.apply_to_log_config(config);
         if !self.member.is_stopped()
             && let Err(error) = self.member.log_mut().set_config(config)
         {

@@ -48,13 +48,14 @@ impl Replica {
         count_repairs(&opened, &env.counters);
         let mut log = opened?;
         // The settings may have changed while the log was being opened.
-        log.set_config(env.config.sync.log_config(spec.log)).map_err(log_error)?;
+        log.set_config(env.config.sync.apply_to_log_config(spec.log)).map_err(log_error)?;
         let mut state = ReplicatedState { state_machine: spec.state_machine, ..ReplicatedState::default() };
         let mut members = Members::from_voters(spec.voters.iter().copied().map(MemberId::initial));
         let mut applied = Index::ZERO;
         let mut checksum = LogChecksum::empty();
         if let Some(stored) = log.newest_snapshot().map_err(log_error)? {
-            let restored = state.restore(stored.state_machine).map_err(|error| restore_error(key, error))?;
+            let restored =
+                state.restore(stored.state_machine).map_err(|error| convert_restore_error(key, error))?;
             checksum = LogChecksum::restored(stored.index, restored);
             members = Members::decode(stored.conf_state)
                 .map_err(|source| ReplicaError::Snapshot { key, source })?;
@@ -131,7 +132,7 @@ impl Replica {
 fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &ReplicaCounters) {
     match opened {
         Ok(log) => {
-            let recovery = log.recovery();
+            let recovery = log.recovery_report();
             counters.torn_tails_cut.add(u64::from(recovery.truncated_bytes > 0));
             counters.segments_unread.add(u64::from(recovery.skipped_segments));
             counters.index_files_refused.add(u64::from(recovery.rejected_index_files));
@@ -148,8 +149,8 @@ fn validate_spec(spec: &ReplicaSpec, env: &Environment) -> Result<(), ReplicaErr
     let mut sorted = spec.voters.clone();
     sorted.sort_unstable();
     sorted.dedup();
-    let reason = if spec.voters.len() > limits::VOTERS_MAX {
-        format!("{} voters exceed the limit of {}", spec.voters.len(), limits::VOTERS_MAX)
+    let reason = if spec.voters.len() > limits::RAFT_MEMBERS_MAX {
+        format!("{} voters exceed the limit of {}", spec.voters.len(), limits::RAFT_MEMBERS_MAX)
     } else if sorted.len() != spec.voters.len() {
         "a voter is listed twice".to_owned()
     } else if spec.voters.iter().any(|voter| voter.0 < 0) {
@@ -193,7 +194,7 @@ fn start_raft(
     Ok(raw)
 }
 
-pub(super) fn restore_error(key: PartitionKey, error: RestoreError) -> ReplicaError {
+pub(super) fn convert_restore_error(key: PartitionKey, error: RestoreError) -> ReplicaError {
     match error {
         RestoreError::Decode(source) => ReplicaError::Snapshot { key, source },
         RestoreError::StateMachine(source) => ReplicaError::StateMachine { key, source },

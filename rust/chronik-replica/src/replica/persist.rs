@@ -11,7 +11,7 @@ use chronik_mutants::{Mutant, is_injected};
 use raft::Ready;
 use raft::eraftpb::{Message, MessageType};
 
-use super::disk_budget::is_disk_full;
+use super::disk_budget::is_disk_full_or_transient;
 use super::raft_member::RaftMember;
 use crate::config::SyncMode;
 use crate::entry;
@@ -75,7 +75,7 @@ impl PendingReadies {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
-        if member.log().is_dirty() && env.config.sync != SyncMode::Inline {
+        if member.log().needs_sync() && env.config.sync != SyncMode::Inline {
             self.unsynced.push_back(UnsyncedReady { number: 0, needs_sync: true, messages: Vec::new() });
         }
         sync_or_schedule(member, env, queues)
@@ -85,7 +85,7 @@ impl PendingReadies {
     ///
     /// # Errors
     /// Returns an error if the sync failed. The replica must then stop.
-    pub(super) fn finish(
+    pub(super) fn on_written(
         &mut self,
         mut ready: Ready,
         member: &mut RaftMember,
@@ -102,21 +102,21 @@ impl PendingReadies {
             messages = kept;
         }
         // With durability `os` the log is never dirty, so a written `Ready` counts as persisted.
-        let mut needs_sync = ready.must_sync() && member.log().is_dirty();
+        let mut needs_sync = ready.must_sync() && member.log().needs_sync();
         if is_injected(Mutant::WrittenCountsAsPersisted) {
             needs_sync = false;
         }
         member.on_written(ready);
         self.unsynced.push_back(UnsyncedReady { number, needs_sync, messages });
         let inline = env.config.sync == SyncMode::Inline || installed.is_some();
-        if inline && member.log().is_dirty() {
+        if inline && member.log().needs_sync() {
             member.log_mut().sync_now().inspect_err(|_| env.counters.sync_failures.increment())?;
             env.counters.syncs.increment();
         }
         if inline || env.config.sync == SyncMode::Never {
             self.on_persisted(number, member, env, outbox);
         } else {
-            if member.log().is_dirty() {
+            if member.log().needs_sync() {
                 queues.unsynced.insert(member.key());
             }
             self.release_synced(member, env, outbox);
@@ -240,7 +240,7 @@ pub(super) fn write_commit_index(member: &mut RaftMember) -> Result<(), LogError
         return Ok(());
     }
     match member.log_mut().set_hard_state(HardState { commit: applied, ..written }, false) {
-        Err(error) if !is_disk_full(&error) => Err(error),
+        Err(error) if !is_disk_full_or_transient(&error) => Err(error),
         _ => Ok(()),
     }
 }
@@ -251,7 +251,7 @@ pub(super) fn sync_or_schedule(
     env: &Environment,
     queues: &mut WorkQueues,
 ) -> Result<(), LogError> {
-    if !member.log().is_dirty() {
+    if !member.log().needs_sync() {
         return Ok(());
     }
     if env.config.sync != SyncMode::Inline {

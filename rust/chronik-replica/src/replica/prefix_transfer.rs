@@ -10,7 +10,7 @@ use chronik_log::{LogError, Snapshot};
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 
-use super::disk_budget::is_disk_full;
+use super::disk_budget::is_disk_full_or_transient;
 use super::raft_member::RaftMember;
 use crate::limits;
 use crate::message::ReplicaMessage;
@@ -174,7 +174,7 @@ fn next_position(
             member.disk_budget.clear_disk_full();
             Ok(requested)
         }
-        Err(error) if is_disk_full(&error) => {
+        Err(error) if is_disk_full_or_transient(&error) => {
             member.disk_budget.record_disk_full(env);
             Ok(None)
         }

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use chronik_log::{FoundBatch, Index, LogError, Term};
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::batch::{assert_readable, empty_marker_as_data};
+use chronik_wire::batch::{assert_batches_in_range, empty_marker_as_data};
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 
 use super::Replica;
@@ -38,7 +38,7 @@ pub struct ReadView {
     /// The term of the last applied entry.
     pub leader_epoch: LeaderEpoch,
     /// Whether the replica is the leader and has applied an entry of its own term.
-    pub confirmed: bool,
+    pub is_established_leader: bool,
     /// The index of the last applied entry.
     pub applied: Index,
     /// The offset after the last applied record.
@@ -89,7 +89,7 @@ impl Replica {
             role: if is_leader { Role::Leader } else { Role::Follower },
             leader: self.leader(),
             leader_epoch: self.leader_epoch(),
-            confirmed: self.member.is_confirmed(),
+            is_established_leader: self.member.is_established_leader(),
             applied: self.applied(),
             high_watermark: self.visible_end(),
             last_stable_offset: self.last_stable_offset(),
@@ -131,7 +131,7 @@ impl Replica {
         self.require_running()?;
         let up_to = up_to.min(self.visible_end());
         if from < self.log().log_start() || from > self.visible_end() {
-            return Err(self.out_of_range(from));
+            return Err(self.out_of_range_error(from));
         }
         match self.log().read(from, up_to, max_bytes, at_least_one) {
             Ok(mut result) => {
@@ -143,15 +143,15 @@ impl Replica {
                         *batch = data;
                     }
                 }
-                assert_readable(&result.batches, from, up_to);
+                assert_batches_in_range(&result.batches, from, up_to);
                 Ok(result.batches)
             }
-            Err(LogError::OutOfRange { .. }) => Err(self.out_of_range(from)),
+            Err(LogError::OutOfRange { .. }) => Err(self.out_of_range_error(from)),
             Err(error) => Err(ReadError::Storage(error)),
         }
     }
 
-    fn out_of_range(&self, offset: Offset) -> ReadError {
+    fn out_of_range_error(&self, offset: Offset) -> ReadError {
         ReadError::OutOfRange {
             offset,
             log_start: self.log().log_start(),
@@ -167,12 +167,12 @@ impl Replica {
     ) -> Result<Option<FoundBatch>, ReadError> {
         self.require_running()?;
         let up_to = up_to.min(self.high_watermark);
-        self.log().offset_for_timestamp(timestamp_ms, from, up_to).map_err(ReadError::Storage)
+        self.log().find_batch_by_timestamp(timestamp_ms, from, up_to).map_err(ReadError::Storage)
     }
 
     pub(crate) fn max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, ReadError> {
         self.require_running()?;
-        self.log().max_timestamp(up_to.min(self.high_watermark)).map_err(ReadError::Storage)
+        self.log().find_batch_with_max_timestamp(up_to.min(self.high_watermark)).map_err(ReadError::Storage)
     }
 
     pub(crate) fn epoch_end_offset(&self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>, ReadError> {
@@ -191,7 +191,7 @@ impl Replica {
         // A consumer skips a producer's records until it sees the abort marker, so omit transactions whose
         // markers compaction has removed.
         let tombstones_below =
-            self.log().compacted().map_or(Offset::ZERO, |compacted| compacted.tombstones_below);
+            self.log().compacted_prefix_info().map_or(Offset::ZERO, |compacted| compacted.tombstones_below);
         let tombstones_below =
             if is_injected(Mutant::CompactedAbortsReported) { Offset::ZERO } else { tombstones_below };
         let aborted =

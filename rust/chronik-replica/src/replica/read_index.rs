@@ -42,7 +42,7 @@ use crate::gate::{
     GateError, GateErrorKind, GatePass, GateResults, ReadGate, ReadIndexOrigin, ReadIndexQueue,
     ReadIndexRequest, RoundTarget,
 };
-use crate::ids::{context_number, read_context};
+use crate::ids::{decode_read_context, encode_read_context};
 use crate::limits;
 use crate::message::{ReadIndexOutcome, ReplicaMessage};
 use crate::shared::{Environment, Outbox, WorkQueues};
@@ -135,7 +135,7 @@ impl ReadIndexExchange {
         if self.queue.needs_context() && member.is_leader() && member.has_committed_in_own_term() {
             let context = self.open_context(member, env);
             env.counters.read_index_calls.increment();
-            member.read_index(context);
+            member.request_read_index(context);
         }
         if is_injected(Mutant::OwnTermNotAwaited) && self.queue.needs_context() && member.is_leader() {
             let request_ctx = self.open_context(member, env);
@@ -156,7 +156,7 @@ impl ReadIndexExchange {
             number = member.term().0;
         }
         self.queue.open_context(number);
-        read_context(member.node(), env.config.incarnation, number).to_vec()
+        encode_read_context(member.node(), env.config.incarnation, number).to_vec()
     }
 
     fn start_round(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
@@ -288,7 +288,7 @@ impl ReadIndexExchange {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        let number = context_number(member.node(), env.config.incarnation, &state.request_ctx);
+        let number = decode_read_context(member.node(), env.config.incarnation, &state.request_ctx);
         let Some(requests) = number.and_then(|number| self.queue.on_read_state(number)) else {
             return env.counters.barrier_answers_ignored.increment();
         };

@@ -94,7 +94,7 @@ impl Reassignment {
     pub(super) fn is_complete(&self, member: &RaftMember) -> bool {
         let members = member.members();
         let matches_target =
-            member.is_confirmed() && members.contains(member.id()) && members.matches(&self.target);
+            member.is_established_leader() && members.contains(member.id()) && members.matches(&self.target);
         matches_target && self.majority_knows_last_change(member)
     }
 
@@ -139,7 +139,7 @@ impl Reassignment {
         self.target.is_empty() || self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
     }
 
-    fn next_step(
+    fn choose_next_step(
         &mut self,
         member: &RaftMember,
         followers: &Followers,
@@ -213,10 +213,14 @@ impl Reassignment {
         queues: &mut WorkQueues,
     ) -> Option<MemberChange> {
         let is_free = !self.progress.is_changing && member.transferee().is_none();
-        if self.target.is_empty() || self.progress.has_reached_target || !is_free || !member.is_confirmed() {
+        if self.target.is_empty()
+            || self.progress.has_reached_target
+            || !is_free
+            || !member.is_established_leader()
+        {
             return None;
         }
-        match self.next_step(member, followers, lag_max_ms, env, queues) {
+        match self.choose_next_step(member, followers, lag_max_ms, env, queues) {
             MembershipStep::TargetReached => {
                 self.progress.has_reached_target = true;
                 queues.new_member_slots.release(member.key());

@@ -56,7 +56,7 @@ impl Replica {
             self.member.on_leader_known();
         }
         self.member.wake_up(&shared.env, &mut shared.queues);
-        self.wake_parked();
+        self.wake_parked_fetches();
     }
 
     fn begin_leadership(&mut self, env: &Environment) {
@@ -101,7 +101,7 @@ impl Replica {
 
     /// Handles a change of the voter status. The designated leader of a group that has never held an election
     /// campaigns now, because the others are waiting for it.
-    pub(crate) fn on_voter_status(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(crate) fn on_voter_status_changed(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let Replica { member, is_designated_leader, .. } = self;
         let is_new_group = member.term() == Term(0) && member.log().last_index() == Index::ZERO;
         if !member.is_stopped() && *is_designated_leader && is_new_group {

@@ -9,7 +9,7 @@ use chronik_log::{Index, LogError, SegmentJob, SegmentJobReport};
 use chronik_wire::level::Level;
 
 use super::Replica;
-use super::disk_budget::is_disk_full;
+use super::disk_budget::is_disk_full_or_transient;
 use super::raft_member::RaftMember;
 use crate::limits;
 use crate::shared::{Environment, Shared, WorkQueues};
@@ -54,7 +54,7 @@ impl Replica {
     pub(crate) fn take_segment_job(&self, level: Level) -> Option<SegmentJob> {
         let mut job = self.log().begin_segment_job().filter(|_| !self.member.is_stopped())?;
         if job.needs_snapshot() && self.applied() > Index::ZERO {
-            job.set_snapshot(self.snapshot(level));
+            job.set_snapshot(self.build_snapshot(level));
         }
         Some(job)
     }
@@ -88,15 +88,18 @@ impl Replica {
         if member.is_stopped() {
             return;
         }
-        let is_checked = report.is_verified();
+        let is_verification = report.is_verified();
         match member.log_mut().finish_segment_job(report) {
             Ok(()) => {
                 let counters = &shared.env.counters;
-                if is_checked { &counters.segments_checked } else { &counters.segments_indexed }.increment();
+                if is_verification { &counters.segments_checked } else { &counters.segments_indexed }
+                    .increment();
                 request_segment_job(member, &mut shared.queues);
                 self.request_snapshot_job(shared);
             }
-            Err(error) if is_disk_full(&error) => member.disk_budget.record_disk_full(&shared.env),
+            Err(error) if is_disk_full_or_transient(&error) => {
+                member.disk_budget.record_disk_full(&shared.env)
+            }
             Err(error) => self.stop_on_log_error("maintenance of a closed segment failed", &error, shared),
         }
     }

@@ -4,7 +4,7 @@
 use chronik_log::{LogError, SnapshotJob, SnapshotJobReport};
 
 use super::Replica;
-use super::disk_budget::is_disk_full;
+use super::disk_budget::is_disk_full_or_transient;
 use super::raft_member::RaftMember;
 use crate::config::SyncMode;
 use crate::shared::{Environment, Shared, WorkQueues};
@@ -13,7 +13,7 @@ use crate::shared::{Environment, Shared, WorkQueues};
 ///
 /// # Errors
 /// Returns an error if the disk has failed. The replica must then stop.
-pub(super) fn schedule_job(
+pub(super) fn schedule_snapshot_job(
     member: &mut RaftMember,
     env: &Environment,
     queues: &mut WorkQueues,
@@ -41,13 +41,13 @@ pub(super) fn resume_segment_deletion(
     if let Err(error) = member.log_mut().drop_segments_below_log_start() {
         tolerate_full_disk(error, member, env)?;
     }
-    schedule_job(member, env, queues)
+    schedule_snapshot_job(member, env, queues)
 }
 
 impl Replica {
-    /// Calls [`schedule_job`], and stops the replica if that fails.
+    /// Calls [`schedule_snapshot_job`], and stops the replica if that fails.
     pub(crate) fn request_snapshot_job(&mut self, shared: &mut Shared) {
-        let result = schedule_job(&mut self.member, &shared.env, &mut shared.queues);
+        let result = schedule_snapshot_job(&mut self.member, &shared.env, &mut shared.queues);
         self.stop_on_snapshot_error(result, shared);
     }
 
@@ -64,7 +64,7 @@ impl Replica {
             return;
         }
         let finished = match member.log_mut().finish_snapshot_job(report) {
-            Ok(()) => schedule_job(member, &shared.env, &mut shared.queues),
+            Ok(()) => schedule_snapshot_job(member, &shared.env, &mut shared.queues),
             Err(error) => tolerate_full_disk(error, member, &shared.env),
         };
         self.stop_on_snapshot_error(finished, shared);
@@ -90,7 +90,7 @@ fn run_jobs(member: &mut RaftMember, env: &Environment) -> Result<(), LogError> 
 }
 
 fn tolerate_full_disk(error: LogError, member: &mut RaftMember, env: &Environment) -> Result<(), LogError> {
-    if !is_disk_full(&error) {
+    if !is_disk_full_or_transient(&error) {
         return Err(error);
     }
     member.disk_budget.record_disk_full(env);

@@ -27,11 +27,11 @@ impl Replica {
     }
 
     /// Ends the suspension, so that the replica votes again.
-    pub(crate) fn reinstate(&mut self, shared: &mut Shared) {
+    pub(crate) fn end_suspension(&mut self, shared: &mut Shared) {
         if self.member.is_suspended() {
             self.member.set_suspended(false);
             self.wake_leader(self.member.other_leader(), &shared.env, &mut shared.outbox);
-            self.on_voter_status(&shared.env, &mut shared.queues);
+            self.on_voter_status_changed(&shared.env, &mut shared.queues);
         }
     }
 
@@ -56,7 +56,7 @@ impl Replica {
     pub(super) fn on_voter_diverged(&mut self, diverged: u64, shared: &mut Shared) {
         let voters = self.member.members().voters();
         if voters.len() == 3 && voters.contains(&diverged) {
-            self.reinstate(shared);
+            self.end_suspension(shared);
         }
     }
 

@@ -73,7 +73,7 @@ pub struct ProducerState {
     /// The epoch of the coordinator that ended the producer's latest transaction, if one has ended.
     pub coordinator_epoch: Option<i32>,
     /// The first offset of the producer's open transaction, if it has one.
-    pub open_since: Option<Offset>,
+    pub open_transaction_start: Option<Offset>,
 }
 
 impl ProducerState {
@@ -89,7 +89,7 @@ impl ProducerState {
             last_sequence,
             last_timestamp_ms,
             coordinator_epoch: Some(status.coordinator_epoch).filter(|epoch| *epoch >= 0),
-            open_since: status.transaction_start,
+            open_transaction_start: status.transaction_start,
         }
     }
 }

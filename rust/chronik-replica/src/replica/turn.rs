@@ -28,7 +28,7 @@ use chronik_mutants::{Mutant, is_injected};
 use raft::Ready;
 
 use super::appends::ProposalContext;
-use super::disk_budget::is_disk_full;
+use super::disk_budget::is_disk_full_or_transient;
 use super::persist::{self, write_commit_index};
 use super::{Replica, members};
 use crate::error::AppendError;
@@ -39,7 +39,7 @@ use crate::shared::{Environment, Shared};
 impl Replica {
     /// Runs one turn, in the order that the module documentation describes.
     pub(crate) fn turn(&mut self, shared: &mut Shared) {
-        self.thaw_isr(&shared.env);
+        self.resume_isr_timers(&shared.env);
         self.drain_readies(shared);
         // Raft's last log read may have failed without producing a `Ready`, so check once more.
         let readable = !self.stop_if_unreadable(shared);
@@ -56,7 +56,7 @@ impl Replica {
         if self.member.is_stopped() {
             return;
         }
-        self.thaw_isr(&shared.env);
+        self.resume_isr_timers(&shared.env);
         if self.readies.is_stalled() || self.member.storage().has_postponed_read() {
             self.member.mark_dirty(&mut shared.queues);
         }
@@ -91,7 +91,7 @@ impl Replica {
 
     /// Restarts the ISR's lag timers after hibernation. This happens in a turn or tick, not on waking,
     /// because the host's time is not updated while all its replicas hibernate.
-    fn thaw_isr(&mut self, env: &Environment) {
+    fn resume_isr_timers(&mut self, env: &Environment) {
         if !self.member.hibernation.is_hibernating() {
             self.followers.isr.resume(env.now_ms);
         }
@@ -157,7 +157,9 @@ impl Replica {
         }
         let required = self.required_in_sync();
         let Replica { member, state, appends, controls, followers, settings, .. } = self;
-        if (appends.is_queue_empty() && controls.is_empty() && change.is_none()) || !member.is_confirmed() {
+        if (appends.is_queue_empty() && controls.is_queue_empty() && change.is_none())
+            || !member.is_established_leader()
+        {
             return;
         }
         if let Some(target) = member.transferee() {
@@ -188,7 +190,7 @@ impl Replica {
     }
 
     fn handle_ready(&mut self, shared: &mut Shared) {
-        let mut ready = self.member.ready();
+        let mut ready = self.member.take_ready();
         if self.stop_if_unreadable(shared) {
             return;
         }
@@ -211,13 +213,13 @@ impl Replica {
     fn persist_and_apply(&mut self, mut ready: Ready, shared: &mut Shared) {
         let mut written = self.write_ready(&ready, shared);
         if written.as_ref().is_err_and(|error| {
-            self.member.disk_budget.release_reserved_space(ready.entries(), error, &shared.env)
+            self.member.disk_budget.release_preallocated_reserve(ready.entries(), error, &shared.env)
         }) {
             written = self.write_ready(&ready, shared);
         }
         match written {
             Ok(()) => {}
-            Err(error) if is_disk_full(&error) => {
+            Err(error) if is_disk_full_or_transient(&error) => {
                 if shared.env.should_log_stall() {
                     tracing::warn!(node = %self.member.node(), %error, "replica is paused until writes succeed again");
                 }
@@ -228,9 +230,13 @@ impl Replica {
             Err(error) => return self.stop_on_log_error("log write failed", &error, shared),
         }
         let committed = ready.take_committed_entries();
-        if let Err(error) =
-            self.readies.finish(ready, &mut self.member, &shared.env, &mut shared.outbox, &mut shared.queues)
-        {
+        if let Err(error) = self.readies.on_written(
+            ready,
+            &mut self.member,
+            &shared.env,
+            &mut shared.outbox,
+            &mut shared.queues,
+        ) {
             return self.stop_on_log_error("log sync failed", &error, shared);
         }
         if !self.member.is_stopped() {

@@ -20,7 +20,7 @@ pub fn inject_random(world: &mut World) {
             world.notify_peer_up(node);
         }
     }
-    let leader = world.confirmed_leader(KEY).map_or(1, |node| node.0);
+    let leader = world.established_leader(KEY).map_or(1, |node| node.0);
     let victim = if world.random(2) == 0 { leader } else { 1 + world.random(3) as i32 };
     match world.random(9) {
         0 => world.isolate(victim),

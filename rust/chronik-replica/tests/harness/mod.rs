@@ -165,7 +165,7 @@ impl World {
     pub fn with_leader() -> World {
         let mut world = World::new(3);
         world.create_all(KEY, TopicSettings::default());
-        world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+        world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
         world
     }
 
@@ -307,7 +307,7 @@ impl World {
 
     /// Whether the group has a leader that reports that the target membership is reached.
     pub fn has_reached_target(&self) -> bool {
-        let leader = self.confirmed_leader(KEY).and_then(|leader| self.nodes[&leader].host.as_ref());
+        let leader = self.established_leader(KEY).and_then(|leader| self.nodes[&leader].host.as_ref());
         leader.and_then(|host| host.replica(KEY)).is_some_and(Replica::has_reached_target)
     }
 
@@ -403,7 +403,7 @@ impl World {
         if node.frozen {
             return false;
         }
-        let Some(host) = node.host.as_mut().filter(|host| host.is_dirty()) else { return false };
+        let Some(host) = node.host.as_mut().filter(|host| host.needs_turn()) else { return false };
         let output = host.turn(now_ms);
         for read in output.cold_reads {
             read.run();
@@ -580,10 +580,10 @@ impl World {
 
     /// Returns the leader that has applied an entry of its own term. If several nodes claim that, returns the
     /// one with the highest term.
-    pub fn confirmed_leader(&self, key: PartitionKey) -> Option<NodeId> {
+    pub fn established_leader(&self, key: PartitionKey) -> Option<NodeId> {
         let hosts = self.nodes.iter().filter_map(|(id, node)| Some((*id, node.host.as_ref()?)));
         let views = hosts.filter_map(|(id, host)| Some((id, host.view(key).ok()?)));
-        let leaders = views.filter(|(_, view)| view.confirmed);
+        let leaders = views.filter(|(_, view)| view.is_established_leader);
         leaders.max_by_key(|(_, view)| view.leader_epoch).map(|(id, _)| id)
     }
 

@@ -142,7 +142,7 @@ impl ScriptRunner {
             self.world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
         }
         self.world.create_all(KEY, TopicSettings::default());
-        self.world.tick_until("node 1 leads", |world| world.confirmed_leader(KEY) == Some(NodeId(1)));
+        self.world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
         let values = options.iter().skip_while(|word| **word != "holding").skip(1);
         for value in values {
             self.world.produce(1, batch(&[value])).unwrap();
@@ -223,7 +223,7 @@ impl ScriptRunner {
             world.nodes[&node].host.as_ref().and_then(|host| host.replica(KEY)).is_some_and(predicate)
         };
         let done: Box<dyn Fn(&World) -> bool> = match *words.get(1)? {
-            "leads" => Box::new(|world| world.confirmed_leader(KEY) == Some(node)),
+            "leads" => Box::new(|world| world.established_leader(KEY) == Some(node)),
             "sleeps" => Box::new(|world| replica(world, &|replica| replica.is_hibernating())),
             "has" => Box::new(|world| replica(world, &|replica| Some(replica.applied()) >= index)),
             _ => return None,

@@ -137,7 +137,7 @@ impl NodeState {
         let log = replica.log();
         let last_term = log.term(log.last_index()).unwrap_or_default();
         let role = match (view.role, view.leader) {
-            (Role::Leader, _) if view.confirmed => "leads".to_owned(),
+            (Role::Leader, _) if view.is_established_leader => "leads".to_owned(),
             (Role::Leader, _) => "is elected".to_owned(),
             (Role::Follower, Some(leader)) => format!("follows {leader}"),
             (Role::Follower, None) => "knows no leader".to_owned(),

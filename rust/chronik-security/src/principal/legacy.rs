@@ -50,8 +50,8 @@ impl DistinguishedName {
     /// Formats this name as release 0.1 did.
     pub fn to_legacy_string(&self) -> String {
         self.format(|attribute| match attribute.legacy_parts() {
-            Some((keyword, text)) => format!("{keyword}={}", legacy_escaped(text)),
-            None => format!("{}={}", attribute.oid, attribute.hex()),
+            Some((keyword, text)) => format!("{keyword}={}", escape_as_legacy(text)),
+            None => format!("{}={}", attribute.oid, attribute.to_hex()),
         })
     }
 
@@ -102,7 +102,7 @@ impl Attribute {
             let (tag, value) = Der(&der).next_element()?;
             return Some(Attribute { oid, tag, value: value.to_vec() });
         }
-        let value = unescaped(value).into_bytes();
+        let value = unescape(value).into_bytes();
         let is_utf16 = !value.is_empty() && value.chunks(2).all(|unit| matches!(unit, [0, _]));
         Some(Attribute { oid, tag: if is_utf16 { BMP_STRING } else { UTF8_STRING }, value })
     }
@@ -135,7 +135,7 @@ fn attribute_type(text: &str) -> Option<ObjectIdentifier> {
     DB.by_name(text).copied().or_else(|| ObjectIdentifier::new(text).ok())
 }
 
-fn legacy_escaped(text: &str) -> String {
+fn escape_as_legacy(text: &str) -> String {
     let mut escaped = String::new();
     for (index, c) in text.char_indices() {
         let is_outer = (c == '#' && index == 0) || (c == ' ' && (index == 0 || index + 1 == text.len()));
@@ -149,7 +149,7 @@ fn legacy_escaped(text: &str) -> String {
     escaped
 }
 
-fn unescaped(text: &str) -> String {
+fn unescape(text: &str) -> String {
     let (mut plain, mut chars) = (String::new(), text.chars());
     while let Some(c) = chars.next() {
         plain.extend(match c {
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn a_rule_with_a_legacy_keyword_still_matches_but_sees_escaped_values() {
         let name = DistinguishedName::parse(&format!(r"{EMAIL},CN=alice,OU=CN\=admin")).unwrap();
-        let map = |rules| PrincipalRules::parse(rules).unwrap().principal(&name).unwrap();
+        let map = |rules| PrincipalRules::parse(rules).unwrap().map_subject(&name).unwrap();
         assert_eq!(map("RULE:^EMAIL=([^,]+),.*$/$1/L,DEFAULT"), "User:a@b.org");
         assert_eq!(map("RULE:^EMAIL=.*CN=([a-z]*).*$/$1/,DEFAULT"), "User:alice");
         assert_eq!(map("RULE:^.*[Cc][Nn]=([a-zA-Z0-9.]*).*$/$1/L,DEFAULT"), "User:alice");

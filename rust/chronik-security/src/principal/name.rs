@@ -98,7 +98,7 @@ impl Attribute {
     }
 
     /// Formats the value as `#` followed by its DER encoding in hexadecimal.
-    pub(super) fn hex(&self) -> String {
+    pub(super) fn to_hex(&self) -> String {
         let mut header = vec![self.tag];
         let length: Vec<u8> =
             self.value.len().to_be_bytes().into_iter().skip_while(|byte| *byte == 0).collect();
@@ -114,7 +114,7 @@ impl fmt::Display for Attribute {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.keyword(), self.text()) {
             (Some(keyword), Some(text)) => write!(f, "{keyword}={}", Escaped(text)),
-            (keyword, _) => write!(f, "{}={}", keyword.unwrap_or(&self.oid), self.hex()),
+            (keyword, _) => write!(f, "{}={}", keyword.unwrap_or(&self.oid), self.to_hex()),
         }
     }
 }

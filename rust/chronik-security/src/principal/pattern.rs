@@ -83,7 +83,7 @@ impl Translator<'_> {
             let is_quantifier = matches!(c, '*' | '+' | '?' | '{');
             result += &match c {
                 _ if is_quantifier && !can_repeat => return Err(format!("{c} has nothing to repeat")),
-                _ if is_quantifier => self.quantifier(c)?,
+                _ if is_quantifier => self.translate_quantifier(c)?,
                 '(' => self.open_group()?,
                 ')' => {
                     self.flags = self.outer_flags.pop().ok_or("unmatched closing parenthesis")?;
@@ -96,10 +96,10 @@ impl Translator<'_> {
                     format!(r"(?:(?<![^{}])(?!\z){})", self.line_terminators(), self.not_inside_crlf())
                 }
                 '^' => r"\A".to_owned(),
-                '$' => self.end_of_line(self.has_flag('m')),
-                '[' => self.class(0).map(|class| self.atom(Item::Class(class)))?,
-                '\\' => self.escape()?,
-                _ => self.atom(Item::Char(c)),
+                '$' => self.end_of_line_pattern(self.has_flag('m')),
+                '[' => self.translate_class(0).map(|class| self.translate_atom(Item::Class(class)))?,
+                '\\' => self.translate_escape()?,
+                _ => self.translate_atom(Item::Char(c)),
             };
             can_repeat = !is_quantifier && !matches!(c, '(' | '|');
         }
@@ -133,7 +133,7 @@ impl Translator<'_> {
         self.chars.next().map(|_| text).ok_or_else(|| format!("missing {end}"))
     }
 
-    fn group_name(&mut self) -> Result<String, String> {
+    fn read_group_name(&mut self) -> Result<String, String> {
         let name = self.read_until('>')?;
         let is_valid = name.starts_with(|c: char| c.is_ascii_alphabetic())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
@@ -148,7 +148,7 @@ impl Translator<'_> {
         if self.has_flag('d') { "" } else { r"(?!(?<=\r)\n)" }
     }
 
-    fn end_of_line(&self, is_multiline: bool) -> String {
+    fn end_of_line_pattern(&self, is_multiline: bool) -> String {
         let terminators = self.line_terminators();
         let ahead = match (is_multiline, self.has_flag('d')) {
             (true, _) => format!(r"[{terminators}]|\z"),
@@ -158,7 +158,7 @@ impl Translator<'_> {
         format!("(?:(?={ahead}){})", self.not_inside_crlf())
     }
 
-    fn quantifier(&mut self, first: char) -> Result<String, String> {
+    fn translate_quantifier(&mut self, first: char) -> Result<String, String> {
         let mut quantifier = first.to_string();
         if first == '{' {
             let bounds = self.read_until('}')?;
@@ -187,7 +187,7 @@ impl Translator<'_> {
         if self.eat('<') {
             return Ok(match self.chars.next_if(|c| matches!(c, '=' | '!')) {
                 Some(kind) => format!("(?<{kind}"),
-                None => format!("(?<{}>", self.group_name()?),
+                None => format!("(?<{}>", self.read_group_name()?),
             });
         }
         let mut enables = true;
@@ -211,15 +211,15 @@ impl Translator<'_> {
     }
 
     /// Translates what follows a backslash outside of a class.
-    fn escape(&mut self) -> Result<String, String> {
+    fn translate_escape(&mut self) -> Result<String, String> {
         let Some(c) = self.chars.next_if(|c| "AzZbBRk123456789".contains(*c)) else {
-            return self.escaped_item().map(|item| self.atom(item));
+            return self.read_escaped_item().map(|item| self.translate_atom(item));
         };
         let case = if self.has_flag('i') { "i" } else { "" };
         Ok(match c {
-            'Z' => self.end_of_line(false),
+            'Z' => self.end_of_line_pattern(false),
             'R' => format!(r"(?:\r\n|[\x0b\x0c{LINE_TERMINATORS}])"),
-            'k' if self.eat('<') => format!(r"(?{case}:\k<{}>)", self.group_name()?),
+            'k' if self.eat('<') => format!(r"(?{case}:\k<{}>)", self.read_group_name()?),
             'k' => return Err(r"\k must be followed by <name>".to_owned()),
             '1'..='9' if self.chars.peek().is_some_and(char::is_ascii_digit) => {
                 return Err(r"a back reference with several digits is not supported; use \k<name>".to_owned());
@@ -230,11 +230,12 @@ impl Translator<'_> {
     }
 
     /// Reads an escape sequence that is valid both inside and outside of a class.
-    fn escaped_item(&mut self) -> Result<Item, String> {
+    fn read_escaped_item(&mut self) -> Result<Item, String> {
         let c = self.chars.next().ok_or("trailing backslash")?;
         let code = match c {
             'd' | 's' | 'w' | 'h' | 'v' | 'D' | 'S' | 'W' | 'H' | 'V' => {
-                return self.named_class(&format!("\\{}", c.to_ascii_lowercase()), c.is_uppercase());
+                return self
+                    .translate_named_class(&format!("\\{}", c.to_ascii_lowercase()), c.is_uppercase());
             }
             'p' | 'P' => {
                 let name = if self.eat('{') {
@@ -242,7 +243,7 @@ impl Translator<'_> {
                 } else {
                     self.chars.next().into_iter().collect()
                 };
-                return self.named_class(&name, c == 'P');
+                return self.translate_named_class(&name, c == 'P');
             }
             'a' => Some(0x07),
             'e' => Some(0x1b),
@@ -271,7 +272,7 @@ impl Translator<'_> {
         u32::from_str_radix(&digits, radix).ok().filter(|_| digits.len() >= min_digits)
     }
 
-    fn named_class(&self, name: &str, is_negated: bool) -> Result<Item, String> {
+    fn translate_named_class(&self, name: &str, is_negated: bool) -> Result<Item, String> {
         let name = match name {
             "Lower" | "Upper" if self.has_flag('i') => "Alpha",
             "Ll" | "Lu" | "Lt" | "javaLowerCase" | "javaUpperCase" if self.has_flag('i') => "LC",
@@ -289,7 +290,7 @@ impl Translator<'_> {
     }
 
     /// Translates what follows an opening bracket.
-    fn class(&mut self, depth: usize) -> Result<String, String> {
+    fn translate_class(&mut self, depth: usize) -> Result<String, String> {
         if depth >= RULE_CLASS_DEPTH_MAX {
             return Err(format!("character classes are nested more than {RULE_CLASS_DEPTH_MAX} deep"));
         }
@@ -303,21 +304,21 @@ impl Translator<'_> {
         loop {
             let item = match self.next_significant().ok_or("unclosed character class")? {
                 ']' if !members.is_empty() => return Ok(format!("[{negation}{members}]")),
-                '[' => Item::Class(self.class(depth + 1)?),
+                '[' => Item::Class(self.translate_class(depth + 1)?),
                 '&' if self.eat('&') => {
                     if !members.is_empty() && self.chars.peek() != Some(&']') {
                         members += "&&";
                     }
                     continue;
                 }
-                '\\' => self.escaped_item()?,
+                '\\' => self.read_escaped_item()?,
                 c => Item::Char(c),
             };
             members += &match item {
                 Item::Class(class) => class,
                 Item::Char(first) => {
-                    let last = self.range_end(first)?;
-                    self.range(first, last)
+                    let last = self.read_range_end(first)?;
+                    self.translate_range(first, last)
                 }
             };
         }
@@ -325,13 +326,13 @@ impl Translator<'_> {
 
     /// Returns the last character of the range that begins with `first`, or `first` itself if no range
     /// follows.
-    fn range_end(&mut self, first: char) -> Result<char, String> {
+    fn read_range_end(&mut self, first: char) -> Result<char, String> {
         let mut ahead = self.chars.clone();
         if ahead.next() != Some('-') || matches!(ahead.next(), None | Some('[' | ']')) {
             return Ok(first);
         }
         let last = match self.chars.nth(1) {
-            Some('\\') => Some(self.escaped_item()?),
+            Some('\\') => Some(self.read_escaped_item()?),
             other => other.map(Item::Char),
         };
         match last {
@@ -342,7 +343,7 @@ impl Translator<'_> {
 
     /// Returns the class members for a range. With the flag `i`, they include the other case of its ASCII
     /// letters.
-    fn range(&self, first: char, last: char) -> String {
+    fn translate_range(&self, first: char, last: char) -> String {
         let mut members = format!("{}-{}", hex_escape(first), hex_escape(last));
         if self.has_flag('i') {
             let letters = (first..=last.min('z')).filter(char::is_ascii_alphabetic);
@@ -351,9 +352,9 @@ impl Translator<'_> {
         members
     }
 
-    fn atom(&self, item: Item) -> String {
+    fn translate_atom(&self, item: Item) -> String {
         let class = match item {
-            Item::Char(c) => format!("[{}]", self.range(c, c)),
+            Item::Char(c) => format!("[{}]", self.translate_range(c, c)),
             Item::Class(class) => class,
         };
         if self.has_flag('i') && self.has_flag('u') { format!("(?i:{class})") } else { class }

@@ -91,7 +91,7 @@ impl PrincipalRules {
     ///
     /// # Errors
     /// No rule matches, or a rule exceeds the backtracking limit.
-    pub fn principal(&self, subject: &DistinguishedName) -> Result<String, MappingError> {
+    pub fn map_subject(&self, subject: &DistinguishedName) -> Result<String, MappingError> {
         self.apply(&subject.to_string(), |pattern| subject.format_for_legacy_pattern(pattern))
     }
 
@@ -100,7 +100,7 @@ impl PrincipalRules {
     ///
     /// # Errors
     /// No rule matches, or a rule exceeds the backtracking limit.
-    pub fn map(&self, name: &str) -> Result<String, MappingError> {
+    pub fn map_formatted_name(&self, name: &str) -> Result<String, MappingError> {
         self.apply(name, |_| None)
     }
 
@@ -230,11 +230,11 @@ mod tests {
         let rules =
             "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, RULE:^CN=(.*?),OU=(.*?),O=(.*?)$/$1@$2/L, DEFAULT";
         let rules = PrincipalRules::parse(rules).unwrap();
-        let user = |name| rules.map(name).unwrap();
+        let user = |name| rules.map_formatted_name(name).unwrap();
         assert_eq!(user("CN=kafka,OU=ServiceUsers,O=x"), "User:kafka");
         assert_eq!(user("CN=Adam,OU=Admin,O=x"), "User:adam@admin");
         assert_eq!(user("CN=eve"), "User:CN=eve");
-        let unmapped = PrincipalRules::parse("RULE:^CN=(a)$/$1/").unwrap().map("CN=eve");
+        let unmapped = PrincipalRules::parse("RULE:^CN=(a)$/$1/").unwrap().map_formatted_name("CN=eve");
         assert_eq!(unmapped, Err(MappingError::NoMatch("CN=eve".to_owned())));
     }
 
@@ -250,6 +250,6 @@ mod tests {
     fn excessive_backtracking_rejects_the_name_instead_of_trying_the_next_rule() {
         let rules = PrincipalRules::parse(r"RULE:CN=((?=a)a+)+\1b/x/,DEFAULT").unwrap();
         let name = format!("CN={}cb", "a".repeat(40));
-        assert_eq!(rules.map(&name), Err(MappingError::TooComplex(name)));
+        assert_eq!(rules.map_formatted_name(&name), Err(MappingError::TooComplex(name)));
     }
 }

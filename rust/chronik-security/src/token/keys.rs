@@ -185,8 +185,8 @@ impl Jwk {
                 }
                 KeyMaterial::Rsa { n, e }
             }
-            ("EC", Some("P-256")) => KeyMaterial::P256(self.point(32)?),
-            ("EC", Some("P-384")) => KeyMaterial::P384(self.point(48)?),
+            ("EC", Some("P-256")) => KeyMaterial::P256(self.decode_point(32)?),
+            ("EC", Some("P-384")) => KeyMaterial::P384(self.decode_point(48)?),
             ("OKP", Some("Ed25519")) => KeyMaterial::Ed25519(decode_fixed_width("x", self.x.as_deref(), 32)?),
             (kind, curve) => {
                 return Err(format!("its type \"{}\" is not supported", Printable(curve.unwrap_or(kind))));
@@ -195,7 +195,7 @@ impl Jwk {
         Ok(SigningKey { algorithm: self.alg, material })
     }
 
-    fn point(&self, width: usize) -> Result<Vec<u8>, String> {
+    fn decode_point(&self, width: usize) -> Result<Vec<u8>, String> {
         let (x, y) = (
             decode_fixed_width("x", self.x.as_deref(), width)?,
             decode_fixed_width("y", self.y.as_deref(), width)?,

@@ -50,7 +50,7 @@ impl Dumper<'_> {
         }
         self.print_table_and_errors(&text::format_table(&COLUMNS, &rows), &errors)?;
         for index in files.snapshots() {
-            match files.snapshot(*index) {
+            match files.read_snapshot(*index) {
                 Ok(snapshot) => writeln!(
                     self.out,
                     "snapshot after entry {index} of term {}, offset {}, {} of state",
@@ -78,9 +78,9 @@ fn segment_row(segment: &StoredSegment) -> Vec<String> {
     let entries = segment.last_entry.map(|(last, _)| format!("{first_index}-{last}"));
     let index = match segment.index {
         IndexCheck::None => "-",
-        IndexCheck::Agrees => "agrees",
-        IndexCheck::Begins => "begins",
-        IndexCheck::Differs => "differs",
+        IndexCheck::Matches => "agrees",
+        IndexCheck::MatchesStart => "begins",
+        IndexCheck::Mismatch => "differs",
     };
     vec![
         segment.name.clone(),

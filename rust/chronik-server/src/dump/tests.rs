@@ -195,7 +195,7 @@ fn corruption_is_reported_and_intact_batches_are_still_printed() {
 fn missing_path_or_topic_is_reported_with_a_remedy() {
     let data_dir = create_data_directory();
     let not_found_message = |options: &DumpOptions, path: &Path| match dump(options, path, &mut Vec::new()) {
-        Err(DumpError::NotFound(not_found_message)) => not_found_message,
+        Err(DumpError::NotFound(message)) => message,
         other => panic!("{other:?}"),
     };
     let empty = tempfile::tempdir().unwrap();

@@ -47,18 +47,19 @@ pub(super) fn resolve(
         Some(other) => Err(format!("{other} is the address of another listener; choose another port")),
         None => Ok(address),
     };
-    let address = layers.value(HTTP, findings, |text| check_unused(parse_port_or_address(text)?));
+    let address = layers.parse_value(HTTP, findings, |text| check_unused(parse_port_or_address(text)?));
     // An invalid metrics port is only a warning, because earlier releases started with any value.
-    let metrics_port = layers.text(METRICS_PORT).and_then(|Sourced { value, source }| {
-        match parse_port(&value).and_then(|port| check_unused(on_kafka_host(port))) {
-            Ok(address) => Some(Sourced { value: address.port, source }),
-            Err(problem) => {
-                findings.warn(source.to_string(), format!("metrics port is disabled: {problem}"));
-                None
+    let metrics_port =
+        layers.lookup_text(METRICS_PORT).and_then(|Sourced { value, source }| {
+            match parse_port(&value).and_then(|port| check_unused(on_kafka_host(port))) {
+                Ok(address) => Some(Sourced { value: address.port, source }),
+                Err(problem) => {
+                    findings.warn(source.to_string(), format!("metrics port is disabled: {problem}"));
+                    None
+                }
             }
-        }
-    });
-    let hosts = layers.text(HOSTS).map(|Sourced { value, source }| {
+        });
+    let hosts = layers.lookup_text(HOSTS).map(|Sourced { value, source }| {
         let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
         Sourced { value: names.map(str::to_owned).collect(), source }
     });

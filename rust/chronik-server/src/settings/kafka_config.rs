@@ -68,7 +68,7 @@ impl KafkaConfig {
     ///
     /// A broker-only setting is an error, unless it is empty or this configuration also sets it. All other
     /// cases are warnings.
-    pub(super) fn check_image_variables(
+    pub(super) fn check_container_variables(
         &self,
         environment: &BTreeMap<String, String>,
         findings: &mut Findings,
@@ -103,24 +103,24 @@ impl KafkaConfig {
     pub(super) fn resolve_with_alias<T: PartialEq + Display>(
         &self,
         layers: &Layers<'_>,
-        own: Setting,
+        native: Setting,
         kafka_name: &str,
         findings: &mut Findings,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> Option<Sourced<T>> {
-        let own = layers.value(own, findings, &parse);
-        match (own, self.parse_value(kafka_name, parse)) {
-            (Some(own), Some(kafka)) if own.value != kafka.value => {
+        let native = layers.parse_value(native, findings, &parse);
+        match (native, self.parse_value(kafka_name, parse)) {
+            (Some(native), Some(kafka)) if native.value != kafka.value => {
                 findings.error(
                     kafka.source.to_string(),
                     format!(
                         "{kafka_name} is {}, but {} sets it to {}; keep only one",
-                        kafka.value, own.source, own.value
+                        kafka.value, native.source, native.value
                     ),
                 );
                 None
             }
-            (own, kafka) => own.or(kafka),
+            (native, kafka) => native.or(kafka),
         }
     }
 

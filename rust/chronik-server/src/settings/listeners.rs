@@ -62,12 +62,12 @@ pub(super) fn resolve(
     findings: &mut Findings,
 ) -> Option<Listeners> {
     let errors_before = findings.errors.len();
-    let bind = layers.value(BIND, findings, split);
-    let kafka_port = layers.value(KAFKA_PORT, findings, parse_port);
-    let advertise = layers.value(ADVERTISE, findings, split);
-    let advertised_port = layers.value(ADVERTISED_PORT, findings, parse_port);
-    let pinned_port = layers.value(PINNED_PORT, findings, parse_port);
-    let raft_addr = layers.value(RAFT_ADDR, findings, HostPort::parse);
+    let bind = layers.parse_value(BIND, findings, split);
+    let kafka_port = layers.parse_value(KAFKA_PORT, findings, parse_port);
+    let advertise = layers.parse_value(ADVERTISE, findings, split);
+    let advertised_port = layers.parse_value(ADVERTISED_PORT, findings, parse_port);
+    let pinned_port = layers.parse_value(PINNED_PORT, findings, parse_port);
+    let raft_addr = layers.parse_value(RAFT_ADDR, findings, HostPort::parse);
     let (kafka_bind, kafka_advertise) = first_listener_from_kafka_config(kafka_config, findings);
     let port_source = kafka_port.as_ref().map(|port| port.source.to_string());
     let bind = native_or_kafka_address(bind, kafka_bind, port_source, LISTENERS, findings);
@@ -158,36 +158,37 @@ fn first_listener_from_kafka_config(
 /// Returns the address from the native setting or from its Kafka equivalent, and records an error if both are
 /// set. `port_source` is the source of a native port setting, which also conflicts.
 fn native_or_kafka_address(
-    own: Option<SourcedAddress>,
+    native: Option<SourcedAddress>,
     from_kafka_config: Option<SourcedAddress>,
     port_source: Option<String>,
     kafka_name: &str,
     findings: &mut Findings,
 ) -> Option<SourcedAddress> {
-    let own_source = own.as_ref().map(|own| own.source.to_string()).or(port_source);
-    if let (Some(own), Some(from_kafka_config)) = (own_source, &from_kafka_config) {
+    let native_source = native.as_ref().map(|native| native.source.to_string()).or(port_source);
+    if let (Some(native), Some(from_kafka_config)) = (native_source, &from_kafka_config) {
         findings.error(
             from_kafka_config.source.to_string(),
-            format!("{kafka_name} conflicts with {own}; keep only one"),
+            format!("{kafka_name} conflicts with {native}; keep only one"),
         );
     }
-    own.or(from_kafka_config)
+    native.or(from_kafka_config)
 }
 
 fn resolve_kafka_listener(
     bind: Option<&Sourced<(String, Option<u16>)>>,
     kafka_port: Option<Sourced<u16>>,
     advertise: Option<&Sourced<(String, Option<u16>)>>,
-    own: Option<&HostPort>,
+    own_peer_address: Option<&HostPort>,
 ) -> Sourced<HostPort> {
-    let port = match (&kafka_port, bind.and_then(|bind| bind.value.1), own) {
+    let port = match (&kafka_port, bind.and_then(|bind| bind.value.1), own_peer_address) {
         (Some(port), _, _) => port.value,
         (None, Some(port), _) => port,
-        (None, None, Some(own)) => own.port,
+        (None, None, Some(own_peer_address)) => own_peer_address.port,
         (None, None, None) => KAFKA_PORT_DEFAULT,
     };
-    let advertised_host =
-        advertise.map(|advertise| advertise.value.0.as_str()).or(own.map(|own| own.host.as_str()));
+    let advertised_host = advertise
+        .map(|advertise| advertise.value.0.as_str())
+        .or(own_peer_address.map(|own_peer_address| own_peer_address.host.as_str()));
     let (host, source) = match (bind, advertised_host) {
         (Some(bind), _) => (listen_host(&bind.value.0).to_owned(), bind.source.clone()),
         (None, Some(advertised_host)) if is_loopback(advertised_host) => (
@@ -214,18 +215,20 @@ fn resolve_kafka_listener(
 fn resolve_advertised(
     advertise: Option<Sourced<(String, Option<u16>)>>,
     advertised_port: Option<Sourced<u16>>,
-    own: Option<&HostPort>,
+    own_peer_address: Option<&HostPort>,
     kafka: &Sourced<HostPort>,
     findings: &mut Findings,
 ) -> Sourced<Advertised> {
-    let (host, port, source) = match (advertise, own) {
+    let (host, port, source) = match (advertise, own_peer_address) {
         (Some(advertise), _) => {
             let (host, port) = advertise.value;
             (host, port, advertise.source)
         }
-        (None, Some(own)) => {
-            (own.host.clone(), Some(own.port), Source::Derived("this node's peer entry".to_owned()))
-        }
+        (None, Some(own_peer_address)) => (
+            own_peer_address.host.clone(),
+            Some(own_peer_address.port),
+            Source::Derived("this node's peer entry".to_owned()),
+        ),
         (None, None) => {
             if kafka.value.is_unspecified() {
                 findings.error(

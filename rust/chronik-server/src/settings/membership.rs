@@ -73,18 +73,19 @@ impl Membership {
 /// Resolves the members and the node ID. Returns `None` only after recording an error.
 pub(super) fn resolve(layers: &Layers<'_>, findings: &mut Findings) -> Option<Membership> {
     let errors_before = findings.errors.len();
-    let enabled = layers.value(ENABLED, findings, parse_bool);
-    let node_id = layers.value(NODE_ID, findings, parse_node_id);
-    let join =
-        layers.value(JOIN, findings, parse_join_addresses).unwrap_or(Sourced::default_value(Vec::new()));
-    let peers = match layers.text(CLUSTER_PEERS) {
+    let enabled = layers.parse_value(ENABLED, findings, parse_bool);
+    let node_id = layers.parse_value(NODE_ID, findings, parse_node_id);
+    let join = layers
+        .parse_value(JOIN, findings, parse_join_addresses)
+        .unwrap_or(Sourced::default_value(Vec::new()));
+    let peers = match layers.lookup_text(CLUSTER_PEERS) {
         // `CHRONIK_CLUSTER_PEERS` enables cluster mode even if the file disables it. Only
         // `CHRONIK_CLUSTER_ENABLED` overrides that.
         Some(list) if !is_disabled_by_environment(&enabled) => peers_from_list(&list, findings),
         _ if enabled.as_ref().is_some_and(|enabled| !enabled.value) => Vec::new(),
         _ => layers.file.peers.iter().filter_map(|peer| peer_from_table(peer, findings)).collect(),
     };
-    let raft_peers = match layers.text(RAFT_PEERS) {
+    let raft_peers = match layers.lookup_text(RAFT_PEERS) {
         Some(list) if !is_disabled_by_environment(&enabled) => parse_raft_peers(&list, findings),
         _ => BTreeMap::new(),
     };
@@ -235,7 +236,7 @@ fn merge_raft_peers(
             peers.push(Peer { id, kafka: None, raft, source });
         }
         if let Some(own) = node_id.filter(|own| peers.iter().all(|peer| peer.id != own.value)) {
-            let raft = layers.value(RAFT_ADDR, findings, HostPort::parse);
+            let raft = layers.parse_value(RAFT_ADDR, findings, HostPort::parse);
             let raft = raft.unwrap_or(Sourced::default_value(super::listeners::default_raft_address()));
             peers.push(Peer { id: own.value, kafka: None, raft: raft.value, source: raft.source });
         }

@@ -119,7 +119,7 @@ impl Settings {
     pub fn resolve(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
         let mut findings = Findings::default();
         let file = match inputs.file {
-            Some((name, text)) => ConfigFile::read(name, text, &mut findings),
+            Some((name, text)) => ConfigFile::parse(name, text, &mut findings),
             None => ConfigFile::default(),
         };
         let layers = Layers { flags: inputs.flags, environment: inputs.environment, file };
@@ -137,7 +137,7 @@ impl Settings {
         findings: &mut Findings,
     ) -> Option<Settings> {
         let mut kafka_config = KafkaConfig::read(layers, inputs.check_kafka_key, findings);
-        kafka_config.check_image_variables(inputs.environment, findings);
+        kafka_config.check_container_variables(inputs.environment, findings);
         let membership = membership::resolve(layers, findings);
         let listeners = membership
             .as_ref()
@@ -149,7 +149,7 @@ impl Settings {
         let cluster_node_id = cluster_node_id.map(|members| members.node_id.value);
         let storage = storage::resolve(layers, inputs, cluster_node_id, &kafka_config, findings);
         let rack = layers
-            .value(RACK, findings, parse_rack)
+            .parse_value(RACK, findings, parse_rack)
             .or_else(|| kafka_config.parse_value(KAFKA_RACK, parse_rack));
         let fetch_from_followers = kafka_config.resolve_with_alias(
             layers,
@@ -162,7 +162,7 @@ impl Settings {
             kafka_config.resolve_with_alias(layers, GATE_CAP_MS, KAFKA_GATE_CAP_MS, findings, |text| {
                 integer_parser(1, GATE_CAP_MS_MAX)(text)
             });
-        let log_filter = layers.value(LOG, findings, |text| {
+        let log_filter = layers.parse_value(LOG, findings, |text| {
             logging::parse_filter(text).map(|_| text.to_owned()).map_err(|error| error.to_string())
         });
         let (membership, listeners, replication) = (membership?, listeners?, replication?);
@@ -223,7 +223,7 @@ pub fn config_path(
 ) -> Option<Sourced<PathBuf>> {
     let setting = Setting { flag: Some("--config"), variable: Some(env::CLUSTER_CONFIG), key: None };
     let layers = Layers { flags, environment, file: ConfigFile::default() };
-    let path = layers.text(setting)?;
+    let path = layers.lookup_text(setting)?;
     Some(Sourced { value: layers.expand_home(&path.value), source: path.source })
 }
 

@@ -51,12 +51,12 @@ pub(super) fn resolve(
     kafka_config: &KafkaConfig,
     findings: &mut Findings,
 ) -> Storage {
-    let shards = layers.value(SHARDS, findings, integer_parser(1, SHARDS_MAX as u64));
+    let shards = layers.parse_value(SHARDS, findings, integer_parser(1, SHARDS_MAX as u64));
     let cores = inputs.cores.clamp(1, SHARDS_MAX);
     Storage {
         data_dir: resolve_data_dir(layers, inputs, default_data_dir(cluster_node_id), kafka_config, findings),
         durability: layers
-            .value(DURABILITY, findings, parse_durability)
+            .parse_value(DURABILITY, findings, parse_durability)
             .unwrap_or(Sourced::default_value(Durability::Fsync)),
         segment_bytes: kafka_config
             .resolve_with_alias(layers, SEGMENT_SIZE, KAFKA_SEGMENT_BYTES, findings, parse_segment_bytes)
@@ -84,7 +84,7 @@ fn resolve_data_dir(
         "" => Err("the path of the data directory is empty; specify a path".to_owned()),
         text => Ok(layers.expand_home(text)),
     };
-    let native = layers.value(DATA_DIR, findings, parse_path);
+    let native = layers.parse_value(DATA_DIR, findings, parse_path);
     let is_variant_spelling = |native: &Sourced<PathBuf>| {
         matches!(native.source, Source::File(_)) && !layers.file.values.contains_key("data_dir")
     };

@@ -4,7 +4,7 @@ use super::*;
 use crate::layers::Source;
 
 /// Returns the configuration file for one node of a three-node cluster.
-fn node_file(id: i32) -> String {
+fn node_config_toml(id: i32) -> String {
     let peers: String = (1..=3)
         .map(|id| {
             format!("[[peers]]\nid = {id}\naddr = \"localhost:{}\"\nraft_port = {}\n", 9091 + id, 5000 + id)
@@ -58,13 +58,13 @@ fn secrets_are_hidden_in_the_startup_table() {
         settings.kafka_config["ssl.keystore.key"].value.ends_with("tiger"),
         "a value may have several lines"
     );
-    let table = crate::table::settings_table(&settings);
+    let table = crate::table::format_settings_table(&settings);
     assert_eq!(table.matches("[hidden]").count(), 3, "{table}");
     assert!(!table.contains("tiger"), "{table}");
     assert!(table.contains("num.partitions"), "{table}");
 }
 
-fn address(text: &str) -> HostPort {
+fn parse_address(text: &str) -> HostPort {
     HostPort::parse(text).unwrap()
 }
 
@@ -102,7 +102,7 @@ fn default_configuration_is_a_single_node_on_loopback() {
 #[test]
 fn the_three_node_files_resolve_for_every_node() {
     for id in 1..=3 {
-        let (settings, findings) = resolve(&[], &[], &node_file(id));
+        let (settings, findings) = resolve(&[], &[], &node_config_toml(id));
         assert_eq!(findings, Findings::default());
         let settings = settings.unwrap();
         let kafka = 9091 + id;
@@ -113,14 +113,14 @@ fn the_three_node_files_resolve_for_every_node() {
         );
         assert_eq!(settings.data_dir.value, PathBuf::from(format!("./data/node-{id}")));
         assert_eq!(settings.peers.len(), 3);
-        assert_eq!(settings.peers[2].raft, address("localhost:5003"));
+        assert_eq!(settings.peers[2].raft, parse_address("localhost:5003"));
         assert_eq!((settings.replication_factor.value, settings.min_insync_replicas.value), (3, 2));
     }
 }
 
 #[test]
 fn all_three_file_layouts_are_equivalent() {
-    let flat = node_file(2);
+    let flat = node_config_toml(2);
     let nested = format!("[cluster]\n{}", flat.replace("[[peers]]", "[[cluster.peers]]"));
     let bind_layout: String = (1..=3)
         .map(|id| {
@@ -155,9 +155,9 @@ fn cluster_peers_variable_enables_cluster_mode_with_two_or_three_ports() {
         ("CHRONIK_CLUSTER_PEERS", "a:9092:5001, b:9093:9292:5002,[::1]:9094:5003"),
     ];
     let settings = resolve_valid(&[], &env, "enabled = false");
-    assert_eq!(settings.peers[1].kafka, Some(address("b:9093")));
-    assert_eq!(settings.peers[1].raft, address("b:5002"));
-    assert_eq!(settings.peers[2].raft, address("[::1]:5003"));
+    assert_eq!(settings.peers[1].kafka, Some(parse_address("b:9093")));
+    assert_eq!(settings.peers[1].raft, parse_address("b:5002"));
+    assert_eq!(settings.peers[2].raft, parse_address("[::1]:5003"));
     assert_eq!(id_and_addresses(&settings), expected("2", "0.0.0.0:9093", "b:9093", "b:5002"));
     let disabled = resolve_valid(&[], &[env[0], env[1], ("CHRONIK_CLUSTER_ENABLED", "false")], "");
     assert!(disabled.peers.is_empty());
@@ -173,10 +173,10 @@ fn raft_peers_variable_defines_the_cluster_or_overrides_peer_addresses() {
     let ids: Vec<i32> = alone.peers.iter().map(|peer| peer.id).collect();
     assert_eq!(ids.len(), 3);
     assert_eq!(id_and_addresses(&alone), expected("1", "127.0.0.1:9092", "127.0.0.1:0", "127.0.0.1:5001"));
-    let replaced = resolve_valid(&[], &[("CHRONIK_RAFT_PEERS", "2@10.0.0.2:7000")], &node_file(1));
-    assert_eq!(replaced.peers[1].raft, address("10.0.0.2:7000"));
+    let replaced = resolve_valid(&[], &[("CHRONIK_RAFT_PEERS", "2@10.0.0.2:7000")], &node_config_toml(1));
+    assert_eq!(replaced.peers[1].raft, parse_address("10.0.0.2:7000"));
     assert_eq!(
-        resolve_errors(&[], &[("CHRONIK_RAFT_PEERS", "9@10.0.0.2:7000")], &node_file(1)),
+        resolve_errors(&[], &[("CHRONIK_RAFT_PEERS", "9@10.0.0.2:7000")], &node_config_toml(1)),
         ["CHRONIK_RAFT_PEERS: peer 9 is not in the list of peers; add it there"]
     );
 }
@@ -188,7 +188,7 @@ fn flags_override_variables_which_override_the_file() {
     let settings = resolve_valid(
         &[("--node-id", "3")],
         &env,
-        &format!("data_dir = \"/file\"\nrack = \"r1\"\n{}", node_file(1)),
+        &format!("data_dir = \"/file\"\nrack = \"r1\"\n{}", node_config_toml(1)),
     );
     assert_eq!(settings.node_id, Sourced { value: 3, source: Source::Flag("--node-id") });
     assert_eq!(settings.data_dir.value, PathBuf::from("/env"));
@@ -229,7 +229,7 @@ fn kafka_listener_leaves_loopback_only_when_configured_to() {
 #[test]
 fn a_node_id_of_0_is_for_single_nodes_only() {
     assert_eq!(resolve_valid(&[("--node-id", "0")], &[], "").node_id.value, 0);
-    let file = node_file(1).replace("node_id = 1", "node_id = 0").replace("\nid = 1", "\nid = 0");
+    let file = node_config_toml(1).replace("node_id = 1", "node_id = 0").replace("\nid = 1", "\nid = 0");
     assert_eq!(
         resolve_errors(&[], &[], &file),
         ["node.toml:5: peer id 0 is not allowed in a cluster; number the peers from 1"]
@@ -274,12 +274,12 @@ fn every_error_is_reported_on_its_own_line() {
 
 #[test]
 fn peers_must_be_unique_and_include_this_node() {
-    let duplicate_id = node_file(1).replace("id = 3", "id = 2");
+    let duplicate_id = node_config_toml(1).replace("id = 3", "id = 2");
     assert_eq!(
         resolve_errors(&[], &[], &duplicate_id),
         ["node.toml:13: peer id 2 is used twice; give each peer a unique id"]
     );
-    let duplicate_address = node_file(1)
+    let duplicate_address = node_config_toml(1)
         .replace("raft_port = 5003", "raft_port = 9093")
         .replace("localhost:9093", "127.0.0.1:9093");
     assert_eq!(
@@ -288,10 +288,10 @@ fn peers_must_be_unique_and_include_this_node() {
           give each listener a unique address"]
     );
     assert_eq!(
-        resolve_errors(&[("--node-id", "7")], &[], &node_file(1)),
+        resolve_errors(&[("--node-id", "7")], &[], &node_config_toml(1)),
         ["--node-id: node id 7 is not among the peers (1, 2, 3)"]
     );
-    let without_id = node_file(1).replace("node_id = 1\n", "");
+    let without_id = node_config_toml(1).replace("node_id = 1\n", "");
     assert_eq!(
         resolve_errors(&[], &[], &without_id),
         ["this node has no id; set node_id in the file, CHRONIK_NODE_ID or --node-id"]
@@ -314,14 +314,14 @@ fn peers_must_be_unique_and_include_this_node() {
 #[test]
 fn listeners_of_one_node_must_not_collide() {
     assert_eq!(
-        resolve_errors(&[("--pinned-port", "9092")], &[], &node_file(1)),
+        resolve_errors(&[("--pinned-port", "9092")], &[], &node_config_toml(1)),
         [
             "--pinned-port: the Kafka listener (127.0.0.1:9092) and the pinned listener (127.0.0.1:9092) use the same \
           address; change one of the ports"
         ]
     );
     assert_eq!(
-        resolve_errors(&[("--kafka-port", "5001")], &[], &node_file(1)).len(),
+        resolve_errors(&[("--kafka-port", "5001")], &[], &node_config_toml(1)).len(),
         1,
         "the Kafka port collides with this node's Raft port"
     );
@@ -329,12 +329,12 @@ fn listeners_of_one_node_must_not_collide() {
 
 #[test]
 fn excess_replication_is_an_error_in_the_file_and_capped_in_the_environment() {
-    let file = node_file(1).replace("replication_factor = 3", "replication_factor = 4");
+    let file = node_config_toml(1).replace("replication_factor = 3", "replication_factor = 4");
     assert_eq!(
         resolve_errors(&[], &[], &file),
         ["node.toml:3: replication factor 4 is larger than the number of nodes (3)"]
     );
-    let file = node_file(1).replace("replication_factor = 3", "replication_factor = 1");
+    let file = node_config_toml(1).replace("replication_factor = 3", "replication_factor = 1");
     assert_eq!(
         resolve_errors(&[], &[], &file),
         ["node.toml:4: min.insync.replicas 2 is larger than the number of replicas (1)"]
@@ -355,11 +355,11 @@ fn replication_settings_accept_kafka_names_and_reject_conflicts() {
     let by_kafka = resolve_valid(
         &[("--set", "default.replication.factor=2\0min.insync.replicas=-1")],
         &[],
-        &node_file_without_replication(),
+        &node_config_toml_without_replication(),
     );
     assert_eq!((by_kafka.replication_factor.value, by_kafka.min_insync_replicas.value), (2, 2));
     assert_eq!(
-        resolve_errors(&[("--set", "min.insync.replicas=1")], &[], &node_file(1)),
+        resolve_errors(&[("--set", "min.insync.replicas=1")], &[], &node_config_toml(1)),
         ["--set: min.insync.replicas is 1, but node.toml:4 sets it to 2; keep only one"]
     );
 }
@@ -380,8 +380,8 @@ fn segment_and_fetch_settings_accept_kafka_names_and_reject_conflicts() {
 }
 
 /// Returns the file of node 1 without `replication_factor` and `min_insync_replicas`.
-fn node_file_without_replication() -> String {
-    node_file(1).replace("replication_factor = 3\nmin_insync_replicas = 2\n", "")
+fn node_config_toml_without_replication() -> String {
+    node_config_toml(1).replace("replication_factor = 3\nmin_insync_replicas = 2\n", "")
 }
 
 #[test]
@@ -467,7 +467,7 @@ fn service_links_quotes_tildes_and_trailing_commas_in_variables_are_handled() {
 
 #[test]
 fn misspelled_key_is_reported_with_the_error_that_it_causes() {
-    let file = node_file(1).replace("node_id", "nod_id");
+    let file = node_config_toml(1).replace("node_id", "nod_id");
     let (settings, findings) = resolve(&[], &[], &file);
     assert!(settings.is_none());
     let lines = format_errors(&findings);
@@ -486,7 +486,7 @@ fn segment_size_durability_and_log_filter_are_read_from_the_environment() {
 
 #[test]
 fn a_raft_listener_that_peers_cannot_reach_is_a_warning() {
-    let file = node_file(1).replace("addr = \"localhost:9093\"", "addr = \"10.0.0.2:9093\"");
+    let file = node_config_toml(1).replace("addr = \"localhost:9093\"", "addr = \"10.0.0.2:9093\"");
     let (settings, findings) = resolve(&[], &[], &file);
     assert!(settings.is_some());
     assert_eq!(findings.warnings.len(), 1);
@@ -496,9 +496,9 @@ fn a_raft_listener_that_peers_cannot_reach_is_a_warning() {
 #[test]
 fn a_node_that_joins_needs_an_id_and_addresses_and_no_list_of_peers() {
     let settings = resolve_valid(&[("--join", "a:5001, [::1]:5002"), ("--node-id", "4")], &[], "");
-    assert_eq!(settings.join.value, [address("a:5001"), address("[::1]:5002")]);
+    assert_eq!(settings.join.value, [parse_address("a:5001"), parse_address("[::1]:5002")]);
     assert!(settings.peers.is_empty());
-    assert_eq!(settings.raft.unwrap().value, address("127.0.0.1:5001"));
+    assert_eq!(settings.raft.unwrap().value, parse_address("127.0.0.1:5001"));
     assert_eq!(
         settings.data_dir.value,
         PathBuf::from("./data/node-4"),
@@ -512,8 +512,11 @@ fn a_node_that_joins_needs_an_id_and_addresses_and_no_list_of_peers() {
         assert_eq!(resolve_valid(&[("--node-id", "4")], &[], file).join.value.len(), 2, "{file}");
     }
     // An initial member that has lost its disk rejoins with its original configuration file.
-    let rejoining = resolve_valid(&[], &[("CHRONIK_JOIN", "localhost:5001")], &node_file(3));
-    assert_eq!((rejoining.peers.len(), rejoining.raft_advertised), (3, Some(address("localhost:5003"))));
+    let rejoining = resolve_valid(&[], &[("CHRONIK_JOIN", "localhost:5001")], &node_config_toml(3));
+    assert_eq!(
+        (rejoining.peers.len(), rejoining.raft_advertised),
+        (3, Some(parse_address("localhost:5003")))
+    );
 }
 
 #[test]
@@ -579,7 +582,7 @@ fn variant_key_spellings_are_accepted_and_the_canonical_spelling_wins() {
 
 #[test]
 fn keys_after_the_last_peer_and_pasted_characters_get_specific_messages() {
-    let after_peers = resolve_warnings(&[], &(node_file(1) + "data_dir = \"/srv\"\nhost = \"a\"\n"));
+    let after_peers = resolve_warnings(&[], &(node_config_toml(1) + "data_dir = \"/srv\"\nhost = \"a\"\n"));
     assert!(
         after_peers[0].ends_with("belong to that peer; move it above the first table"),
         "{after_peers:?}"
@@ -618,7 +621,7 @@ fn kafka_log_dirs_rack_and_node_id_are_applied_or_reported_as_ignored() {
 #[test]
 fn previously_ignored_data_dir_key_does_not_abandon_existing_data() {
     let effective_data_dir = |before: &str, after: &str| {
-        resolve_valid(&[], &[], &format!("{before}{}{after}", node_file(3))).data_dir.value
+        resolve_valid(&[], &[], &format!("{before}{}{after}", node_config_toml(3))).data_dir.value
     };
     assert_eq!(effective_data_dir("data-dir = \"/srv\"\n", ""), Path::new("./data/node-3"));
     assert_eq!(effective_data_dir("", "[config]\nlog.dirs = \"/srv\"\n"), Path::new("./data/node-3"));

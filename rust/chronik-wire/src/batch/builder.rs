@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
 use super::stamp::put_field;
-use super::varint::{put_varlong, varlong_bytes};
+use super::varint::{put_varlong, varlong_encoded_len};
 use super::view::checksum;
 use super::{Attributes, Compression, HEADER_BYTES, MAGIC, OVERHEAD_BYTES};
 use crate::types::{LeaderEpoch, Offset};
@@ -166,17 +166,17 @@ impl BatchBuilder {
         let timestamp_delta = timestamp_ms.saturating_sub(self.base_timestamp);
         let offset_delta = i64::from(self.count);
         let fields_bytes = 1
-            + varlong_bytes(timestamp_delta)
-            + varlong_bytes(offset_delta)
-            + nullable_bytes(key)
-            + nullable_bytes(value)
-            + varlong_bytes(headers.len() as i64)
+            + varlong_encoded_len(timestamp_delta)
+            + varlong_encoded_len(offset_delta)
+            + nullable_encoded_len(key)
+            + nullable_encoded_len(value)
+            + varlong_encoded_len(headers.len() as i64)
             + headers
                 .iter()
-                .map(|(key, value)| nullable_bytes(Some(key.as_bytes())) + nullable_bytes(*value))
+                .map(|(key, value)| nullable_encoded_len(Some(key.as_bytes())) + nullable_encoded_len(*value))
                 .sum::<usize>();
         let out = &mut self.records;
-        out.reserve(varlong_bytes(fields_bytes as i64) + fields_bytes);
+        out.reserve(varlong_encoded_len(fields_bytes as i64) + fields_bytes);
         put_varlong(out, fields_bytes as i64);
         let fields_start = out.len();
         out.push(0);
@@ -215,7 +215,7 @@ impl BatchBuilder {
     }
 
     /// Returns the current size of the batch before compression, including its header.
-    pub fn uncompressed_bytes(&self) -> usize {
+    pub fn uncompressed_batch_bytes(&self) -> usize {
         HEADER_BYTES + self.records.len()
     }
 
@@ -268,9 +268,9 @@ fn put_nullable(out: &mut Vec<u8>, field: Option<&[u8]>) {
     }
 }
 
-fn nullable_bytes(field: Option<&[u8]>) -> usize {
+fn nullable_encoded_len(field: Option<&[u8]>) -> usize {
     match field {
-        Some(bytes) => varlong_bytes(bytes.len() as i64) + bytes.len(),
-        None => varlong_bytes(-1),
+        Some(bytes) => varlong_encoded_len(bytes.len() as i64) + bytes.len(),
+        None => varlong_encoded_len(-1),
     }
 }

@@ -162,7 +162,7 @@ impl BatchHeader {
 ///
 /// # Panics
 /// If the batches are outside the range, because they must not be returned to a client.
-pub fn assert_readable(batches: &[Bytes], from: Offset, end: Offset) {
+pub fn assert_batches_in_range(batches: &[Bytes], from: Offset, end: Offset) {
     let next_offset = |batch: &Bytes| BatchHeader::parse(batch).map(|header| header.next_offset());
     if let (Some(first), Some(last)) = (batches.first(), batches.last()) {
         let (first, last) = (next_offset(first), next_offset(last));

@@ -34,10 +34,10 @@ pub use builder::{BatchBuilder, BuildError, ControlMarker};
 pub use compression::Compression;
 pub use end_transaction::EndTransaction;
 pub use error::BatchError;
-pub use header::{Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, assert_readable};
+pub use header::{Attributes, BatchHeader, HEADER_BYTES, MAGIC, OVERHEAD_BYTES, assert_batches_in_range};
 pub use produced::{BatchLimits, validate_produced};
 pub use record_validation::{
-    RecordRules, RecordViolation, RecordsSummary, first_record_since, validate_records,
+    RecordRules, RecordViolation, RecordsSummary, find_first_record_since, validate_records,
 };
 pub use records::{Headers, Record, RecordHeader, RecordIter};
 pub use rewrite::{

@@ -75,7 +75,7 @@ pub fn validate_records(batch: &BatchView, rules: &RecordRules) -> Result<Record
 
 /// Returns the offset and timestamp of the first record with an offset of at least `from` and a timestamp of
 /// at least `time`.
-pub fn first_record_since(
+pub fn find_first_record_since(
     batch: &BatchView,
     from: Offset,
     time: i64,

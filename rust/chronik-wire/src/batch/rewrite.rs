@@ -82,13 +82,13 @@ pub fn retain(
     let codec = header.attributes.compression()?;
     let max_timestamp =
         if header.attributes.is_log_append_time() { header.max_timestamp } else { max_timestamp };
-    encode(batch, codec, &records, kept, max_timestamp).map(Retained::Some)
+    compress_and_assemble(batch, codec, &records, kept, max_timestamp).map(Retained::Some)
 }
 
 /// Returns the batch with all records removed and no maximum timestamp. It keeps its offset range, so that a
 /// consumer advances past it.
 pub fn without_records(batch: &BatchView) -> Result<Bytes, BatchError> {
-    encode(batch, Compression::None, &[], 0, NO_TIMESTAMP)
+    compress_and_assemble(batch, Compression::None, &[], 0, NO_TIMESTAMP)
 }
 
 /// Converts a control batch without records into an empty data batch with the same offset range. Returns
@@ -130,7 +130,7 @@ pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Re
 
 /// Builds a batch from the header of `batch` and the uncompressed `records`, which it compresses with
 /// `codec`.
-fn encode(
+fn compress_and_assemble(
     batch: &BatchView,
     codec: Compression,
     records: &[u8],

@@ -172,7 +172,7 @@ pub(super) fn put_varlong(out: &mut Vec<u8>, value: i64) {
 }
 
 /// Returns the encoded size of a zigzag varint.
-pub(super) const fn varlong_bytes(value: i64) -> usize {
+pub(super) const fn varlong_encoded_len(value: i64) -> usize {
     let bits = 64 - (((value << 1) ^ (value >> 63)) as u64 | 1).leading_zeros() as usize;
     bits.div_ceil(7)
 }

@@ -144,7 +144,7 @@ impl Reader {
             return self.read_compact_length();
         }
         let length = self.read_i16()?;
-        self.check_length(i32::from(length))
+        self.to_nullable_length(i32::from(length))
     }
 
     /// Reads the length of an array or byte string: 32 bits, or in flexible versions a varint of length + 1.
@@ -155,7 +155,7 @@ impl Reader {
             return self.read_compact_length();
         }
         let length = self.read_i32()?;
-        self.check_length(length)
+        self.to_nullable_length(length)
     }
 
     /// Allocates an empty vector with capacity for `count` elements. Fails if the remaining input cannot hold
@@ -253,7 +253,7 @@ impl Reader {
         Ok(self.read_unsigned_varint()?.checked_sub(1).map(|length| length as usize))
     }
 
-    fn check_length(&self, length: i32) -> Result<Option<usize>, DecodeError> {
+    fn to_nullable_length(&self, length: i32) -> Result<Option<usize>, DecodeError> {
         match usize::try_from(length) {
             Ok(length) => Ok(Some(length)),
             Err(_) if length == -1 => Ok(None),

@@ -487,6 +487,6 @@ fn builder_reports_its_record_count_and_encoded_size() {
     builder.push(i64::MAX, Some(b"key"), Some(&[0; 300]), &[("h", None), ("", Some(b"x"))]);
     builder.push(0, None, None, &[]);
     assert_eq!(builder.len(), 2);
-    let expected = builder.uncompressed_bytes();
+    let expected = builder.uncompressed_batch_bytes();
     assert_eq!(builder.build().unwrap().len(), expected);
 }

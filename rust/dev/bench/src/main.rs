@@ -83,14 +83,14 @@ type Measurement = (&'static str, CpuPlacement, fn(&Settings) -> Result<Vec<Row>
 
 const LIMITS: Measurement = ("limits", CpuPlacement::Free, limits::run);
 const STARTUP: Measurement = ("startup", CpuPlacement::Free, startup::run);
-const PYTHON_STARTUP: Measurement = ("startup in Python", CpuPlacement::Free, python::startup);
+const PYTHON_STARTUP: Measurement = ("startup in Python", CpuPlacement::Free, python::measure_startup);
 const LATENCY: Measurement =
-    ("latency", CpuPlacement::Separate, |settings| latency::produce_rows(settings, "inproc"));
+    ("latency", CpuPlacement::Separate, |settings| latency::run_produce(settings, "inproc"));
 const LATENCY_TCP: Measurement =
-    ("latency over TCP", CpuPlacement::Separate, |settings| latency::produce_rows(settings, "tcp"));
+    ("latency over TCP", CpuPlacement::Separate, |settings| latency::run_produce(settings, "tcp"));
 const LATENCY_ONE_CORE: Measurement =
-    ("latency on one core", CpuPlacement::Shared, |settings| latency::produce_rows(settings, "inproc"));
-const END_TO_END: Measurement = ("end to end", CpuPlacement::Separate, latency::end_to_end_rows);
+    ("latency on one core", CpuPlacement::Shared, |settings| latency::run_produce(settings, "inproc"));
+const END_TO_END: Measurement = ("end to end", CpuPlacement::Separate, latency::run_end_to_end);
 const GATE: Measurement = ("gate", CpuPlacement::Separate, |settings| gate::run(settings, "inproc"));
 const GATE_TCP: Measurement =
     ("gate over TCP", CpuPlacement::Separate, |settings| gate::run(settings, "tcp"));
@@ -101,7 +101,7 @@ const IDLE: Measurement = ("idle", CpuPlacement::Free, idle::run_thousand);
 const IDLE_MANY_PARTITIONS: Measurement = ("many partitions", CpuPlacement::Free, idle::run_ten_thousand);
 const GROUPS: Measurement = ("groups", CpuPlacement::Free, groups::run);
 const CONSUMER_GROUP: Measurement = ("consumer group", CpuPlacement::Free, consumer_group::run);
-const SUBSCRIBE: Measurement = ("first message", CpuPlacement::Free, python::first_message);
+const SUBSCRIBE: Measurement = ("first message", CpuPlacement::Free, python::measure_first_message);
 const RECORDS: Measurement = ("records", CpuPlacement::Free, records::run);
 const TRANSACTIONS: Measurement = ("transactions", CpuPlacement::Free, transactions::run);
 const COMPACTION: Measurement = ("compaction", CpuPlacement::Free, compaction::run);

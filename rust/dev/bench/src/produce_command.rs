@@ -10,7 +10,7 @@ use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::CpuClock;
 use crate::paced;
-use crate::requests::{ProduceFrame, batch};
+use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
 /// The maximum number of connections in an open loop, which needs one thread per connection.
@@ -63,7 +63,7 @@ pub fn produce(args: &ProduceArgs) -> Result<String, BenchError> {
     }
     let mut admin = Client::connect(&args.bootstrap)?;
     let replicas = topics::create(&mut admin, &args.topic, args.partitions, args.replication_factor, &[])?;
-    let batch = batch(args.records.max(1), args.value_bytes)?;
+    let batch = build_batch(args.records.max(1), args.value_bytes)?;
     let mut connections = Vec::new();
     for number in 0..args.connections {
         let partition = number % replicas.by_partition.len().max(1);

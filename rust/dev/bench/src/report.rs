@@ -40,7 +40,7 @@ pub struct Row {
     pub measured: String,
     /// The baseline from the same run, such as a hardware limit or another broker. Some rows give details
     /// here instead.
-    pub limit: String,
+    pub baseline: String,
     /// The measured value divided by the baseline: the median and range over the rounds.
     pub ratio: String,
     /// The bound that the value or the ratio must meet.
@@ -59,7 +59,7 @@ impl Row {
         Row {
             title: title.into(),
             measured: reason.into(),
-            limit: String::new(),
+            baseline: String::new(),
             ratio: String::new(),
             target: target.into(),
             status: TargetStatus::Skipped,
@@ -77,7 +77,7 @@ impl Row {
         [
             self.title.clone(),
             self.measured.clone(),
-            self.limit.clone(),
+            self.baseline.clone(),
             self.ratio.clone(),
             self.target.clone(),
             self.status.label().to_owned(),

@@ -116,7 +116,7 @@ impl FetchFrame {
 
 /// Builds a batch of `records` records with values of `value_bytes` each. The values are pseudorandom, so
 /// that compression or deduplication cannot affect the result.
-pub fn batch(records: usize, value_bytes: usize) -> Result<Bytes, BenchError> {
+pub fn build_batch(records: usize, value_bytes: usize) -> Result<Bytes, BenchError> {
     let mut builder = BatchBuilder::new();
     let mut noise: u32 = 0x9e37_79b9;
     for _ in 0..records {
@@ -136,8 +136,8 @@ pub fn batch(records: usize, value_bytes: usize) -> Result<Bytes, BenchError> {
 
 /// Builds a batch of 1 KiB records that is just below Kafka's default `max.message.bytes`. The report calls
 /// it "1 MiB".
-pub fn large_batch() -> Result<Bytes, BenchError> {
-    batch(1_008, 1_024)
+pub fn build_large_batch() -> Result<Bytes, BenchError> {
+    build_batch(1_008, 1_024)
 }
 
 fn wall_clock_ms() -> i64 {
@@ -151,13 +151,13 @@ mod tests {
 
     #[test]
     fn large_batch_is_just_below_default_max_message_bytes() {
-        let bytes = large_batch().unwrap().len();
+        let bytes = build_large_batch().unwrap().len();
         assert!((1_030_000..=1_048_588).contains(&bytes), "{bytes}");
     }
 
     #[test]
     fn batch_has_expected_size_and_valid_checksum() {
-        let small = batch(1, 100).unwrap();
+        let small = build_batch(1, 100).unwrap();
         assert!((160..200).contains(&small.len()), "{}", small.len());
         chronik_wire::batch::BatchView::parse(small).unwrap().verify_checksum().unwrap();
     }

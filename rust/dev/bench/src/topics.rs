@@ -118,7 +118,7 @@ pub struct Broker {
 }
 
 /// Returns the brokers listed in the metadata of `client`'s broker.
-pub fn brokers(client: &mut Client) -> Result<Vec<Broker>, BenchError> {
+pub fn fetch_brokers(client: &mut Client) -> Result<Vec<Broker>, BenchError> {
     let version = client.negotiate_version::<MetadataRequest>(METADATA_VERSION_MAX)?;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     let brokers = client.call(version, &request)?.brokers.into_iter().map(|broker| Broker {

@@ -22,7 +22,7 @@ fn collect_rust_files(folder: &Path, found: &mut Vec<PathBuf>) {
 }
 
 /// Returns the names of the `Mutant` variants that a source file mentions after `KILL_TEST_SIGNATURE`.
-fn killed_mutants(text: &str) -> impl Iterator<Item = &str> {
+fn mutants_listed_in_kill_test(text: &str) -> impl Iterator<Item = &str> {
     let kill_test = text.split_once(KILL_TEST_SIGNATURE).map_or("", |(_, kill_test)| kill_test);
     kill_test.split("Mutant::").skip(1).map(|rest| {
         rest.split(|character: char| !character.is_ascii_alphanumeric()).next().unwrap_or_default()
@@ -42,7 +42,7 @@ fn every_mutant_that_needs_a_directed_test_has_one() {
         }
     }
     let texts: Vec<String> = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
-    let killed: BTreeSet<&str> = texts.iter().flat_map(|text| killed_mutants(text)).collect();
+    let killed: BTreeSet<&str> = texts.iter().flat_map(|text| mutants_listed_in_kill_test(text)).collect();
     assert!(killed.len() > 20, "too few mutants found in directed tests: {killed:?}");
     let missing: Vec<&Mutant> = Mutant::ALL
         .iter()

@@ -61,7 +61,7 @@ pub(crate) struct Auditor {
 impl Auditor {
     /// Checks a node before its turn: no removed replica has reappeared, and each replica that is new in this
     /// incarnation still has the votes and acknowledged entries of earlier incarnations.
-    pub(crate) fn before_turn(&mut self, node: NodeId, incarnation: u64, host: &Host) {
+    pub(crate) fn check_before_turn(&mut self, node: NodeId, incarnation: u64, host: &Host) {
         for replica in running_replicas(host) {
             let removed = self.removed.get(&(node, replica.key()));
             if removed.is_some_and(|removed| removed.is_recreated_as(replica, incarnation)) {
@@ -72,7 +72,7 @@ impl Auditor {
                 ));
             }
             if !self.deleted.contains(&replica.key())
-                && let Some(violation) = self.durability.before_turn(node, incarnation, replica)
+                && let Some(violation) = self.durability.check_before_turn(node, incarnation, replica)
             {
                 self.report_violation(violation);
             }
@@ -215,14 +215,14 @@ impl Auditor {
     fn check_applied(&mut self, node: NodeId, incarnation: u64, key: PartitionKey, replica: &Replica) {
         let index = replica.applied();
         let group = self.groups.entry(key).or_default();
-        let current = (incarnation, replica.member(), index);
+        let current = (incarnation, replica.member_id(), index);
         let before = group.progress.insert(node, current);
         if before == Some(current) {
             return;
         }
         if let Some((known_incarnation, member, known)) = before
             && known_incarnation == incarnation
-            && member == replica.member()
+            && member == replica.member_id()
             && known > index
         {
             self.report_violation(format!("{key:?}: node {node} went back from applied {known} to {index}"));
@@ -233,7 +233,7 @@ impl Auditor {
         let state = AppliedState {
             term: term.0,
             high_watermark: replica.high_watermark().0,
-            members_fingerprint: fingerprint(&replica.membership()),
+            members_fingerprint: hash_membership(&replica.membership()),
         };
         let group = self.groups.entry(key).or_default();
         let known = *group.applied.entry(index).or_insert(state);
@@ -271,7 +271,7 @@ impl Auditor {
     /// Checks that a new leader is a voter in the membership that it has applied.
     fn check_leader_is_voter(&mut self, node: NodeId, key: PartitionKey, replica: &Replica) {
         let membership = replica.membership();
-        if !membership.voters.contains(&replica.member()) {
+        if !membership.voters.contains(&replica.member_id()) {
             let text = format!(
                 "{key:?}: node {node} was elected but is not a voter; the members are {membership:?}"
             );
@@ -296,7 +296,7 @@ impl Auditor {
     }
 }
 
-fn fingerprint(membership: &Membership) -> u64 {
+fn hash_membership(membership: &Membership) -> u64 {
     let hash_members = |list: &[MemberId], salt: u64| {
         list.iter().fold(salt, |hash, member| {
             mix(hash ^ (u64::from(member.generation) << 32 | u64::from(member.node.0.unsigned_abs())))

@@ -156,7 +156,7 @@ impl Environment {
 
     /// Returns a timestamp for the history, in nanoseconds. Timestamps increase strictly, even within one
     /// simulated instant.
-    pub(crate) fn stamp_ns(&self) -> u64 {
+    pub(crate) fn next_timestamp_ns(&self) -> u64 {
         let now_ns = self.now_us() * 1_000;
         let stamp_ns = now_ns.max(self.last_stamp_ns.get() + 1);
         self.last_stamp_ns.set(stamp_ns);
@@ -226,7 +226,7 @@ impl Environment {
     }
 
     /// Sends a request. The future resolves to the response or an error within `timeout_us`.
-    pub(crate) fn call(
+    pub(crate) fn send_request(
         self: &Rc<Self>,
         connection: u64,
         node: NodeId,
@@ -249,7 +249,7 @@ impl Environment {
         self.calls.borrow_mut().insert(number, call);
         let mut connections = self.connections.borrow_mut();
         let last_us = connections.entry(connection).or_default();
-        let at_us = (self.now_us() + self.client_latency_us()).max(*last_us);
+        let at_us = (self.now_us() + self.draw_client_latency_us()).max(*last_us);
         *last_us = at_us;
         self.event_queue.borrow_mut().schedule(at_us, Event::Request(number));
         CallFuture { env: Rc::clone(self), number, timeout: self.sleep(timeout_us) }
@@ -262,7 +262,7 @@ impl Environment {
 
     /// Schedules the delivery of a response to its client.
     pub(crate) fn respond(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
-        let latency_us = self.client_latency_us();
+        let latency_us = self.draw_client_latency_us();
         self.schedule_after(latency_us, Event::Response(number, response));
     }
 
@@ -300,7 +300,7 @@ impl Environment {
         }
     }
 
-    fn client_latency_us(&self) -> u64 {
+    fn draw_client_latency_us(&self) -> u64 {
         CLIENT_LATENCY_US / 2 + self.random.borrow_mut().exponential(CLIENT_LATENCY_US)
     }
 }

@@ -28,7 +28,7 @@ pub fn minimise(outcome: &Outcome) -> Plan {
         tries: 0,
         started: Instant::now(),
     };
-    minimiser.shorten();
+    minimiser.shorten_fault_phase();
     minimiser.drop_faults();
     minimiser.drop_clients();
     minimiser.drop_faults();
@@ -49,7 +49,7 @@ impl Minimiser {
         fails
     }
 
-    fn shorten(&mut self) {
+    fn shorten_fault_phase(&mut self) {
         loop {
             let mut plan = self.best.clone();
             plan.duration_ms = plan.duration_ms * 2 / 3;

@@ -56,23 +56,23 @@ impl Network {
 
     /// Returns the arrival times of a message sent at `now_us`: none if it is lost, and two if it is
     /// duplicated.
-    pub(crate) fn send(&mut self, link: Link, now_us: u64) -> Vec<u64> {
+    pub(crate) fn draw_arrival_times(&mut self, link: Link, now_us: u64) -> Vec<u64> {
         let noise = self.effective_noise();
         if self.is_cut(link) || self.random.chance(noise.loss_per_mille) {
             self.lost += 1;
             return Vec::new();
         }
-        let mut arrivals = vec![self.arrival_us(link, now_us, noise)];
+        let mut arrivals = vec![self.draw_arrival_us(link, now_us, noise)];
         if self.random.chance(noise.repeat_per_mille) {
             // The duplicate has its own delay, and may arrive much later than the original.
-            let copy_us = now_us + self.latency_us() + self.random.below(LATE_US_MAX / 10);
+            let copy_us = now_us + self.draw_latency_us() + self.random.below(LATE_US_MAX / 10);
             arrivals.push(copy_us);
         }
         arrivals
     }
 
-    fn arrival_us(&mut self, link: Link, now_us: u64, noise: Noise) -> u64 {
-        let mut at_us = now_us + self.latency_us();
+    fn draw_arrival_us(&mut self, link: Link, now_us: u64, noise: Noise) -> u64 {
+        let mut at_us = now_us + self.draw_latency_us();
         // On an ordered link, a late message delays all later ones, so it must be rarer there.
         let late_per_million = noise.late_per_mille * if self.plan.ordered { 20 } else { 1_000 };
         if self.random.below(1_000_000) < late_per_million {
@@ -86,14 +86,14 @@ impl Network {
         at_us
     }
 
-    fn latency_us(&mut self) -> u64 {
+    fn draw_latency_us(&mut self) -> u64 {
         let mean_us = self.plan.latency_us;
         mean_us / 2 + self.random.exponential(mean_us / 2)
     }
 
     /// Decides whether a message that was sent at `sent_us` and is due now arrives. If the link was cut in
     /// the meantime, only some messages do.
-    pub(crate) fn is_delivered(&mut self, link: Link, sent_us: u64) -> bool {
+    pub(crate) fn should_deliver(&mut self, link: Link, sent_us: u64) -> bool {
         let cut_since = self.cuts.range((link, 0)..=(link, usize::MAX)).any(|(_, since)| *since >= sent_us);
         let is_delivered = !cut_since || self.random.chance(self.plan.survive_per_mille);
         self.lost += u64::from(!is_delivered);
@@ -115,7 +115,7 @@ impl Network {
     /// Returns the arrival time of a message that a blackhole releases now. On an ordered link, it precedes
     /// all new messages.
     pub(crate) fn release_time_us(&mut self, now_us: u64) -> u64 {
-        if self.plan.ordered { now_us } else { now_us + self.latency_us() }
+        if self.plan.ordered { now_us } else { now_us + self.draw_latency_us() }
     }
 
     fn effective_noise(&self) -> Noise {
@@ -182,7 +182,7 @@ mod tests {
     fn only_unordered_links_reorder_messages() {
         let arrivals = |ordered| {
             let mut network = network(Noise { late_per_mille: 300, ..Noise::default() }, ordered);
-            (0..2_000).flat_map(|sent| network.send(LINK, sent)).collect::<Vec<_>>()
+            (0..2_000).flat_map(|sent| network.draw_arrival_times(LINK, sent)).collect::<Vec<_>>()
         };
         assert!(arrivals(true).is_sorted());
         assert!(!arrivals(false).is_sorted());
@@ -192,12 +192,12 @@ mod tests {
     fn cut_drops_new_messages_and_some_messages_in_flight() {
         let mut network = network(Noise::default(), true);
         network.cut(7, [LINK], 1_000);
-        assert!(network.send(LINK, 1_001).is_empty() && network.is_cut(LINK));
-        assert!(!network.send((NodeId(2), NodeId(1)), 1_001).is_empty());
-        let survived = (0..1_000).filter(|_| network.is_delivered(LINK, 900)).count();
+        assert!(network.draw_arrival_times(LINK, 1_001).is_empty() && network.is_cut(LINK));
+        assert!(!network.draw_arrival_times((NodeId(2), NodeId(1)), 1_001).is_empty());
+        let survived = (0..1_000).filter(|_| network.should_deliver(LINK, 900)).count();
         assert!((300..700).contains(&survived), "{survived}");
         network.heal(7);
-        assert!(network.is_delivered(LINK, 900) && !network.send(LINK, 2_000).is_empty());
+        assert!(network.should_deliver(LINK, 900) && !network.draw_arrival_times(LINK, 2_000).is_empty());
     }
 
     #[test]
@@ -206,19 +206,22 @@ mod tests {
         network.blackhole(7, [LINK], 900);
         assert_eq!(network.blackhole_of(LINK).map(|(fault, _)| fault), Some(7));
         assert!(
-            !network.send(LINK, 1_000).is_empty(),
+            !network.draw_arrival_times(LINK, 1_000).is_empty(),
             "a blackhole does not drop messages when they are sent"
         );
         network.heal(7);
         assert_eq!(network.blackhole_of(LINK), None);
-        assert!(network.send(LINK, 2_000).iter().all(|next| *next > network.release_time_us(2_000)));
+        assert!(
+            network.draw_arrival_times(LINK, 2_000).iter().all(|next| *next > network.release_time_us(2_000))
+        );
     }
 
     #[test]
     fn noise_drops_and_duplicates_messages() {
         let mut network =
             network(Noise { loss_per_mille: 200, repeat_per_mille: 200, late_per_mille: 0 }, false);
-        let counts: Vec<usize> = (0..1_000).map(|sent| network.send(LINK, sent).len()).collect();
+        let counts: Vec<usize> =
+            (0..1_000).map(|sent| network.draw_arrival_times(LINK, sent).len()).collect();
         for expected in 0..=2 {
             assert!(counts.iter().filter(|count| **count == expected).count() > 50);
         }

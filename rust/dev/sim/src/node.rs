@@ -73,11 +73,11 @@ impl NodeClock {
     }
 
     /// Converts a duration on this clock to simulated microseconds.
-    pub(crate) fn span_us(&self, ms: u64) -> u64 {
+    pub(crate) fn to_simulated_duration_us(&self, ms: u64) -> u64 {
         ms * 1_000_000 / self.rate_per_mille
     }
 
-    pub(crate) fn jump(&self, by_ms: i64) {
+    pub(crate) fn jump_wall_clock(&self, by_ms: i64) {
         self.wall_offset_ms.set(self.wall_offset_ms.get() + by_ms);
     }
 }
@@ -311,7 +311,7 @@ impl Node {
     }
 
     /// Returns the broker's state for a client connection, and creates it on first use.
-    pub(crate) fn connection(&self, id: u64, pinned: bool, requires_sasl: bool) -> Connection {
+    pub(crate) fn get_or_accept_connection(&self, id: u64, pinned: bool, requires_sasl: bool) -> Connection {
         let accept = || {
             let connection = Connection::new(id, SocketAddr::from(([127, 0, 0, 1], 1)), pinned);
             if requires_sasl { connection.with_sasl(sasl_settings()) } else { connection }
@@ -341,7 +341,7 @@ impl Node {
         }
         self.last_heartbeat_ms.set(now_ms);
         self.host.borrow_mut().check_disk_space(now_ms);
-        self.broker.on_heartbeat(now_ms);
+        self.broker.on_heartbeat_interval(now_ms);
     }
 
     /// Resumes a frozen node. The time for which it was frozen does not count toward peer timeouts.
@@ -396,9 +396,9 @@ impl Node {
     }
 
     /// Runs one turn of the replica host, and announces any leader changes.
-    pub(crate) fn turn(&self, now_us: u64) -> TurnOutput {
+    pub(crate) fn run_turn(&self, now_us: u64) -> TurnOutput {
         let output = self.host.borrow_mut().turn(self.clock.now_ms(now_us));
-        self.broker.announce_leader_changes();
+        self.broker.process_replica_reports();
         output
     }
 }

@@ -80,7 +80,7 @@ pub enum OutputMode {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The name of the rule: one of the checker's, or `invariant`, `complaint` (detected by a client),
-    /// `liveness`, `divergence` or `panic`.
+    /// `liveness`, `describe_divergence` or `panic`.
     pub rule: String,
     /// A description of what was observed and what was expected.
     pub text: String,
@@ -210,7 +210,7 @@ impl Schedule {
 
     fn heal_and_verify(&mut self, topics: &Rc<[Topic]>) {
         self.simulation.env.print_event(|| "all faults are healed; pending work must complete".to_owned());
-        self.simulation.heal();
+        self.simulation.end_fault_phase();
         self.workload.close();
         if self.simulation.are_guarantees_void() {
             return self.check_divergence();
@@ -225,13 +225,16 @@ impl Schedule {
         self.check_nodes_restart();
         self.check_membership_changes();
         let until_us = self.simulation.env.now_us() + LIVENESS_US;
-        if !self.simulation.run_until(until_us, |simulation| simulation.replica_difference().is_none()) {
-            let text = self.simulation.replica_difference().unwrap_or_default();
+        if !self
+            .simulation
+            .run_until(until_us, |simulation| simulation.describe_replica_difference().is_none())
+        {
+            let text = self.simulation.describe_replica_difference().unwrap_or_default();
             self.findings
                 .push(Finding::new("liveness", format!("replicas are not equal after 30 s: {text}")));
         }
         // Check this before the final reads, which would wake hibernating groups.
-        if let Some(text) = self.wait_until_resolved(Simulation::unfinished_work) {
+        if let Some(text) = self.wait_until_resolved(Simulation::describe_unfinished_work) {
             self.findings.push(Finding::new("liveness", format!("60 s after the last fault, {text}")));
         }
         self.run_final_reads(topics);
@@ -250,7 +253,7 @@ impl Schedule {
     /// Checks that diverged replicas stop serving. This is the only guarantee left after a disk restore has
     /// lost acknowledged records.
     fn check_divergence(&mut self) {
-        if let Some(text) = self.wait_until_resolved(Simulation::divergence) {
+        if let Some(text) = self.wait_until_resolved(Simulation::describe_divergence) {
             self.findings.push(Finding::new("divergence", format!("unnoticed after 60 s: {text}")));
         }
     }
@@ -272,8 +275,8 @@ impl Schedule {
     /// Checks that every membership change completes in time, unless a lost disk may prevent it.
     fn check_membership_changes(&mut self) {
         let until_us = self.simulation.env.now_us() + LIVENESS_US;
-        let settled = |simulation: &Simulation| simulation.describe_pending_change().is_none();
-        if !self.simulation.run_until(until_us, settled) && !self.simulation.servers.is_any_disk_lost() {
+        let is_complete = |simulation: &Simulation| simulation.describe_pending_change().is_none();
+        if !self.simulation.run_until(until_us, is_complete) && !self.simulation.servers.is_any_disk_lost() {
             let text = self.simulation.describe_pending_change().unwrap_or_default();
             let text = format!("a membership change is incomplete 30 s after the last fault: {text}");
             self.findings.push(Finding::new("liveness", text));
@@ -283,7 +286,7 @@ impl Schedule {
     fn run_final_reads(&mut self, topics: &Rc<[Topic]>) {
         self.workload
             .observations
-            .record_marker(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
+            .record_simulator_event(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
         let partitions =
             topics.iter().filter(|topic| !topic.is_for_users()).flat_map(Topic::topic_partitions);
         let replicas: Vec<_> = partitions
@@ -318,7 +321,7 @@ impl Schedule {
     }
 
     fn check_guarantees(&mut self, history: &History) {
-        let false_alarms = self.simulation.servers.false_alarms();
+        let false_alarms = self.simulation.servers.describe_false_alarms();
         for text in self.simulation.servers.auditor.violations().iter().chain(&false_alarms) {
             self.findings.push(Finding::new("invariant", text));
         }
@@ -355,7 +358,7 @@ impl Schedule {
             trace_events: trace.event_count(),
             simulated_us: self.simulation.env.now_us(),
             operations: history.events.len() as u64,
-            acknowledged: self.workload.observations.acknowledged(),
+            acknowledged: self.workload.observations.acknowledged_batches(),
             counters,
             faults: self.simulation.fault_counts(),
             stops: self.simulation.servers.auditor.stops.clone(),

@@ -127,7 +127,7 @@ impl Simulation {
         self.env.print_event(|| "the cluster snapshot is restored".to_owned());
         snapshot.restore(&mut self.servers);
         self.links.drop_in_flight();
-        self.coverage.record_path("states_put_back");
+        self.coverage.count_rare_path("states_put_back");
         true
     }
 
@@ -147,8 +147,8 @@ impl Simulation {
 
     /// Describes a difference between the replicas on healthy nodes. Returns `None` if they are identical,
     /// byte for byte.
-    pub(crate) fn replica_difference(&self) -> Option<String> {
-        equality::replica_difference(&self.servers)
+    pub(crate) fn describe_replica_difference(&self) -> Option<String> {
+        equality::describe_replica_difference(&self.servers)
     }
 
     /// Whether an operator has done something after which the guarantees no longer hold.
@@ -157,14 +157,14 @@ impl Simulation {
     }
 
     /// Describes two running replicas that have applied different entries, if there are any.
-    pub(crate) fn divergence(&self) -> Option<String> {
-        equality::divergence(&self.servers)
+    pub(crate) fn describe_divergence(&self) -> Option<String> {
+        equality::describe_divergence(&self.servers)
     }
 
     /// Describes background work that should have finished: an incomplete ISR, a compaction backlog or a
     /// reassignment.
-    pub(crate) fn unfinished_work(&self) -> Option<String> {
-        liveness::unfinished_work(&self.servers, self.env.now_us())
+    pub(crate) fn describe_unfinished_work(&self) -> Option<String> {
+        liveness::describe_unfinished_work(&self.servers, self.env.now_us())
     }
 
     /// Describes the first membership change that has not completed, if any.
@@ -211,7 +211,7 @@ impl Simulation {
         match event {
             Event::Wake(waker) => waker.wake(),
             Event::Timer(id, incarnation, kind) => self.on_timer(id, incarnation, kind),
-            Event::Turn(id, incarnation) => self.turn(id, incarnation),
+            Event::Turn(id, incarnation) => self.run_turn(id, incarnation),
             Event::Deliver { link, sent_us, receiver, frame } => self.deliver(link, sent_us, receiver, frame),
             Event::Synced(id, incarnation, end) => self.finish_sync(id, incarnation, end),
             Event::ColdRead(id, incarnation, read) => self.finish_cold_read(id, incarnation, read),
@@ -227,7 +227,7 @@ impl Simulation {
             }
             Event::FaultBegins(number) => self.begin_fault(number),
             Event::FaultEnds(number) => self.end_fault(number),
-            Event::CheckExpectation(number) => self.check_fault(number),
+            Event::CheckExpectation(number) => self.check_expectation(number),
             Event::Start(id) => self.servers.start(id),
             Event::PollMembership => self.changes.poll(&mut self.servers),
             Event::Restart(id) => {
@@ -250,7 +250,7 @@ impl Simulation {
             let Some(node) = self.servers.node(id) else { continue };
             let incarnation = node.incarnation;
             let messages = node.broker.node().rpc.take_messages();
-            if node.host.borrow().is_dirty() && !node.turn_scheduled.replace(true) {
+            if node.host.borrow().needs_turn() && !node.turn_scheduled.replace(true) {
                 let after_us = 1 + self.random.below(node.turn_us.get());
                 self.env.schedule_after(after_us, Event::Turn(id, incarnation));
             }
@@ -292,7 +292,10 @@ impl Simulation {
             TimerKind::Heartbeat => timers.peer_heartbeat_ms,
             TimerKind::Retention => timers.retention_ms,
         };
-        self.env.schedule_after(node.clock.span_us(interval_ms), Event::Timer(id, incarnation, kind));
+        self.env.schedule_after(
+            node.clock.to_simulated_duration_us(interval_ms),
+            Event::Timer(id, incarnation, kind),
+        );
         if self.servers.is_frozen(id) {
             return;
         }
@@ -305,12 +308,12 @@ impl Simulation {
         self.env.trace_event(1, id.0 as u64, kind as u64);
     }
 
-    fn turn(&mut self, id: NodeId, incarnation: Incarnation) {
+    fn run_turn(&mut self, id: NodeId, incarnation: Incarnation) {
         if self.servers.should_defer(id, incarnation) {
             self.servers.defer(id, Event::Turn(id, incarnation));
             return;
         }
-        let Some(output) = self.servers.turn(id, incarnation) else { return };
+        let Some(output) = self.servers.run_turn(id, incarnation) else { return };
         for read in output.cold_reads {
             self.env.schedule_after(
                 1 + self.random.exponential(COLD_READ_US),
@@ -378,7 +381,9 @@ impl Simulation {
         }
         self.env.trace_event(4, (from.0 as u64) << 32 | to.0 as u64, Trace::digest(&frame));
         let message = PeerMessage::decode(frame).expect("a peer message can be decoded");
-        if self.plan.cluster.previous_release && !faults::are_connected(&mut self.servers, link, &message) {
+        if self.plan.cluster.previous_release
+            && !faults::check_release_compatibility(&mut self.servers, link, &message)
+        {
             return;
         }
         let Some(node) = self.servers.node(to) else { return };
@@ -428,7 +433,7 @@ impl Simulation {
         }
         let (broker, env, disk) =
             (Rc::clone(&node.broker), Rc::clone(&self.env), server.disk.files().clone());
-        let connection = node.connection(connection, pinned, accepted_by.is_some());
+        let connection = node.get_or_accept_connection(connection, pinned, accepted_by.is_some());
         self.env.tasks.borrow().spawn(
             TaskOwner::Node(id),
             Box::pin(async move {

@@ -80,7 +80,8 @@ impl JoinRequest {
 impl ClassicGroup {
     /// Handles a JoinGroup request from a new or existing member.
     pub(crate) fn join(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
-        if !self.has_capacity_for(ctx, &request.member_id) || !self.has_capacity_for_metadata(&request) {
+        if !self.has_capacity_for_member(ctx, &request.member_id) || !self.has_capacity_for_metadata(&request)
+        {
             ctx.reply(request.request_id, join_error("", ErrorCode::GROUP_MAX_SIZE_REACHED));
             return;
         }
@@ -90,13 +91,13 @@ impl ClassicGroup {
             return;
         }
         if request.member_id.is_empty() {
-            self.join_new(ctx, request);
+            self.join_without_member_id(ctx, request);
         } else {
-            self.join_known(ctx, request);
+            self.join_with_member_id(ctx, request);
         }
     }
 
-    fn has_capacity_for(&self, ctx: &Context<'_>, member_id: &str) -> bool {
+    fn has_capacity_for_member(&self, ctx: &Context<'_>, member_id: &str) -> bool {
         let members_max = ctx.config.classic.members_max;
         let known = self.members.all().get(member_id);
         match self.state {
@@ -138,7 +139,7 @@ impl ClassicGroup {
             && request.protocols.iter().any(|(name, _)| self.members.all_support(name))
     }
 
-    fn join_new(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
+    fn join_without_member_id(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
         let id = request.new_member_id(ctx);
         let old_id = request.instance_id.as_ref().and_then(|instance| self.members.static_member(instance));
         if let Some(old_id) = old_id.cloned() {
@@ -154,7 +155,7 @@ impl ClassicGroup {
         }
     }
 
-    fn join_known(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
+    fn join_with_member_id(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
         if let Some(id) = self.pending.take(request.member_id.as_str()) {
             ctx.timers.cancel(&self.name, Timer::PendingMember(id.clone()));
             self.add_member(ctx, id, request);

@@ -43,7 +43,7 @@ impl ClassicGroup {
             ctx.reply(superseded, sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
         }
         self.restart_session(ctx, &id);
-        self.on_assignment_fetched(ctx, &id);
+        self.mark_synced(ctx, &id);
         if self.members.is_leader(&id) {
             self.store_assignments(ctx, request);
         }
@@ -104,10 +104,10 @@ impl ClassicGroup {
         };
         ctx.reply(request_id, GroupReply::Sync(response));
         self.restart_session(ctx, id);
-        self.on_assignment_fetched(ctx, id);
+        self.mark_synced(ctx, id);
     }
 
-    fn on_assignment_fetched(&mut self, ctx: &mut Context<'_>, id: &Arc<str>) {
+    fn mark_synced(&mut self, ctx: &mut Context<'_>, id: &Arc<str>) {
         self.unsynced.remove(id);
         if self.unsynced.is_empty() {
             ctx.timers.cancel(&self.name, Timer::Sync);

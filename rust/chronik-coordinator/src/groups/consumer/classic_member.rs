@@ -213,7 +213,7 @@ pub(crate) fn sync(
         start_rejoin_timer(ctx, group, &id);
         return Err(ErrorCode::REBALANCE_IN_PROGRESS);
     }
-    let assignment = migrate::assignment_bytes(&ctx.config.topics, member);
+    let assignment = migrate::encode_classic_assignment(&ctx.config.topics, member);
     ctx.timers.cancel(group, Timer::ClassicSync(id.clone()));
     restart_session(ctx, group, &id);
     Ok(SyncGroupResponse { protocol_type, protocol_name, assignment, ..Default::default() })

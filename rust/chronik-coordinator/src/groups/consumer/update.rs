@@ -73,16 +73,16 @@ fn write_member(
 
 /// Bumps the group epoch if a member has changed its subscription (`resubscribed`) or the subscribed topics
 /// have changed.
-pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, resubscribed: bool) {
-    let version = ctx.config.topics.offset;
-    if !resubscribed && ctx.checked_image_offsets.get(group) == Some(&version) {
+pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, force: bool) {
+    let image_offset = ctx.config.topics.offset;
+    if !force && ctx.checked_image_offsets.get(group) == Some(&image_offset) {
         return;
     }
-    ctx.checked_image_offsets.insert(group.clone(), version);
+    ctx.checked_image_offsets.insert(group.clone(), image_offset);
     let matches_differ = subscribe::resolve_patterns(ctx, group);
     let Some(consumer) = ctx.state.consumer(group) else { return };
     let hash = subscribe::topics_hash(&ctx.config.topics, consumer.subscribed_topics());
-    if resubscribed || matches_differ || hash != consumer.metadata_hash {
+    if force || matches_differ || hash != consumer.metadata_hash {
         let epoch = consumer.epoch.checked_add(1).unwrap_or(1);
         write_epoch(ctx, group, epoch, hash);
     }

@@ -232,7 +232,7 @@ fn check_transaction(
         return Err(ErrorCode::INVALID_PRODUCER_EPOCH);
     }
     let is_full = group.offsets.open_transaction_count() >= limits::OPEN_TRANSACTIONS_PER_GROUP_MAX;
-    if is_full && !group.offsets.is_open(transaction) {
+    if is_full && !group.offsets.contains_transaction(transaction) {
         return Err(ErrorCode::INVALID_COMMIT_OFFSET_SIZE);
     }
     Ok(())

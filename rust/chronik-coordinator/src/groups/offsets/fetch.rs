@@ -84,7 +84,7 @@ impl OffsetReader<'_> {
         if self.require_stable {
             // Include partitions whose only offset is in an open transaction, so that they are reported as
             // unstable.
-            for (_, (topic, partition), _) in offsets.open() {
+            for (_, (topic, partition), _) in offsets.in_open_transactions() {
                 by_topic.entry(topic).or_default().insert(*partition);
             }
         }

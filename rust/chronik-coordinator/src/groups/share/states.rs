@@ -227,13 +227,13 @@ pub(crate) fn prepare_state_deletion(
     to_delete.retain(|topic, _| is_selected(topic));
     // Retry earlier deletions that were never confirmed. Only their topics are recorded, so include every
     // partition of those topics.
-    let unconfirmed: BTreeMap<TopicId, String> = share
+    let unfinished: BTreeMap<TopicId, String> = share
         .deleting
         .iter()
         .filter(|(topic, _)| is_selected(topic))
         .map(|(id, name)| (*id, name.clone()))
         .collect();
-    for (topic, name) in unconfirmed {
+    for (topic, name) in unfinished {
         let count = ctx.config.topics.topic_by_id(topic).map_or(0, |topic| topic.partitions.len());
         let partitions = 0..i32::try_from(count).unwrap_or(i32::MAX);
         to_delete.entry(topic).or_insert_with(|| (name, Default::default())).1.extend(partitions);

@@ -23,11 +23,11 @@ use crate::groups::state::{ShareGroup, ShareMember};
 pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, force: bool) {
     let Some(share) = ctx.state.share(group) else { return };
     let has_unassigned = share.epoch == share.target_epoch && has_unassigned_partitions(ctx, share);
-    let version = ctx.config.topics.offset;
-    if !force && !has_unassigned && ctx.checked_image_offsets.get(group) == Some(&version) {
+    let image_offset = ctx.config.topics.offset;
+    if !force && !has_unassigned && ctx.checked_image_offsets.get(group) == Some(&image_offset) {
         return;
     }
-    ctx.checked_image_offsets.insert(group.clone(), version);
+    ctx.checked_image_offsets.insert(group.clone(), image_offset);
     let metadata_hash = topics_hash(&ctx.config.topics, share.subscribed_topics());
     if force || has_unassigned || metadata_hash != share.metadata_hash {
         let epoch = share.epoch.checked_add(1).unwrap_or(1);

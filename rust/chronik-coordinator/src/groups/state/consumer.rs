@@ -104,13 +104,13 @@ impl Member {
             member_epoch: self.epoch,
             previous_member_epoch: self.previous_epoch,
             state: self.state.to_code(),
-            assigned_partitions: self.with_assignment_epochs(&self.assigned),
-            partitions_pending_revocation: self.with_assignment_epochs(&self.revoking),
+            assigned_partitions: self.to_record_lists(&self.assigned),
+            partitions_pending_revocation: self.to_record_lists(&self.revoking),
         }
     }
 
     /// Converts partitions of this member to record lists that include their assignment epochs.
-    fn with_assignment_epochs(&self, partitions: &Partitions) -> Vec<OwnedTopicPartitions> {
+    fn to_record_lists(&self, partitions: &Partitions) -> Vec<OwnedTopicPartitions> {
         let to_list = |(topic_id, partitions): (TopicId, &BTreeSet<i32>)| OwnedTopicPartitions {
             topic_id,
             partitions: partitions.iter().copied().collect(),
@@ -198,7 +198,7 @@ impl ConsumerGroup {
     }
 
     fn apply_assignment(&mut self, id: Arc<str>, value: &ConsumerGroupCurrentMemberAssignmentValue) {
-        self.release_partitions(&id);
+        self.remove_from_owners(&id);
         let member = self.members.entry(id.clone()).or_default();
         member.apply_assignment(value);
         for partition in member.assigned.iter().chain(member.revoking.iter()) {
@@ -207,7 +207,7 @@ impl ConsumerGroup {
     }
 
     /// Removes a member's partitions from the `owners` index.
-    fn release_partitions(&mut self, id: &Arc<str>) {
+    fn remove_from_owners(&mut self, id: &Arc<str>) {
         let Some(member) = self.members.get(id) else { return };
         for partition in member.assigned.iter().chain(member.revoking.iter()) {
             if self.owners.get(&partition) == Some(id) {
@@ -226,7 +226,7 @@ impl ConsumerGroup {
                 self.members.entry(member).or_default().metadata = value;
             }
             GroupRecord::Member { member, value: None, .. } => {
-                self.release_partitions(&member);
+                self.remove_from_owners(&member);
                 self.members.remove(&member);
             }
             GroupRecord::TargetEpoch { value, .. } => {

@@ -76,7 +76,7 @@ impl Offsets {
     }
 
     /// Whether this transaction has offsets in this group.
-    pub(crate) fn is_open(&self, transaction: OpenTransaction) -> bool {
+    pub(crate) fn contains_transaction(&self, transaction: OpenTransaction) -> bool {
         self.open.contains_key(&(transaction.producer, transaction.epoch))
     }
 
@@ -98,7 +98,9 @@ impl Offsets {
     }
 
     /// Iterates over the offsets of open transactions.
-    pub(crate) fn open(&self) -> impl Iterator<Item = (OpenTransaction, &TopicPartition, &CommittedOffset)> {
+    pub(crate) fn in_open_transactions(
+        &self,
+    ) -> impl Iterator<Item = (OpenTransaction, &TopicPartition, &CommittedOffset)> {
         self.open.iter().flat_map(|(&(producer, epoch), offsets)| {
             offsets
                 .iter()

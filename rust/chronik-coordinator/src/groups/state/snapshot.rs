@@ -73,7 +73,7 @@ pub(super) fn group_bytes(name: &Arc<str>, group: &Group) -> usize {
     let offsets = group
         .offsets
         .committed()
-        .chain(group.offsets.open().map(|(_, partition, offset)| (partition, offset)));
+        .chain(group.offsets.in_open_transactions().map(|(_, partition, offset)| (partition, offset)));
     membership.chain(offsets.map(|((topic, _), offset)| offset_bytes(name, topic, &offset.metadata))).sum()
 }
 
@@ -104,7 +104,7 @@ fn write_group(name: &Arc<str>, group: &Group, out: &mut Vec<StoredRecord>) {
     for ((topic, partition), offset) in group.offsets.committed().filter(|_| !omits_offsets) {
         out.push(stored_offset(name, topic, *partition, offset, None));
     }
-    for (transaction, (topic, partition), offset) in group.offsets.open() {
+    for (transaction, (topic, partition), offset) in group.offsets.in_open_transactions() {
         out.push(stored_offset(name, topic, *partition, offset, Some(transaction)));
     }
 }

@@ -12,7 +12,7 @@ use chronik_wire::messages::streams_group_records::{
 };
 
 use super::{MemberState, Membership};
-use crate::groups::streams::{Assignment, StreamsGroupRecord, Task, Tasks, to_list};
+use crate::groups::streams::{Assignment, StreamsGroupRecord, Task, Tasks, tasks_to_lists};
 
 /// The group epoch and target epoch of a group that no member has joined yet.
 const FIRST_EPOCH: i32 = 1;
@@ -173,15 +173,15 @@ fn tasks_to_record(tasks: &Tasks) -> Vec<OwnedTaskIds> {
         partitions,
         ..Default::default()
     };
-    to_list(tasks).into_iter().map(list).collect()
+    tasks_to_lists(tasks).into_iter().map(list).collect()
 }
 
 /// Returns the record value for a member's target assignment.
 pub(crate) fn target_record(target: &Assignment) -> StreamsGroupTargetAssignmentMemberValue {
     StreamsGroupTargetAssignmentMemberValue {
-        active_tasks: to_list(&target.active),
-        standby_tasks: to_list(&target.standby),
-        warmup_tasks: to_list(&target.warmup),
+        active_tasks: tasks_to_lists(&target.active),
+        standby_tasks: tasks_to_lists(&target.standby),
+        warmup_tasks: tasks_to_lists(&target.warmup),
     }
 }
 

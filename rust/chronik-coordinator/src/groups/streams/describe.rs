@@ -10,7 +10,7 @@ use chronik_wire::messages::streams_group_describe::{
     Member as DescribedMember,
 };
 
-use super::tasks::{Assignment, to_list};
+use super::tasks::{Assignment, tasks_to_lists};
 use super::topology::{ConfiguredTopology, configure};
 use crate::groups::state::{GroupsState, StreamsGroup, StreamsMember};
 
@@ -92,8 +92,8 @@ fn describe_member(streams: &StreamsGroup, id: &Arc<str>, member: &StreamsMember
 
 fn describe_assignment(tasks: &Assignment) -> DescribedAssignment {
     DescribedAssignment {
-        active_tasks: to_list(&tasks.active),
-        standby_tasks: to_list(&tasks.standby),
-        warmup_tasks: to_list(&tasks.warmup),
+        active_tasks: tasks_to_lists(&tasks.active),
+        standby_tasks: tasks_to_lists(&tasks.standby),
+        warmup_tasks: tasks_to_lists(&tasks.warmup),
     }
 }

@@ -19,7 +19,7 @@ use chronik_wire::messages::streams_group_records::StreamsGroupMemberMetadataVal
 use chronik_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
 use super::record::StreamsGroupRecord;
-use super::tasks::{Assignment, to_list};
+use super::tasks::{Assignment, tasks_to_lists};
 use super::topology::{ConfiguredTopology, configure};
 use super::validate::validate_request;
 use super::{endpoints, leave, restart_session, update};
@@ -332,7 +332,7 @@ fn build_response(
         soft.endpoint_epoch = soft.endpoint_epoch.checked_add(1).unwrap_or(1);
     }
     let has_current_endpoints = soft.endpoint_epoch == request.endpoint_information_epoch;
-    let tasks = |tasks| sends_assignment.then(|| to_list(tasks));
+    let tasks = |tasks| sends_assignment.then(|| tasks_to_lists(tasks));
     let interval_ms = ctx.config.for_group(ctx.config.streams.heartbeat_interval_ms, group);
     Ok(StreamsGroupHeartbeatResponse {
         member_id: id.to_string(),

@@ -34,7 +34,7 @@ pub(crate) use describe::describe;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::on_timer;
 pub(crate) use record::{STREAMS_RECORD_TYPES, StreamsGroupRecord};
-pub(crate) use tasks::{Assignment, Task, Tasks, to_list};
+pub(crate) use tasks::{Assignment, Task, Tasks, tasks_to_lists};
 
 use super::context::Context;
 use super::state::{MemberState, Membership};

@@ -28,7 +28,11 @@ pub(crate) struct Assignment {
 impl Assignment {
     /// Builds an assignment from the task lists of a record or request.
     pub(crate) fn from_lists(active: &[TaskIds], standby: &[TaskIds], warmup: &[TaskIds]) -> Assignment {
-        Assignment { active: from_list(active), standby: from_list(standby), warmup: from_list(warmup) }
+        Assignment {
+            active: tasks_from_lists(active),
+            standby: tasks_from_lists(standby),
+            warmup: tasks_from_lists(warmup),
+        }
     }
 
     /// Whether there is no task in any role.
@@ -83,12 +87,12 @@ impl Assignment {
     }
 }
 
-fn from_list(lists: &[TaskIds]) -> Tasks {
+fn tasks_from_lists(lists: &[TaskIds]) -> Tasks {
     Tasks::from_lists(lists.iter().map(|list| (Arc::from(&*list.subtopology_id), list.partitions.as_slice())))
 }
 
 /// Converts tasks to the list format of records and responses.
-pub(crate) fn to_list(tasks: &Tasks) -> Vec<TaskIds> {
+pub(crate) fn tasks_to_lists(tasks: &Tasks) -> Vec<TaskIds> {
     let list = |(subtopology, partitions): (&Arc<str>, &BTreeSet<i32>)| TaskIds {
         subtopology_id: subtopology.to_string(),
         partitions: partitions.iter().copied().collect(),

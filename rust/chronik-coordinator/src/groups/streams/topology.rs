@@ -134,7 +134,7 @@ impl<'a> PartitionCounts<'a> {
         existing.and_then(|count| i32::try_from(count).ok()).or_else(|| self.computed.get(topic).copied())
     }
 
-    fn require(&self, topic: &str) -> Result<i32, TopologyError> {
+    fn require_count(&self, topic: &str) -> Result<i32, TopologyError> {
         self.get(topic).ok_or_else(|| {
             invalid_topology(format!("The number of partitions of topic {topic} cannot be determined."))
         })
@@ -143,7 +143,7 @@ impl<'a> PartitionCounts<'a> {
     fn max_source_partitions(&self, subtopology: &Subtopology) -> Result<i32, TopologyError> {
         let mut largest = None;
         for source in sources(subtopology) {
-            largest = largest.max(Some(self.require(source)?));
+            largest = largest.max(Some(self.require_count(source)?));
         }
         largest.ok_or_else(|| no_source_topics_error(subtopology))
     }
@@ -170,7 +170,7 @@ impl<'a> PartitionCounts<'a> {
         };
         let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
         for name in &authoritative {
-            counts.insert(name, self.require(name)?);
+            counts.insert(name, self.require_count(name)?);
         }
         let required = match counts.values().next() {
             Some(first) if counts.values().all(|count| count == first) => *first,
@@ -185,7 +185,7 @@ impl<'a> PartitionCounts<'a> {
             None => {
                 let mut largest = 0;
                 for name in &internal {
-                    largest = largest.max(self.require(name)?);
+                    largest = largest.max(self.require_count(name)?);
                 }
                 largest
             }

@@ -151,7 +151,7 @@ impl SharePartition {
     }
 
     /// Releases all records of a member that has left. Returns whether it held any.
-    pub fn release(&mut self, member: &str, rules: &DeliveryRules) -> bool {
+    pub fn release_member_records(&mut self, member: &str, rules: &DeliveryRules) -> bool {
         acknowledge::release_locks(&mut self.window, rules, |lock| *lock.member == *member)
     }
 

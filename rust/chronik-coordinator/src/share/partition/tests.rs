@@ -191,8 +191,8 @@ fn records_of_a_departed_member_are_redelivered() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
     share.fetch("two", 10, 0);
-    assert!(share.release("one", &RULES));
-    assert!(!share.release("one", &RULES));
+    assert!(share.release_member_records("one", &RULES));
+    assert!(!share.release_member_records("one", &RULES));
     assert_eq!(share.fetch("three", 10, 0), [acquired(0, 9, 2)]);
     assert_eq!(share.fetch("three", 10, 0), [acquired(20, 29, 1)]);
 }
@@ -219,7 +219,7 @@ fn undeliverable_batches_and_compaction_gaps_are_archived() {
     let write = share.flush();
     assert_eq!((write.start, write.complete_count), (Offset(5), 10));
     // Records that are compacted after their delivery are archived when the next fetch finds the gap.
-    share.release("one", &RULES);
+    share.release_member_records("one", &RULES);
     share.acquire(&request("two", 100), Offset(5), &[log_batch(22, 24)], &RULES, 0);
     assert_eq!((share.start(), share.end()), (Offset(22), Offset(25)));
 }
@@ -402,7 +402,7 @@ impl Simulation {
             Event::Written(written) => self.complete_write(written, written),
             Event::WriteResponseLost => self.complete_write(true, false),
             Event::Leave(member) => {
-                self.share.release(MEMBERS[member], &TIGHT_RULES);
+                self.share.release_member_records(MEMBERS[member], &TIGHT_RULES);
                 self.model.locks.retain(|_, (holder, _)| *holder != member);
             }
             Event::Wait(ms) => {
@@ -497,7 +497,7 @@ impl Simulation {
         if is_persisted {
             let start = self.persisted.0.max(write.start);
             self.persisted = (start, delivery::merge_batches(&self.persisted.1, &write.batches, start));
-            let done = delivery::complete_count(&self.persisted.1, start);
+            let done = delivery::count_complete_records(&self.persisted.1, start);
             assert!(
                 start > write.start || done >= write.complete_count,
                 "the persisted state covers the write's complete count"

@@ -60,7 +60,7 @@ fn decode_unicode_escapes(mut text: &str) -> String {
         decoded.push_str(&text[..backslash]);
         text = &text[backslash..];
         let mut units = Vec::new();
-        while let Some(unit) = escaped_unit(text) {
+        while let Some(unit) = parse_unicode_escape(text) {
             units.push(unit);
             text = &text[ESCAPE_BYTES..];
         }
@@ -76,7 +76,7 @@ fn decode_unicode_escapes(mut text: &str) -> String {
 }
 
 /// Returns the UTF-16 code unit of the escape at the beginning of `text`, if there is one.
-fn escaped_unit(text: &str) -> Option<u16> {
+fn parse_unicode_escape(text: &str) -> Option<u16> {
     let digits = text.get(..ESCAPE_BYTES)?.strip_prefix("\\u")?;
     u16::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'))
 }

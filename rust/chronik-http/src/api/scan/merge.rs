@@ -25,22 +25,22 @@ impl Order {
     }
 
     /// Returns the position before any record has been read.
-    pub(super) fn start(self) -> i64 {
-        self.reverse().end()
+    pub(super) fn start_position(self) -> i64 {
+        self.reverse().end_position()
     }
 
     /// Returns the position after all records have been read.
-    pub(super) fn end(self) -> i64 {
+    pub(super) fn end_position(self) -> i64 {
         if self == Order::NewestFirst { 0 } else { i64::MAX }
     }
 
     /// Returns the offsets that a scan at `position` has yet to read.
-    pub(super) fn unread(self, offsets: &Range<i64>, position: i64) -> Range<i64> {
+    pub(super) fn unread_offsets(self, offsets: &Range<i64>, position: i64) -> Range<i64> {
         if self == Order::NewestFirst { offsets.start..position } else { position..offsets.end }
     }
 
     /// Returns the position of a scan that has yet to read `unread`. This is the inverse of
-    /// [`Order::unread`].
+    /// [`Order::unread_offsets`].
     pub(super) fn position(self, unread: &Range<i64>) -> i64 {
         if self == Order::NewestFirst { unread.end } else { unread.start }
     }
@@ -58,7 +58,7 @@ pub(super) struct Match {
     rank: i64,
 }
 
-struct Source {
+struct PartitionScan {
     unread: Range<i64>,
     /// No unread record has a lower rank.
     rank: i64,
@@ -71,7 +71,7 @@ struct Source {
 pub(super) struct Merge {
     order: Order,
     filter: Filter,
-    sources: BTreeMap<i32, Source>,
+    partitions: BTreeMap<i32, PartitionScan>,
     /// Sorted by rank; at most [`limits::RECORDS_MAX`].
     matches: Vec<Match>,
     decoded_bytes: usize,
@@ -86,12 +86,12 @@ impl Merge {
         unread: impl Iterator<Item = (i32, Range<i64>)>,
     ) -> Merge {
         let step_back = limits::RECORDS_MAX as i64;
-        let source = |unread| Source { unread, rank: i64::MIN, step_back, is_suspended: false };
-        let sources = unread.map(|(partition, unread)| (partition, source(unread))).collect();
+        let scan = |unread| PartitionScan { unread, rank: i64::MIN, step_back, is_suspended: false };
+        let partitions = unread.map(|(partition, unread)| (partition, scan(unread))).collect();
         Merge {
             order,
             filter,
-            sources,
+            partitions,
             matches: Vec::new(),
             decoded_bytes: 0,
             has_advanced: false,
@@ -101,39 +101,38 @@ impl Merge {
 
     /// Returns the partition and offset to fetch next, or `None` if no unread record can get onto the page.
     pub(super) fn next_fetch(&self) -> Option<(i32, i64)> {
-        let open =
-            self.sources.iter().filter(|(_, source)| !source.is_suspended && !source.unread.is_empty());
-        let (partition, source) = open.min_by_key(|(_, source)| source.rank)?;
+        let open = self.partitions.iter().filter(|(_, scan)| !scan.is_suspended && !scan.unread.is_empty());
+        let (partition, scan) = open.min_by_key(|(_, scan)| scan.rank)?;
         let offset = match self.order {
-            Order::NewestFirst => (source.unread.end - source.step_back).max(source.unread.start),
-            Order::OldestFirst => source.unread.start,
+            Order::NewestFirst => (scan.unread.end - scan.step_back).max(scan.unread.start),
+            Order::OldestFirst => scan.unread.start,
         };
-        self.has_space_for(source.rank).then_some((*partition, offset))
+        self.has_space_for(scan.rank).then_some((*partition, offset))
     }
 
     /// Processes the batches that a fetch from `offset` has returned.
     pub(super) fn on_fetch(&mut self, partition: i32, offset: i64, mut batches: Vec<BatchView>) {
         let order = self.order;
-        let source = self.source(partition);
-        let end = source.unread.end;
+        let scan = self.partition_mut(partition);
+        let end = scan.unread.end;
         // An empty response means that compaction has removed everything from `offset` on.
         let reached = batches.last().map_or(end, |batch| batch.header().last_offset().0 + 1).min(end);
         batches.retain(|batch| batch.header().base_offset.0 < end);
         if order == Order::NewestFirst {
             if reached < end {
                 // The response was full before it reached the position. A step of 1 always reaches it.
-                source.step_back = (reached - offset).min((end - offset) / 2).max(1);
+                scan.step_back = (reached - offset).min((end - offset) / 2).max(1);
                 return;
             }
             let bytes: i64 = batches.iter().map(|batch| i64::from(batch.header().batch_length)).sum();
             if 2 * bytes < i64::from(limits::FETCH_BYTES) {
-                source.step_back = source.step_back.saturating_mul(2);
+                scan.step_back = scan.step_back.saturating_mul(2);
             }
             batches.reverse();
         }
         for batch in &batches {
             self.add_batch(partition, batch);
-            if self.source(partition).is_suspended || self.is_over_budget() {
+            if self.partition_mut(partition).is_suspended || self.is_over_budget() {
                 return;
             }
         }
@@ -142,7 +141,7 @@ impl Merge {
     }
 
     pub(super) fn on_failure(&mut self, partition: i32) {
-        self.source(partition).is_suspended = true;
+        self.partition_mut(partition).is_suspended = true;
         // Counts as progress, so that the time limit also ends a series of failing fetches.
         self.has_advanced = true;
     }
@@ -163,7 +162,7 @@ impl Merge {
 
     /// Returns the offsets of a partition that are neither on the page nor rejected by the filter.
     pub(super) fn unread(&self, partition: i32) -> Option<Range<i64>> {
-        self.sources.get(&partition).map(|source| source.unread.clone())
+        self.partitions.get(&partition).map(|scan| scan.unread.clone())
     }
 
     /// Describes the first batch that could not be decoded.
@@ -175,7 +174,7 @@ impl Merge {
         let (order, header) = (self.order, batch.header());
         // The header proves that the batch is too old for the page, which saves decoding it.
         if order == Order::NewestFirst && !self.has_space_for(order.rank(header.max_timestamp)) {
-            self.source(partition).is_suspended = true;
+            self.partition_mut(partition).is_suspended = true;
             return;
         }
         let Range { start: first, end } = offsets_of(header);
@@ -185,7 +184,7 @@ impl Merge {
             VecDeque::new()
         });
         self.advance(partition, first..end);
-        let mut rank = self.source(partition).rank;
+        let mut rank = self.partition_mut(partition).rank;
         for record in found {
             rank = rank.max(order.rank(record.timestamp));
             let index = self.matches.partition_point(|other| other.rank <= rank);
@@ -194,7 +193,7 @@ impl Merge {
         }
         // Even without a match, the header shows up to which timestamp the partition has been read.
         let read_to = if order == Order::NewestFirst { header.max_timestamp } else { header.base_timestamp };
-        self.source(partition).rank = rank.max(order.rank(read_to));
+        self.partition_mut(partition).rank = rank.max(order.rank(read_to));
         self.evict_overflow();
     }
 
@@ -202,11 +201,11 @@ impl Merge {
     /// that the caller detects an overflow.
     fn search(&mut self, partition: i32, batch: &BatchView) -> Result<VecDeque<Record>, BatchError> {
         let (unread, is_marker) =
-            (self.source(partition).unread.clone(), batch.header().attributes.is_control());
+            (self.partition_mut(partition).unread.clone(), batch.header().attributes.is_control());
         let mut found = VecDeque::new();
         for record in batch.records()? {
             let record = record?;
-            self.decoded_bytes += size_of_record(&record);
+            self.decoded_bytes += budget_bytes_of(&record);
             if !unread.contains(&record.offset.0) || !self.filter.matches(&record, is_marker) {
                 continue;
             }
@@ -223,7 +222,7 @@ impl Merge {
     fn advance(&mut self, partition: i32, read: Range<i64>) {
         self.has_advanced = true;
         let order = self.order;
-        let unread = &mut self.source(partition).unread;
+        let unread = &mut self.partition_mut(partition).unread;
         match order {
             Order::NewestFirst => unread.end = unread.end.min(read.start).max(unread.start),
             Order::OldestFirst => unread.start = unread.start.max(read.end).min(unread.end),
@@ -235,11 +234,11 @@ impl Merge {
         let order = self.order;
         let overflow = self.matches.split_off(self.matches.len().min(limits::RECORDS_MAX));
         for Match { partition, record, .. } in overflow {
-            let source = self.source(partition);
-            source.is_suspended = true;
+            let scan = self.partition_mut(partition);
+            scan.is_suspended = true;
             match order {
-                Order::NewestFirst => source.unread.end = source.unread.end.max(record.offset.0 + 1),
-                Order::OldestFirst => source.unread.start = source.unread.start.min(record.offset.0),
+                Order::NewestFirst => scan.unread.end = scan.unread.end.max(record.offset.0 + 1),
+                Order::OldestFirst => scan.unread.start = scan.unread.start.min(record.offset.0),
             }
         }
     }
@@ -248,8 +247,8 @@ impl Merge {
         self.matches.get(limits::RECORDS_MAX - 1).is_none_or(|last| rank < last.rank)
     }
 
-    fn source(&mut self, partition: i32) -> &mut Source {
-        self.sources.get_mut(&partition).expect("the caller only fetches what next_fetch returns")
+    fn partition_mut(&mut self, partition: i32) -> &mut PartitionScan {
+        self.partitions.get_mut(&partition).expect("the caller only fetches what next_fetch returns")
     }
 }
 
@@ -257,7 +256,7 @@ fn offsets_of(header: &BatchHeader) -> Range<i64> {
     header.base_offset.0..header.last_offset().0 + 1
 }
 
-fn size_of_record(record: &Record) -> usize {
+fn budget_bytes_of(record: &Record) -> usize {
     let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
     let headers: usize = record.headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
     limits::SCAN_RECORD_OVERHEAD_BYTES + length(&record.key) + length(&record.value) + headers

@@ -49,16 +49,18 @@ pub(super) async fn scan_page(context: &RequestContext<'_>, request: &Request) -
     let positions: BTreeMap<i32, i64> = selected
         .map(|partition| {
             let position = match &resumed {
-                Some(resumed) => resumed.get(&partition).copied().unwrap_or(order.end()),
-                None => offset.or(logs.get(&partition).and_then(|log| log.at_time)).unwrap_or(order.start()),
+                Some(resumed) => resumed.get(&partition).copied().unwrap_or(order.end_position()),
+                None => offset
+                    .or(logs.get(&partition).and_then(|log| log.at_time))
+                    .unwrap_or(order.start_position()),
             };
             let offsets = logs.get(&partition).map_or(0..i64::MAX, |log| log.offsets.clone());
             (partition, position.min(offsets.end).max(offsets.start))
         })
         .collect();
     let unread = |order: Order, partition: i32| match logs.get(&partition) {
-        Some(log) => order.unread(&log.offsets, positions[&partition]),
-        None => order.unread(&(0..i64::MAX), positions[&partition]),
+        Some(log) => order.unread_offsets(&log.offsets, positions[&partition]),
+        None => order.unread_offsets(&(0..i64::MAX), positions[&partition]),
     };
 
     let ranges = logs.keys().map(|partition| (*partition, unread(order, *partition)));

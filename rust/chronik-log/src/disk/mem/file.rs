@@ -26,7 +26,7 @@ pub(super) struct MemFile {
 }
 
 impl MemFile {
-    fn content(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
+    fn lock_content(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
         if self.shared.device.incarnation.load(Ordering::Relaxed) != self.incarnation {
             return Err(DiskError::Stale { file: self.path.to_string() });
         }
@@ -35,8 +35,8 @@ impl MemFile {
 
     /// Locks the content for a mutating operation. Fails if the handle is stale, the power is off or a sync
     /// has failed.
-    fn writable_content(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
-        let content = self.content()?;
+    fn lock_content_for_write(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
+        let content = self.lock_content()?;
         self.shared.device.faults.admit_change(&self.path)?;
         if content.sync_failed_in == Some(self.incarnation) {
             return Err(DiskError::SyncFailed { file: self.path.to_string() });
@@ -67,7 +67,7 @@ impl DiskFile for MemFile {
     }
 
     fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError> {
-        let mut content = self.writable_content()?;
+        let mut content = self.lock_content_for_write()?;
         let position = content.length();
         if let Err(error) = self.check_fault(DiskFault::Write, "append to") {
             let partial = first_half(buffers);
@@ -82,7 +82,7 @@ impl DiskFile for MemFile {
     }
 
     fn write_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        let mut content = self.writable_content()?;
+        let mut content = self.lock_content_for_write()?;
         self.check_fault(DiskFault::Write, "write")?;
         if self.shared.device.faults.should_fail(DiskFault::FullOnOverwrite, &self.path) {
             return Err(DiskError::Full { file: self.path.to_string(), cause: DiskFullCause::Space });
@@ -96,7 +96,7 @@ impl DiskFile for MemFile {
     }
 
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {
-        let content = self.content()?;
+        let content = self.lock_content()?;
         let device = &self.shared.device;
         device.faults.admit_read(&self.path)?;
         if non_blocking::is_enabled() && device.faults.should_fail(DiskFault::ColdRead, &self.path) {
@@ -122,7 +122,7 @@ impl DiskFile for MemFile {
     }
 
     fn truncate(&self, length: u64) -> Result<(), DiskError> {
-        let mut content = self.writable_content()?;
+        let mut content = self.lock_content_for_write()?;
         self.check_fault(DiskFault::Write, "truncate")?;
         let freed = content.length().saturating_sub(length);
         content.truncate(length);
@@ -131,7 +131,7 @@ impl DiskFile for MemFile {
     }
 
     fn sync(&self) -> Result<(), DiskError> {
-        let mut content = self.writable_content()?;
+        let mut content = self.lock_content_for_write()?;
         let device = &self.shared.device;
         if let Err(error) = self.check_fault(DiskFault::Sync, "sync") {
             content.sync_failed_in = Some(self.incarnation);

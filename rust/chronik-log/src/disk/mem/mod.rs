@@ -112,7 +112,7 @@ impl MemDisk {
     }
 
     /// Returns a copy of the current contents, including unsynced data.
-    pub fn image(&self) -> DiskImage {
+    pub fn capture_image(&self) -> DiskImage {
         DiskImage(self.shared.tree.lock().synced_copy())
     }
 
@@ -180,7 +180,7 @@ impl MemDisk {
     /// flip.
     pub fn flip_random_bit(&self, seed: u64, scope: &FileScope) -> Option<BitFlip> {
         let tree = self.shared.tree.lock();
-        let files: Vec<(String, String, u64)> = tree.synced_bytes(|path| scope.matches(path));
+        let files: Vec<(String, String, u64)> = tree.list_synced_lengths(|path| scope.matches(path));
         drop(tree);
         let total: u64 = files.iter().map(|(.., bytes)| bytes).sum();
         let mut random = SplitMix::new(seed);
@@ -198,7 +198,7 @@ impl MemDisk {
     /// Deletes the files in `scope` and returns their number.
     pub fn remove_files(&self, scope: &FileScope) -> usize {
         let mut tree = self.shared.tree.lock();
-        let files = tree.synced_bytes(|path| scope.matches(path));
+        let files = tree.list_synced_lengths(|path| scope.matches(path));
         let freed: u64 = files.iter().filter_map(|(dir, name, _)| tree.remove(dir, name).ok()).sum();
         drop(tree);
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);

@@ -184,7 +184,7 @@ impl DirectoryTree {
     }
 
     /// Returns the directory, name and synced length of each file whose path passes `filter`, sorted by path.
-    pub(super) fn synced_bytes(&self, filter: impl Fn(&str) -> bool) -> Vec<(String, String, u64)> {
+    pub(super) fn list_synced_lengths(&self, filter: impl Fn(&str) -> bool) -> Vec<(String, String, u64)> {
         let mut files = Vec::new();
         for (dir, directory) in &self.dirs {
             let names = directory.live.iter().filter(|(name, _)| filter(&format!("{dir}/{name}")));

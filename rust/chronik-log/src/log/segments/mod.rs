@@ -103,7 +103,7 @@ impl Segments {
     /// Closes the active segment. The next append creates a new one.
     pub(super) fn close_active(&mut self) {
         self.active = false;
-        if let Some(segment) = self.segments.last_mut().filter(|segment| !segment.dirty) {
+        if let Some(segment) = self.segments.last_mut().filter(|segment| !segment.needs_sync) {
             segment.file = None;
         }
     }
@@ -125,9 +125,9 @@ impl Segments {
     }
 
     /// Whether a segment has writes that no sync batch includes yet.
-    pub(super) fn is_dirty(&self) -> bool {
+    pub(super) fn needs_sync(&self) -> bool {
         // Dirty segments are always the newest ones, so checking the last one is enough.
-        self.segments.last().is_some_and(|segment| segment.dirty)
+        self.segments.last().is_some_and(|segment| segment.needs_sync)
     }
 
     /// Returns the files of the dirty segments and marks them clean. Closed segments release their file
@@ -136,9 +136,9 @@ impl Segments {
         let mut files = Vec::with_capacity(2);
         let closed = self.closed().len();
         for (ordinal, segment) in
-            self.segments.iter_mut().enumerate().rev().take_while(|(_, segment)| segment.dirty)
+            self.segments.iter_mut().enumerate().rev().take_while(|(_, segment)| segment.needs_sync)
         {
-            segment.dirty = false;
+            segment.needs_sync = false;
             files.extend(if ordinal < closed { segment.file.take() } else { segment.file.clone() });
         }
         files
@@ -148,7 +148,7 @@ impl Segments {
     pub(super) fn sync_all(&self, dir: &mut LogDir) -> Result<(), LogError> {
         for ordinal in 0..self.segments.len() {
             let file = self.open(ordinal, dir)?;
-            dir.poison_on_error(file.sync())?;
+            dir.poison_unless_disk_full(file.sync())?;
         }
         Ok(())
     }

@@ -44,7 +44,7 @@ impl Segments {
         config: &LogConfig,
     ) -> Result<(), LogError> {
         self.truncations += 1;
-        self.remove_from(index, dir, config)?;
+        self.remove_segments_from(index, dir, config)?;
         if let Some(ordinal) = self.segments.len().checked_sub(1)
             && self.segments.get(ordinal).is_some_and(|segment| segment.next_index > index)
         {
@@ -55,7 +55,12 @@ impl Segments {
         Ok(())
     }
 
-    fn remove_from(&mut self, index: Index, dir: &mut LogDir, config: &LogConfig) -> Result<(), LogError> {
+    fn remove_segments_from(
+        &mut self,
+        index: Index,
+        dir: &mut LogDir,
+        config: &LogConfig,
+    ) -> Result<(), LogError> {
         let mut removed_any = false;
         while let Some(segment) = self.segments.last().filter(|segment| segment.first_index >= index) {
             remove_files(self.generation, segment.first_index, dir)?;
@@ -84,8 +89,9 @@ impl Segments {
         self.segments[ordinal].reset_entries();
         let mut position = SEGMENT_HEADER_BYTES as u64;
         loop {
-            let header =
-                reader.header(position).map_err(|fault| self.read_error(ordinal, position, fault, dir))?;
+            let header = reader
+                .read_header(position)
+                .map_err(|fault| self.read_error(ordinal, position, fault, dir))?;
             let Some(header) = header.filter(|header| header.index < index) else { break };
             self.segments[ordinal].record_entry(&header, config.index_interval_bytes);
             position += header.stored_bytes();
@@ -110,7 +116,7 @@ impl Segments {
 
     /// Removes all segments for the installation of a snapshot. The log continues after `index`, at `offset`,
     /// in the new `generation`.
-    pub(in crate::log) fn replace_all(
+    pub(in crate::log) fn reset_to_snapshot(
         &mut self,
         generation: u64,
         index: Index,

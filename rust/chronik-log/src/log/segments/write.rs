@@ -112,7 +112,7 @@ impl Segments {
             self.segments.push(segment);
             self.active = true;
             if config.fsync && !is_injected(Mutant::SegmentNamesNotSynced) {
-                dir.mark_dirty();
+                dir.mark_for_sync();
             }
         }
         self.record_written(position, headers, dir, config);
@@ -134,7 +134,8 @@ impl Segments {
             previous_term,
             generation: self.generation,
         };
-        let mut segment = Segment::new(first_index, self.end_offset).following(self.segments.last());
+        let mut segment =
+            Segment::new(first_index, self.end_offset).with_previous_segment(self.segments.last());
         segment.file = Some(file);
         Ok((segment, header.encode()))
     }
@@ -151,7 +152,7 @@ impl Segments {
         for header in headers {
             segment.record_entry(header, config.index_interval_bytes);
         }
-        segment.dirty = config.fsync;
+        segment.needs_sync = config.fsync;
         self.next_index = segment.next_index;
         self.end_offset = segment.end_offset;
     }

@@ -96,7 +96,7 @@ impl Client {
     }
 }
 
-async fn settle() {
+async fn yield_to_other_tasks() {
     for _ in 0..20 {
         tokio::task::yield_now().await;
     }
@@ -110,7 +110,7 @@ fn responses_keep_request_order_behind_a_parked_request() {
         for frame in [&b"wait"[..], b"b", b"c"] {
             client.send(frame).await;
         }
-        settle().await;
+        yield_to_other_tasks().await;
         assert_eq!(*echo.executed.borrow(), b"w", "a non-Produce request blocks later requests");
         echo.release.notify_one();
         assert_eq!(client.receive().await, b"wait");
@@ -126,7 +126,7 @@ fn disconnect_cancels_parked_requests() {
         let mut client = connect(&echo, 1 << 16);
         client.send(b"wait").await;
         client.send(b"p1").await;
-        settle().await;
+        yield_to_other_tasks().await;
         assert_eq!(echo.parked.get(), 1);
         drop(client.pipe);
         assert!(matches!(client.ended.await, Ok(DisconnectReason::ByClient)));

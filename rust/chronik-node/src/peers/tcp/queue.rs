@@ -43,7 +43,7 @@ impl SendQueue {
     pub(super) fn push(&mut self, mut message: PeerMessage, send_mode: SendMode) -> bool {
         let partition = partition_of(&message);
         let last = partition.and_then(|key| self.last_of_partition.get(&key).copied());
-        if message.is_urgent() && !(message.is_heartbeat() && last.is_some()) {
+        if message.is_urgent() && !(message.is_raft_heartbeat() && last.is_some()) {
             let full = self.urgent.len() >= limits::PEER_QUEUE_MESSAGES_MAX;
             if !full {
                 self.urgent.push_back(message);
@@ -67,7 +67,7 @@ impl SendQueue {
         }
         self.normal_bytes += bytes;
         self.has_immediate |= send_mode == SendMode::Immediate;
-        if !last.is_some_and(|position| self.merge_into(position, &mut message, bytes)) {
+        if !last.is_some_and(|position| self.try_merge_into(position, &mut message, bytes)) {
             if let Some(key) = partition {
                 self.last_of_partition.insert(key, self.normal_dequeued + self.normal.len() as u64);
             }
@@ -76,7 +76,7 @@ impl SendQueue {
         true
     }
 
-    fn merge_into(&mut self, position: u64, message: &mut PeerMessage, bytes: usize) -> bool {
+    fn try_merge_into(&mut self, position: u64, message: &mut PeerMessage, bytes: usize) -> bool {
         let queued = &mut self.normal[(position - self.normal_dequeued) as usize];
         let fits = queued.bytes + bytes <= limits::PEER_WRITE_BYTES || message.is_empty_append();
         let merged = match (&mut queued.message, message) {

@@ -44,7 +44,7 @@ impl PeerSecret {
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     ) -> Result<(), HandshakeError> {
-        let own = nonce();
+        let own = generate_nonce();
         write_and_flush(stream, &[&MAGIC.to_be_bytes()[..], &own].concat()).await?;
         let (mut theirs, mut proof) = ([0; NONCE_BYTES], [0; SharedSecret::PROOF_BYTES]);
         stream.read_exact(&mut theirs).await?;
@@ -69,7 +69,7 @@ impl PeerSecret {
                 Ok(DialerAuthentication::Skipped(first))
             };
         }
-        let (mut theirs, own) = ([0; NONCE_BYTES], nonce());
+        let (mut theirs, own) = ([0; NONCE_BYTES], generate_nonce());
         stream.read_exact(&mut theirs).await?;
         let nonces = [theirs, own].concat();
         write_and_flush(stream, &[&own[..], &self.secret.compute_proof(LISTENER_ROLE, &nonces)].concat())
@@ -84,7 +84,7 @@ impl PeerSecret {
     }
 }
 
-fn nonce() -> [u8; NONCE_BYTES] {
+fn generate_nonce() -> [u8; NONCE_BYTES] {
     let mut nonce = [0; NONCE_BYTES];
     nonce.chunks_exact_mut(16).for_each(|part| part.copy_from_slice(&secret_random().into_bytes()));
     nonce

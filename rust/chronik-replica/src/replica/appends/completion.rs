@@ -70,7 +70,8 @@ impl Appends {
         // A deposed leader no longer tracks its followers, but a committed entry is on at least a majority of
         // the voters.
         let majority = member.members().voters().len() / 2 + 1;
-        let replica_count = if is_same_leadership { member.replica_count(proposal.index) } else { majority };
+        let replica_count =
+            if is_same_leadership { member.count_voters_with_entry(proposal.index) } else { majority };
         let appended = Appended::at(proposal.base_offset, member);
         let mut under_replicated = SmallVec::new();
         for waiter in proposal.waiters.drain(..) {
@@ -107,7 +108,10 @@ impl Appends {
                 done.into_iter().for_each(|waiter| waiter.complete(Ok(appended)));
             }
         }
-        while self.under_replicated.front().is_some_and(|first| member.replica_count(first.index) >= required)
+        while self
+            .under_replicated
+            .front()
+            .is_some_and(|first| member.count_voters_with_entry(first.index) >= required)
         {
             let Some(proposal) = self.under_replicated.pop_front() else { return };
             let appended = Appended::at(proposal.base_offset, member);
@@ -125,7 +129,7 @@ impl Appends {
         required: usize,
     ) {
         let index = member.log().index_of_offset(base_offset).ok();
-        let is_under_replicated = |index: &Index| member.replica_count(*index) < required;
+        let is_under_replicated = |index: &Index| member.count_voters_with_entry(*index) < required;
         match index.filter(is_under_replicated).filter(|_| waiter.acks == Acks::All) {
             Some(index) => {
                 let waiters = SmallVec::from_iter([waiter]);

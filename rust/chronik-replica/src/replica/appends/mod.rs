@@ -262,7 +262,7 @@ impl Appends {
     ) -> Option<VerificationGuard> {
         let status = self.pending_producers.status(applied, producer);
         let is_open = status.is_some_and(|status| status.has_open_transaction(epoch));
-        if !member.is_leader() || (member.is_confirmed() && is_open) {
+        if !member.is_leader() || (member.is_established_leader() && is_open) {
             return None;
         }
         let fresh = VerificationGuard(env.ids.next());
@@ -270,7 +270,7 @@ impl Appends {
     }
 
     /// Whether the producer's transaction is open on this partition, or `guard` is still valid.
-    pub(super) fn is_verified(
+    pub(super) fn is_transaction_verified(
         &self,
         (producer, epoch): (i64, i16),
         guard: Option<VerificationGuard>,

@@ -213,7 +213,7 @@ impl Appends {
         }
         if batch.transactional {
             if let AppendCondition::Verified { guard, .. } = condition
-                && !self.is_verified((batch.producer, batch.epoch), guard, applied)
+                && !self.is_transaction_verified((batch.producer, batch.epoch), guard, applied)
             {
                 return AppendDecision::Rejected(AppendError::Unverified { producer: batch.producer });
             }

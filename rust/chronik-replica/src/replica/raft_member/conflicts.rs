@@ -27,12 +27,12 @@ impl RaftMember {
         }
         match message.get_msg_type() {
             MessageType::MsgAppend => self
-                .committed_conflict(message.index, message.log_term)
-                .or_else(|| message.get_entries().iter().find_map(|entry| self.entry_conflict(entry)))
-                .or_else(|| self.offset_conflict(message)),
+                .find_committed_conflict(message.index, message.log_term)
+                .or_else(|| message.get_entries().iter().find_map(|entry| self.find_entry_conflict(entry)))
+                .or_else(|| self.find_offset_conflict(message)),
             MessageType::MsgSnapshot => {
                 let metadata = message.get_snapshot().get_metadata();
-                self.committed_conflict(metadata.index, metadata.term)
+                self.find_committed_conflict(metadata.index, metadata.term)
             }
             _ => None,
         }
@@ -80,20 +80,20 @@ impl RaftMember {
         self.raw.raft.raft_log.term(index).ok().filter(|term| *term != 0)
     }
 
-    fn committed_conflict(&self, index: u64, term: u64) -> Option<Index> {
+    fn find_committed_conflict(&self, index: u64, term: u64) -> Option<Index> {
         let is_comparable = index <= self.committed().0 && term != 0;
         (is_comparable && self.term_at(index)? != term).then_some(Index(index))
     }
 
     /// Returns the entry's index if it contradicts this log. The payload is compared only while the local
     /// entry is cached; the log checksum covers the other entries.
-    fn entry_conflict(&self, entry: &Entry) -> Option<Index> {
+    fn find_entry_conflict(&self, entry: &Entry) -> Option<Index> {
         let index = Index(entry.index);
         if entry.index >= self.raw.raft.raft_log.unstable.offset {
             return None;
         }
         if self.term_at(entry.index)? != entry.term {
-            return self.committed_conflict(entry.index, entry.term);
+            return self.find_committed_conflict(entry.index, entry.term);
         }
         if !self.log().is_cached_from(index) {
             return None;
@@ -104,7 +104,7 @@ impl RaftMember {
 
     /// Detects an append that follows this log's last entry by index and term, but whose first batch does not
     /// start at the log end offset. The earlier entries of the two logs must then differ.
-    fn offset_conflict(&self, append: &Message) -> Option<Index> {
+    fn find_offset_conflict(&self, append: &Message) -> Option<Index> {
         let unstable = &self.raw.raft.raft_log.unstable;
         let is_written = unstable.entries.is_empty() && unstable.snapshot.is_none();
         if !is_written || append.index != self.log().last_index().0 {

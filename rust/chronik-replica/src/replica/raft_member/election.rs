@@ -195,7 +195,7 @@ impl RaftMember {
     /// Wakes the other members, which would not notice during hibernation that this one has stopped. The
     /// message is a pre-vote rejection, because that grants nothing and wakes a replica of any release.
     pub(in crate::replica) fn wake_others(&self, env: &Environment, outbox: &mut Outbox) {
-        for node in self.others().filter(|_| self.term() > Term(0)) {
+        for node in self.other_members().filter(|_| self.term() > Term(0)) {
             let mut message = Message::default();
             message.set_msg_type(MessageType::MsgRequestPreVoteResponse);
             (message.from, message.to) = (self.id(), self.id_of(node));
@@ -290,14 +290,14 @@ impl RaftMember {
 
     /// Whether `id` is the Raft id that this replica gets when the group admits its disk as the replacement
     /// for a lost one.
-    pub(in crate::replica) fn is_successor(&self, id: u64) -> bool {
+    pub(in crate::replica) fn is_successor_id(&self, id: u64) -> bool {
         Some(id) == self.member_status.successor
     }
 
     /// Switches to the successor id, because the group has admitted this disk as the replacement for a lost
     /// one. No vote or acknowledgement has been lost under that id, so the member's responses count from now
     /// on.
-    pub(in crate::replica) fn become_successor(&mut self, env: &Environment) {
+    pub(in crate::replica) fn switch_to_successor_id(&mut self, env: &Environment) {
         let Some(successor) = self.member_status.successor.filter(|successor| *successor != self.raw.raft.id)
         else {
             return;
@@ -313,8 +313,8 @@ impl RaftMember {
     /// Whether a message is addressed to this member's Raft id. A message to the successor id shows that the
     /// group has admitted this disk, so the member switches to that id first.
     pub(in crate::replica) fn is_recipient(&mut self, message: &Message, env: &Environment) -> bool {
-        if self.is_successor(message.to) {
-            self.become_successor(env);
+        if self.is_successor_id(message.to) {
+            self.switch_to_successor_id(env);
         }
         let addressed = message.to == self.raw.raft.id;
         if !addressed {
@@ -325,7 +325,7 @@ impl RaftMember {
 
     /// Whether a candidate has left the group. That is the case if it is not a known member and its log is
     /// not ahead of this one, so that it cannot have been added by an entry that this member lacks.
-    fn has_left_group(&self, candidate: &Message) -> bool {
+    fn has_candidate_left_group(&self, candidate: &Message) -> bool {
         let log = &self.raw.raft.raft_log;
         let own = (log.last_term(), log.last_index());
         !self.members().contains(candidate.from) && (candidate.log_term, candidate.index) <= own
@@ -346,7 +346,9 @@ impl RaftMember {
                 MessageAdmission::NotEligible
             }
             MessageType::MsgTimeoutNow if !self.may_campaign(env) => MessageAdmission::NotEligible,
-            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote if self.has_left_group(message) => {
+            MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
+                if self.has_candidate_left_group(message) =>
+            {
                 MessageAdmission::SenderNotMember
             }
             MessageType::MsgHeartbeat if is_learner => {

@@ -143,7 +143,7 @@ impl RaftMember {
 
     /// Whether this member is a *confirmed* leader: one that has applied an entry of its own term, and
     /// therefore everything that earlier leaders committed.
-    pub(super) fn is_confirmed(&self) -> bool {
+    pub(super) fn is_established_leader(&self) -> bool {
         self.is_leader() && self.applied_term == self.term()
     }
 
@@ -221,7 +221,7 @@ impl RaftMember {
     }
 
     /// Returns the nodes of the other members, both voters and non-voters.
-    pub(super) fn others(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub(super) fn other_members(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members().ids().filter_map(node_of).filter(|node| *node != self.node)
     }
 
@@ -275,7 +275,7 @@ impl RaftMember {
         self.raw.has_ready()
     }
 
-    pub(super) fn ready(&mut self) -> Ready {
+    pub(super) fn take_ready(&mut self) -> Ready {
         self.raw.ready()
     }
 
@@ -311,7 +311,7 @@ impl RaftMember {
 
     /// Starts Raft's confirmation that this member is still the leader. The result arrives as a read state in
     /// a later `Ready`.
-    pub(super) fn read_index(&mut self, context: Vec<u8>) {
+    pub(super) fn request_read_index(&mut self, context: Vec<u8>) {
         self.raw.read_index(context);
     }
 

@@ -44,7 +44,7 @@ impl RaftMember {
                 ReplicaMessage::SnapshotOffer { message, id }
             })
         } else if bytes > env.config.snapshot_message_bytes_max {
-            self.report_unsendable(to, bytes, env);
+            self.report_snapshot_too_large(to, bytes, env);
             None
         } else {
             self.wrap_outgoing(message, env)
@@ -56,7 +56,7 @@ impl RaftMember {
         }
     }
 
-    fn report_unsendable(&self, to: NodeId, bytes: usize, env: &Environment) {
+    fn report_snapshot_too_large(&self, to: NodeId, bytes: usize, env: &Environment) {
         env.counters.snapshots_too_large.increment();
         if env.should_log_limit() {
             tracing::error!(

@@ -29,7 +29,7 @@ impl RaftMember {
 
     /// Returns the number of voters that have persisted the entry at `index`. The leader counts only once it
     /// has persisted the entry itself.
-    pub(in crate::replica) fn replica_count(&self, index: Index) -> usize {
+    pub(in crate::replica) fn count_voters_with_entry(&self, index: Index) -> usize {
         let has_entry = |id: &&u64| self.progress(**id).is_some_and(|progress| progress.matched >= index.0);
         self.members().voters().iter().filter(has_entry).count()
     }
@@ -58,7 +58,7 @@ impl RaftMember {
                 self.send_snapshot(to, message, env, outbox);
                 continue;
             }
-            self.attach_space(to, &mut message, env);
+            self.attach_disk_space(to, &mut message, env);
             self.send_probe_checksum(to, &message, env, outbox);
             if is_oversized(&message) {
                 for message in

@@ -18,7 +18,7 @@ pub(super) type SpaceReports = SmallVec<[(NodeId, DiskSpace); 1]>;
 impl RaftMember {
     /// Returns the disk space that the member on `node` last reported, or `Available` if it has reported
     /// none.
-    pub(in crate::replica) fn space_of(&self, node: NodeId) -> DiskSpace {
+    pub(in crate::replica) fn reported_space_of(&self, node: NodeId) -> DiskSpace {
         let report = self.space_reports.iter().find(|(other, _)| *other == node);
         report.map_or(DiskSpace::Available, |(_, space)| *space)
     }
@@ -29,19 +29,19 @@ impl RaftMember {
     }
 
     /// Adds the disk space to an outgoing message.
-    pub(super) fn attach_space(&mut self, to: NodeId, message: &mut Message, env: &Environment) {
+    pub(super) fn attach_disk_space(&mut self, to: NodeId, message: &mut Message, env: &Environment) {
         message.priority = match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
                 self.disk_budget.report_space(env).to_priority()
             }
-            MessageType::MsgTimeoutNow => self.space_of(to).to_priority(),
+            MessageType::MsgTimeoutNow => self.reported_space_of(to).to_priority(),
             _ => return,
         };
     }
 
     /// Records the report in a follower's response.
     pub(in crate::replica) fn on_space_report(&mut self, from: NodeId, response: &Message) {
-        let (space, before) = (DiskSpace::from_priority(response.priority), self.space_of(from));
+        let (space, before) = (DiskSpace::from_priority(response.priority), self.reported_space_of(from));
         if space == before || !self.is_leader() || response.term != self.term().0 {
             return;
         }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use chronik_wire::batch::BatchBuilder;
 
 use super::latency::produce;
-use super::{Settings, format_ratio, median, ratios};
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::error::BenchError;
@@ -16,7 +16,7 @@ use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::paced;
 use crate::report::{Row, TargetStatus};
-use crate::requests::{ProduceFrame, batch};
+use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
 /// The log of one round has records of about 1 KiB. Each key occurs four times on average.
@@ -54,15 +54,17 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
     let replicas = topics::create(&mut admin, "beside", 1, 3, &[])?;
     let mut producer = Client::connect(replicas.leader(0)?)?;
-    let frame = ProduceFrame::new(&producer, "beside", 0, -1, &batch(1, 100)?)?;
+    let frame = ProduceFrame::new(&producer, "beside", 0, -1, &build_batch(1, 100)?)?;
     paced::open_loop(&mut producer, RATE, BASELINE_REQUESTS / 4, |client, _| produce(client, &frame))?;
     let mut rounds = Vec::new();
     for number in 0..settings.rounds {
         rounds.push(run_round(&mut server, &mut admin, (&mut producer, &frame), number)?);
     }
     let cpu = CpuUsage::mean(&rounds.iter().map(|round| round.cpu).collect::<Vec<_>>());
-    let speed = ratios(rounds.iter().map(|round| (round.mb_per_s, 1.0)))?;
-    let p99 = ratios(rounds.iter().map(|round| (round.during_compaction.p99_us(), round.baseline.p99_us())))?;
+    let speed = summarize_ratios(rounds.iter().map(|round| (round.mb_per_s, 1.0)))?;
+    let p99 = summarize_ratios(
+        rounds.iter().map(|round| (round.during_compaction.p99_us(), round.baseline.p99_us())),
+    )?;
     let row = |title: &str, measured: String| Row {
         cpu: cpu.format_cores(),
         marks: cpu.marks(),
@@ -78,7 +80,10 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             )
         },
         Row {
-            limit: format!("without {:.1} µs", median(rounds.iter().map(|round| round.baseline.p99_us()))?),
+            baseline: format!(
+                "without {:.1} µs",
+                median(rounds.iter().map(|round| round.baseline.p99_us()))?
+            ),
             ratio: format_ratio(p99),
             target: format!("≤ {P99_RATIO_MAX}"),
             status: TargetStatus::from_met(p99.median <= P99_RATIO_MAX),

@@ -79,7 +79,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let spread = Spread::of(rounds.iter().copied());
     let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
     Ok(vec![Row {
-        limit: format!("{heartbeats} heartbeats per member"),
+        baseline: format!("{heartbeats} heartbeats per member"),
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
         status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
         cpu: cpu.format_cores(),

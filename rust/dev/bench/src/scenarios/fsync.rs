@@ -3,15 +3,15 @@
 
 use std::fs;
 
-use super::limits::{is_memory_file_system, syncs_per_s};
-use super::{Settings, format_ratio, median, ratios};
+use super::limits::{is_memory_file_system, measure_syncs_per_s};
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::concurrent_load::{ConnectionSpec, closed_loop};
 use crate::error::BenchError;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::report::{Row, TargetStatus};
-use crate::requests::{ProduceFrame, batch};
+use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
 const CONNECTIONS: usize = 64;
@@ -41,7 +41,7 @@ fn measure(settings: &Settings, directory: &std::path::Path) -> Result<Vec<Row>,
     ];
     let mut syncs = Vec::new();
     for _ in 0..settings.rounds {
-        syncs.push(syncs_per_s(directory)?);
+        syncs.push(measure_syncs_per_s(directory)?);
         loads.iter_mut().try_for_each(ServerLoad::run_round)?;
     }
     let [on_files, in_memory, null] = &loads;
@@ -65,7 +65,7 @@ impl ServerLoad {
     fn prepare(name: &'static str, server: ChildServer) -> Result<ServerLoad, BenchError> {
         let replicas = topics::create(&mut Client::connect(server.address()?)?, "fsync", 1, 3, &[])?;
         let leader = replicas.leader(0)?;
-        let frame = ProduceFrame::new(&Client::connect(leader)?, "fsync", 0, -1, &batch(1, 100)?)?;
+        let frame = ProduceFrame::new(&Client::connect(leader)?, "fsync", 0, -1, &build_batch(1, 100)?)?;
         let connections = vec![ConnectionSpec { address: leader.to_owned(), frame }; CONNECTIONS];
         closed_loop(connections.clone(), 1, REQUESTS_PER_ROUND / 4)?;
         Ok(ServerLoad { name, server, connections, acks_per_s: Vec::new(), cpu: Vec::new() })
@@ -79,12 +79,12 @@ impl ServerLoad {
     }
 
     fn to_row(&self, syncs_per_s: &[f64], target: Option<f64>) -> Result<Row, BenchError> {
-        let ratio = ratios(self.acks_per_s.iter().copied().zip(syncs_per_s.iter().copied()))?;
+        let ratio = summarize_ratios(self.acks_per_s.iter().copied().zip(syncs_per_s.iter().copied()))?;
         let cpu = CpuUsage::mean(&self.cpu);
         Ok(Row {
             title: format!("{}, {CONNECTIONS} connections of 100 B", self.name),
             measured: format!("{:.0} acks/s", median(self.acks_per_s.iter().copied())?),
-            limit: format!("fdatasync {:.0}/s", median(syncs_per_s.iter().copied())?),
+            baseline: format!("fdatasync {:.0}/s", median(syncs_per_s.iter().copied())?),
             ratio: format_ratio(ratio),
             target: target.map_or_else(String::new, |target| format!("≥ {target}")),
             status: target

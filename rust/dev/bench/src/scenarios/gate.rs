@@ -2,7 +2,7 @@
 //! with and without the gate.
 
 use super::limits::measure_round_trips;
-use super::{Settings, format_ratio, median, ratios};
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::error::BenchError;
@@ -10,7 +10,7 @@ use crate::latencies::{Latencies, Spread};
 use crate::machine::CpuClock;
 use crate::paced;
 use crate::report::{Row, TargetStatus};
-use crate::requests::{FetchFrame, ProduceFrame, batch};
+use crate::requests::{FetchFrame, ProduceFrame, build_batch};
 use crate::topics;
 
 const REQUESTS_PER_ROUND: u64 = 2_000;
@@ -35,7 +35,7 @@ impl TailFetcher {
         let mut admin = Client::connect(server.address()?)?;
         let replicas = topics::create(&mut admin, &topic, 1, 3, &[(CONSISTENCY_CONFIG, consistency)])?;
         let mut producer = Client::connect(replicas.leader(0)?)?;
-        let frame = ProduceFrame::new(&producer, &topic, 0, -1, &batch(1, 100)?)?;
+        let frame = ProduceFrame::new(&producer, &topic, 0, -1, &build_batch(1, 100)?)?;
         producer.send_frame(&frame.bytes)?;
         let response = producer.receive_frame()?;
         let end = frame.base_offset(response).filter(|_| frame.is_success(response)).map(|offset| offset + 1);
@@ -116,7 +116,8 @@ pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError>
     }
     let added = Spread::of(rounds.iter().map(|(gated, ungated, _)| gated - ungated));
     let added = added.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
-    let trips = ratios(rounds.iter().map(|(gated, ungated, baseline)| (gated - ungated, *baseline)))?;
+    let trips =
+        summarize_ratios(rounds.iter().map(|(gated, ungated, baseline)| (gated - ungated, *baseline)))?;
     let over_tcp = transport == "tcp";
     let is_met = if over_tcp { trips.median <= TCP_ROUND_TRIPS_MAX } else { added.median <= INPROC_US_MAX };
     Ok(vec![Row {
@@ -128,7 +129,7 @@ pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError>
             added.high,
             median(rounds.iter().map(|(_, ungated, _)| *ungated))?
         ),
-        limit: format!("round trip {:.1} µs", median(rounds.iter().map(|(.., baseline)| *baseline))?),
+        baseline: format!("round trip {:.1} µs", median(rounds.iter().map(|(.., baseline)| *baseline))?),
         ratio: format_ratio(trips),
         target: if over_tcp {
             format!("≤ {TCP_ROUND_TRIPS_MAX} trips")

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::throughput::{BATCHES_PER_ROUND, measure_throughput};
-use super::{Settings, format_ratio, latency, median, ratios};
+use super::{Settings, format_ratio, latency, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::concurrent_load::{ConnectionSpec, LoadResult, closed_loop};
@@ -17,7 +17,7 @@ use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::paced;
 use crate::report::{Row, TargetStatus};
-use crate::requests::{ProduceFrame, batch};
+use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
 const KFAKE_SOURCE_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/peers/kfake");
@@ -39,7 +39,7 @@ impl BrokerUnderTest {
         let mut admin = Client::connect(server.address()?)?;
         let leader = topics::create(&mut admin, "peer", 1, replication_factor, &[])?.leader(0)?.to_owned();
         let client = Client::connect(&leader)?;
-        let frame = ProduceFrame::new(&client, "peer", 0, -1, &batch(1, 100)?)?;
+        let frame = ProduceFrame::new(&client, "peer", 0, -1, &build_batch(1, 100)?)?;
         let mut broker = BrokerUnderTest { server, client, frame, leader };
         broker.measure_one_connection()?;
         Ok(broker)
@@ -84,11 +84,11 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
                target: &str,
                meets_target: fn(f64) -> bool|
      -> Result<Row, BenchError> {
-        let ratio = ratios(pairs.iter().copied())?;
+        let ratio = summarize_ratios(pairs.iter().copied())?;
         Ok(Row {
             title: title.to_owned(),
             measured: format!("{:.1} {unit}", median(pairs.iter().map(|(chronik, _)| *chronik))?),
-            limit: format!("kfake {:.1} {unit}", median(pairs.iter().map(|(_, kfake)| *kfake))?),
+            baseline: format!("kfake {:.1} {unit}", median(pairs.iter().map(|(_, kfake)| *kfake))?),
             ratio: format_ratio(ratio),
             target: target.to_owned(),
             status: TargetStatus::from_met(meets_target(ratio.median)),

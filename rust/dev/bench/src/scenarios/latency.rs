@@ -11,14 +11,14 @@ use chronik_wire::header::decode_response;
 use chronik_wire::messages::FetchRequest;
 
 use super::limits::measure_round_trips;
-use super::{Settings, format_ratio, median, ratios};
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::client::Client;
 use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::paced::{self, wait_until};
 use crate::report::{Row, TargetStatus};
-use crate::requests::{FetchFrame, ProduceFrame, batch};
+use crate::requests::{FetchFrame, ProduceFrame, build_batch};
 use crate::topics;
 
 const REQUESTS_PER_ROUND: u64 = 3_000;
@@ -46,14 +46,14 @@ pub(super) fn produce(client: &mut Client, frame: &ProduceFrame) -> Result<(), B
 
 /// Measures produce requests of 100 bytes with `acks=all` and replication factor 3 on one connection, in a
 /// closed and an open loop.
-pub fn produce_rows(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError> {
+pub fn run_produce(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster", "--transport", transport])?;
     let echo_server = settings.start_server(&["echo"])?;
     let mut echo = Client::connect_raw(echo_server.address()?)?;
     let mut admin = Client::connect(server.address()?)?;
-    let placement = topics::create(&mut admin, "produce-latency", 1, 3, &[])?;
-    let mut client = Client::connect(placement.leader(0)?)?;
-    let frame = ProduceFrame::new(&client, "produce-latency", 0, -1, &batch(1, 100)?)?;
+    let replicas = topics::create(&mut admin, "produce-latency", 1, 3, &[])?;
+    let mut client = Client::connect(replicas.leader(0)?)?;
+    let frame = ProduceFrame::new(&client, "produce-latency", 0, -1, &build_batch(1, 100)?)?;
     paced::closed_loop(&mut client, WARM_UP_REQUESTS, |client| produce(client, &frame))?;
     measure_round_trips(&mut echo, &frame.bytes, WARM_UP_REQUESTS)?;
 
@@ -106,7 +106,7 @@ fn cpu_row(title: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUsage) -> Row {
     Row {
         title: format!("{title}, CPU time"),
         measured: format!("{cpu_us:.0} µs"),
-        limit: format!("3 echoes {baseline_us:.0} µs"),
+        baseline: format!("3 echoes {baseline_us:.0} µs"),
         ratio: format!("{:.2}", cpu_us / baseline_us),
         target: format!("≤ {TCP_CPU_US_MAX} µs"),
         status: TargetStatus::from_met(cpu_us <= TCP_CPU_US_MAX),
@@ -127,11 +127,11 @@ fn compare_with_round_trip(
         let pairs = rounds
             .iter()
             .map(|(measured, baseline)| (measured.quantile_us(quantile), baseline.quantile_us(quantile)));
-        let ratio = ratios(pairs.clone())?;
+        let ratio = summarize_ratios(pairs.clone())?;
         rows.push(Row {
             title: format!("{title}, {name}"),
             measured: format!("{:.1} µs", median(pairs.clone().map(|(measured, _)| measured))?),
-            limit: format!("round trip {:.1} µs", median(pairs.map(|(_, baseline)| baseline))?),
+            baseline: format!("round trip {:.1} µs", median(pairs.map(|(_, baseline)| baseline))?),
             ratio: format_ratio(ratio),
             target: format!("≤ {ratio_max}"),
             status: TargetStatus::from_met(ratio.median <= ratio_max),
@@ -144,7 +144,7 @@ fn compare_with_round_trip(
 
 /// Measures the time from the scheduled start of a produce request until a long-polling consumer receives the
 /// record, at the leader and at a follower.
-pub fn end_to_end_rows(settings: &Settings) -> Result<Vec<Row>, BenchError> {
+pub fn run_end_to_end(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster"])?;
     let echo_server = settings.start_server(&["echo"])?;
     let mut echo = Client::connect_raw(echo_server.address()?)?;
@@ -152,10 +152,10 @@ pub fn end_to_end_rows(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     for (role, replica) in [("leader", 0), ("follower", 1)] {
         let topic = format!("end-to-end-{role}");
         let mut admin = Client::connect(server.address()?)?;
-        let placement = topics::create(&mut admin, &topic, 1, 3, &[])?;
-        let mut producer = Client::connect(placement.leader(0)?)?;
-        let frame = ProduceFrame::new(&producer, &topic, 0, -1, &batch(1, 100)?)?;
-        let address = if replica == 0 { placement.leader(0)? } else { placement.follower(0)? };
+        let replicas = topics::create(&mut admin, &topic, 1, 3, &[])?;
+        let mut producer = Client::connect(replicas.leader(0)?)?;
+        let frame = ProduceFrame::new(&producer, &topic, 0, -1, &build_batch(1, 100)?)?;
+        let address = if replica == 0 { replicas.leader(0)? } else { replicas.follower(0)? };
         let consumer = Consumer::start(address, &topic)?;
         measure_end_to_end(&mut producer, &frame, &consumer, 50)?;
         let clock = CpuClock::read(Some(server.pid()));

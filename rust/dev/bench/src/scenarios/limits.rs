@@ -32,7 +32,7 @@ pub fn measure_round_trips(echo: &mut Client, request: &[u8], count: u64) -> Res
 }
 
 /// Measures the throughput of loopback TCP to a process that discards the data.
-pub fn stream_bytes_per_s(sink: &str, bytes: u64) -> Result<f64, BenchError> {
+pub fn measure_stream_bytes_per_s(sink: &str, bytes: u64) -> Result<f64, BenchError> {
     let mut stream = connect_stream(sink)?;
     let buffer = vec![7; STREAM_WRITE_BYTES];
     let start = Instant::now();
@@ -48,13 +48,13 @@ pub fn stream_bytes_per_s(sink: &str, bytes: u64) -> Result<f64, BenchError> {
 
 /// Returns the rate of sequential appends and syncs on one file in `directory`, derived from their median
 /// latency.
-pub fn syncs_per_s(directory: &Path) -> Result<f64, BenchError> {
-    let latencies = sync_latencies(directory)?;
+pub fn measure_syncs_per_s(directory: &Path) -> Result<f64, BenchError> {
+    let latencies = measure_sync_latencies(directory)?;
     Ok(1e6 / latencies.p50_us())
 }
 
 /// Measures the latency of a 4 KiB append followed by `fdatasync`.
-pub fn sync_latencies(directory: &Path) -> Result<Latencies, BenchError> {
+pub fn measure_sync_latencies(directory: &Path) -> Result<Latencies, BenchError> {
     fs::create_dir_all(directory).map_err(BenchError::io(format!("creating {}", directory.display())))?;
     let path = directory.join(format!("sync-probe-{}", std::process::id()));
     let write_error = || BenchError::io(format!("writing {}", path.display()));
@@ -77,7 +77,7 @@ pub fn is_memory_file_system(directory: &Path) -> bool {
 }
 
 /// Measures the throughput of a memory copy between pages that are already mapped.
-pub fn copy_bytes_per_s() -> f64 {
+pub fn measure_copy_bytes_per_s() -> f64 {
     let source = vec![1_u8; COPY_BYTES];
     let mut target = vec![2_u8; COPY_BYTES];
     let start = Instant::now();
@@ -90,7 +90,7 @@ pub fn copy_bytes_per_s() -> f64 {
 }
 
 /// Measures the latency of a trivial system call, `getppid`.
-pub fn system_call_latencies() -> Latencies {
+pub fn measure_system_call_latencies() -> Latencies {
     let mut latencies = Latencies::new();
     for _ in 0..1_000 {
         // Time 100 calls together, because reading the clock costs about a tenth of a call.
@@ -112,14 +112,14 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     measure_round_trips(&mut client, &request, 500)?;
     let round_trips = measure_round_trips(&mut client, &request, 5_000)?;
     let sink = settings.start_server(&["sink"])?;
-    let stream = stream_bytes_per_s(sink.address()?, 2 << 30)?;
-    let syncs = sync_latencies(&settings.data_dir)?;
+    let stream = measure_stream_bytes_per_s(sink.address()?, 2 << 30)?;
+    let syncs = measure_sync_latencies(&settings.data_dir)?;
     let disk = if is_memory_file_system(&settings.data_dir) { " (memory file system!)" } else { "" };
     Ok(vec![
         Row::new("loopback round trip, 200 B and 64 B", round_trips.to_string()),
         Row::new("loopback stream, 1 MiB writes", format!("{:.2} GB/s", stream / 1e9)),
-        Row::new("memcpy, 64 MiB", format!("{:.2} GB/s", copy_bytes_per_s() / 1e9)),
+        Row::new("memcpy, 64 MiB", format!("{:.2} GB/s", measure_copy_bytes_per_s() / 1e9)),
         Row::new("append 4 KiB + fdatasync", format!("{syncs}{disk}")),
-        Row::new("system call", format!("{:.2} µs", system_call_latencies().p50_us())),
+        Row::new("system call", format!("{:.2} µs", measure_system_call_latencies().p50_us())),
     ])
 }

@@ -101,14 +101,14 @@ impl Settings {
 }
 
 /// Divides the first value of each round's pair by the second, and summarizes the ratios.
-pub(crate) fn ratios(pairs: impl IntoIterator<Item = (f64, f64)>) -> Result<Spread, BenchError> {
+pub(crate) fn summarize_ratios(pairs: impl IntoIterator<Item = (f64, f64)>) -> Result<Spread, BenchError> {
     let spread = Spread::of(pairs.into_iter().map(|(numerator, denominator)| numerator / denominator));
     spread.ok_or_else(|| BenchError::Unexpected("no round was measured; pass --rounds 1 or more".into()))
 }
 
 /// Returns the median of the rounds' values, or an error if there are none.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Result<f64, BenchError> {
-    ratios(values.into_iter().map(|value| (value, 1.0))).map(|spread| spread.median)
+    summarize_ratios(values.into_iter().map(|value| (value, 1.0))).map(|spread| spread.median)
 }
 
 /// Formats a ratio as `median (minimum-maximum)`.

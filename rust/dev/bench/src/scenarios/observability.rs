@@ -8,14 +8,14 @@ use chronik_wire::messages::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 
-use super::{Settings, format_ratio, median, ratios};
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::concurrent_load::{ConnectionSpec, closed_loop};
 use crate::error::BenchError;
 use crate::machine::CpuClock;
 use crate::report::{Row, TargetStatus};
-use crate::requests::{ProduceFrame, batch};
+use crate::requests::{ProduceFrame, build_batch};
 use crate::{coordinators, topics};
 
 /// Each load is the number of connections, the 100-byte records per batch, and the requests per sample.
@@ -40,17 +40,18 @@ const COMMIT_VERSION: i16 = 8;
 
 /// Compares the produce rate with and without a timeline, for each of `LOADS`.
 pub fn measure_timeline(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    LOADS.into_iter().map(|load| timeline_row(settings, load)).collect()
+    LOADS.into_iter().map(|load| measure_timeline_overhead(settings, load)).collect()
 }
 
-fn timeline_row(
+fn measure_timeline_overhead(
     settings: &Settings,
     (connections, records, requests): (usize, usize, u64),
 ) -> Result<Row, BenchError> {
     let specs = |server: &ChildServer| {
         let replicas = topics::create(&mut Client::connect(server.address()?)?, "watched", 1, 3, &[])?;
         let leader = replicas.leader(0)?;
-        let frame = ProduceFrame::new(&Client::connect(leader)?, "watched", 0, -1, &batch(records, 100)?)?;
+        let frame =
+            ProduceFrame::new(&Client::connect(leader)?, "watched", 0, -1, &build_batch(records, 100)?)?;
         Ok::<_, BenchError>(vec![ConnectionSpec { address: leader.to_owned(), frame }; connections])
     };
     let mut rounds = Vec::new();
@@ -66,12 +67,12 @@ fn timeline_row(
         let samples = (0..WARM_UP_SAMPLES + SAMPLES_PER_ROUND).map(|_| Ok((rate(&with)?, rate(&without)?)));
         let samples = samples.collect::<Result<Vec<_>, BenchError>>()?.split_off(WARM_UP_SAMPLES);
         let without = median(samples.iter().map(|(_, without)| *without))?;
-        rounds.push((without * ratios(samples)?.median, without));
+        rounds.push((without * summarize_ratios(samples)?.median, without));
     }
-    let ratio = ratios(rounds.iter().copied())?;
+    let ratio = summarize_ratios(rounds.iter().copied())?;
     let title = format!("with a timeline, RF 3, {connections} connections, {records} x 100 B");
     Ok(Row {
-        limit: format!("without {:.0} acks/s", median(rounds.iter().map(|(_, without)| *without))?),
+        baseline: format!("without {:.0} acks/s", median(rounds.iter().map(|(_, without)| *without))?),
         ratio: format_ratio(ratio),
         target: format!("≥ {THROUGHPUT_RATIO_MIN}"),
         status: TargetStatus::from_met(ratio.median >= THROUGHPUT_RATIO_MIN),
@@ -113,7 +114,7 @@ pub fn measure_metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let cores = cpu_s / SCRAPE_INTERVAL_S;
     let title = format!("a scrape every {SCRAPE_INTERVAL_S} s, {PARTITIONS} partitions with lag");
     Ok(vec![Row {
-        limit: format!("{:.0} ms of CPU, {} lines", cpu_s * 1e3, text.lines().count()),
+        baseline: format!("{:.0} ms of CPU, {} lines", cpu_s * 1e3, text.lines().count()),
         target: format!("≤ {} %", SCRAPE_CORES_MAX * 100.0),
         status: TargetStatus::from_met(cores <= SCRAPE_CORES_MAX),
         marks: usage.marks(),

@@ -26,7 +26,7 @@ const WHEEL_MB_MAX: f64 = 20.0;
 
 /// Compares the cluster start in Python with the start of librdkafka's mock, and reports the
 /// `REACTION_TIMES`.
-pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
+pub fn measure_startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let title = "Cluster(3).start() in Python compared with confluent-kafka's mock, p50";
     let target = "≤ 1";
     let Some(python) = find_python() else {
@@ -38,7 +38,7 @@ pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         (Ok(chronik), Ok(mock)) => Row {
             title: title.into(),
             measured: format!("{chronik:.2} ms"),
-            limit: format!("mock {mock:.2} ms"),
+            baseline: format!("mock {mock:.2} ms"),
             ratio: format!("{:.2}", chronik / mock),
             target: target.into(),
             status: TargetStatus::from_met(chronik <= mock),
@@ -62,7 +62,7 @@ pub fn startup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 }
 
 /// Measures the time from `subscribe` to a new group's first message, with confluent-kafka and kafka-python.
-pub fn first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
+pub fn measure_first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let target = format!("≤ {FIRST_MESSAGE_MS_MAX} ms");
     let title = |client: &str, case: &str| format!("subscribe to first message, {client}, {case}");
     let clients = ["confluent-kafka", "kafka-python"];
@@ -80,16 +80,16 @@ pub fn first_message(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         match parse_numbers::<5>(&text, client) {
             Err(reason) => rows.push(Row::skipped(&title(client, "new group"), &target, &reason)),
             Ok([total_ms, pauses_ms, net_ms, worst_ms, first_ms]) => {
-                let row = |case: &str, net_ms: f64, measured: String, limit: String| Row {
-                    limit,
+                let row = |case: &str, net_ms: f64, measured: String, baseline: String| Row {
+                    baseline,
                     target: target.clone(),
                     status: TargetStatus::from_met(net_ms <= FIRST_MESSAGE_MS_MAX),
                     marks: marks.clone(),
                     ..Row::new(&title(client, case), measured)
                 };
-                let limit = format!("of {total_ms:.1} ms; the client pauses {pauses_ms:.1} ms");
+                let baseline = format!("of {total_ms:.1} ms; the client pauses {pauses_ms:.1} ms");
                 let measured = format!("{net_ms:.1} ms (worst {worst_ms:.1})");
-                rows.push(row("new group", net_ms, measured, limit));
+                rows.push(row("new group", net_ms, measured, baseline));
                 rows.push(row(
                     "a cluster's first group",
                     first_ms,

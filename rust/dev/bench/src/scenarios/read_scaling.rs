@@ -14,13 +14,13 @@ use chronik_wire::messages::AlterClientQuotasRequest;
 use chronik_wire::messages::alter_client_quotas::{EntityData, EntryData, OpData};
 
 use super::latency::produce;
-use super::{Settings, format_ratio, median, ratios};
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::{CLIENT_ID, Client};
 use crate::error::BenchError;
 use crate::machine::CpuClock;
 use crate::report::{Row, TargetStatus};
-use crate::requests::{FetchFrame, ProduceFrame, batch};
+use crate::requests::{FetchFrame, ProduceFrame, build_batch};
 use crate::topics::{self, Broker};
 
 const TOPIC: &str = "read-by-many";
@@ -77,8 +77,9 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         rounds.push((rack_aware, leader_only));
     }
     let cpu = clock.usage();
-    let ratio =
-        ratios(rounds.iter().map(|(rack_aware, leader_only)| (rack_aware.received, leader_only.received)))?;
+    let ratio = summarize_ratios(
+        rounds.iter().map(|(rack_aware, leader_only)| (rack_aware.received, leader_only.received)),
+    )?;
     let by_node = (0..NODES).map(|node| {
         median(rounds.iter().filter_map(|(rack_aware, _)| rack_aware.sent.get(node).copied()))
             .map(|rate| format!("{rate:.1}"))
@@ -94,7 +95,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             "{:.1} MB/s ({by_node})",
             median(rounds.iter().map(|(rack_aware, _)| rack_aware.received))?
         ),
-        limit: format!(
+        baseline: format!(
             "all at the leader {:.1} MB/s",
             median(rounds.iter().map(|(_, leader_only)| leader_only.received))?
         ),
@@ -112,13 +113,13 @@ fn prepare(address: &str) -> Result<Readers, BenchError> {
     set_quota(&mut admin)?;
     let leader = topics::create(&mut admin, TOPIC, 1, 3, &[])?.leader(0)?.to_owned();
     let mut producer = Client::connect(&leader)?;
-    let records = batch(RECORDS_PER_BATCH as usize, VALUE_BYTES)?;
+    let records = build_batch(RECORDS_PER_BATCH as usize, VALUE_BYTES)?;
     let frame = ProduceFrame::new(&producer, TOPIC, 0, -1, &records)?;
     for _ in 0..BATCHES {
         produce(&mut producer, &frame)?;
     }
     Ok(Readers {
-        brokers: topics::brokers(&mut admin)?,
+        brokers: topics::fetch_brokers(&mut admin)?,
         leader,
         batch_bytes: records.len(),
         received: AtomicU64::new(0),

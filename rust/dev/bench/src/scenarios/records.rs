@@ -29,7 +29,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     };
     let seeding = match (median_ms("produce_many"), median_ms("confluent-kafka")) {
         (Ok(own_ms), Ok(confluent_ms)) => Row {
-            limit: format!("confluent-kafka {confluent_ms:.0} ms"),
+            baseline: format!("confluent-kafka {confluent_ms:.0} ms"),
             ratio: format!("{:.2}", own_ms / confluent_ms),
             target: SEEDING_TARGET.into(),
             status: TargetStatus::from_met(own_ms <= confluent_ms),

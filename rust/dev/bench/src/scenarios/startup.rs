@@ -65,7 +65,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 /// count as fast.
 fn check_all_nodes_in_metadata(bootstrap: &str) -> Result<(), BenchError> {
     for address in bootstrap.split(',') {
-        let listed = topics::brokers(&mut Client::connect(address)?)?.len();
+        let listed = topics::fetch_brokers(&mut Client::connect(address)?)?.len();
         if listed != NODES {
             return Err(BenchError::Unexpected(format!(
                 "{address} shows {listed} of {NODES} nodes after start"

@@ -1,15 +1,15 @@
 //! Measures the throughput of large batches. It compares replication factor 3 with 1, replication factor 1
 //! with the null broker, and replication over TCP with a plain loopback stream.
 
-use super::limits::stream_bytes_per_s;
-use super::{Settings, format_ratio, median, ratios};
+use super::limits::measure_stream_bytes_per_s;
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::concurrent_load::{ConnectionSpec, closed_loop};
 use crate::error::BenchError;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::report::{Row, TargetStatus};
-use crate::requests::{ProduceFrame, large_batch};
+use crate::requests::{ProduceFrame, build_large_batch};
 use crate::topics;
 
 /// About 0.4 GB per round, which fits in memory and takes long enough to time accurately.
@@ -29,7 +29,7 @@ pub(super) fn measure_throughput(
     let mut admin = Client::connect(server.address()?)?;
     let replicas = topics::create(&mut admin, &topic, 1, replication_factor, &[])?;
     let leader = replicas.leader(0)?;
-    let frame = ProduceFrame::new(&Client::connect(leader)?, &topic, 0, -1, &large_batch()?)?;
+    let frame = ProduceFrame::new(&Client::connect(leader)?, &topic, 0, -1, &build_large_batch()?)?;
     let clock = CpuClock::read(Some(server.pid()));
     let result = closed_loop(vec![ConnectionSpec { address: leader.to_owned(), frame }], DEPTH, batches)?;
     let cpu = clock.usage();
@@ -71,7 +71,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             null: measure_throughput(&null, number, 1, BATCHES_PER_ROUND)?,
             single: measure_throughput(&inproc, number, 1, BATCHES_PER_ROUND)?,
             replicated: measure_throughput(&inproc, number, 3, BATCHES_PER_ROUND)?,
-            stream_mb_per_s: stream_bytes_per_s(sink.address()?, STREAM_BYTES)? / 1e6,
+            stream_mb_per_s: measure_stream_bytes_per_s(sink.address()?, STREAM_BYTES)? / 1e6,
             servers: measure_throughput(&servers, number, 3, BATCHES_PER_ROUND)?,
             over_tcp: measure_throughput(&tcp, number, 3, BATCHES_PER_ROUND)?,
         });
@@ -84,11 +84,12 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
      -> Result<Row, BenchError> {
         let cpu: Vec<CpuUsage> = rounds.iter().map(|round| measured(round).cpu).collect();
         let cpu = CpuUsage::mean(&cpu);
-        let ratio = ratios(rounds.iter().map(|round| (measured(round).mb_per_s, limit_mb_per_s(round))))?;
+        let ratio =
+            summarize_ratios(rounds.iter().map(|round| (measured(round).mb_per_s, limit_mb_per_s(round))))?;
         Ok(Row {
             title: format!("1 MiB batches, acks=all, memory, {title}"),
             measured: format!("{:.0} MB/s", median(rounds.iter().map(|round| measured(round).mb_per_s))?),
-            limit: format!("{limit_name} {:.0} MB/s", median(rounds.iter().map(limit_mb_per_s))?),
+            baseline: format!("{limit_name} {:.0} MB/s", median(rounds.iter().map(limit_mb_per_s))?),
             ratio: format_ratio(ratio),
             target: format!("≥ {target}"),
             status: TargetStatus::from_met(ratio.median >= target),

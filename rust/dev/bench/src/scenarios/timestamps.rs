@@ -8,7 +8,7 @@ use chronik_wire::messages::ListOffsetsRequest;
 use chronik_wire::messages::list_offsets::{EARLIEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsTopic};
 
 use super::latency::produce;
-use super::{Settings, format_ratio, median, ratios};
+use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::client::Client;
 use crate::error::BenchError;
 use crate::machine::CpuClock;
@@ -59,11 +59,11 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         rounds.push((searched.p50_us(), direct.p50_us()));
     }
     let cpu = clock.usage();
-    let ratio = ratios(rounds.iter().copied())?;
+    let ratio = summarize_ratios(rounds.iter().copied())?;
     Ok(vec![Row {
         title: format!("offset by timestamp, {SEGMENTS} segments, p50"),
         measured: format!("{:.1} µs", median(rounds.iter().map(|(searched, _)| *searched))?),
-        limit: format!("earliest offset {:.1} µs", median(rounds.iter().map(|(_, direct)| *direct))?),
+        baseline: format!("earliest offset {:.1} µs", median(rounds.iter().map(|(_, direct)| *direct))?),
         ratio: format_ratio(ratio),
         target: format!("≤ {RATIO_MAX}"),
         status: TargetStatus::from_met(ratio.median <= RATIO_MAX),

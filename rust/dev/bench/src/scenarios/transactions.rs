@@ -80,7 +80,7 @@ fn measure_protocol(
     let spread = Spread::of(rounds.iter().copied());
     let spread = spread.ok_or_else(|| BenchError::Unexpected("no round was measured".into()))?;
     Ok(Row {
-        limit: format!("p50 {:.0} p99 {:.0} µs", latencies.p50_us(), latencies.p99_us()),
+        baseline: format!("p50 {:.0} p99 {:.0} µs", latencies.p50_us(), latencies.p99_us()),
         target: format!("≥ {PER_SECOND_MIN}/s"),
         status: TargetStatus::from_met(spread.median >= PER_SECOND_MIN),
         cpu: cpu.format_cores(),

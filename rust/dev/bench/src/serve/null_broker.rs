@@ -52,7 +52,7 @@ pub(super) fn run() -> Result<(), BenchError> {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
             let address = listener.local_addr()?;
             let _ = address_sender.send(address);
-            let batch = requests::large_batch().unwrap_or_default();
+            let batch = requests::build_large_batch().unwrap_or_default();
             loop {
                 let (stream, _) = listener.accept().await?;
                 tokio::spawn(serve_connection(stream, address.port(), batch.clone()));
@@ -78,7 +78,7 @@ async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Res
         input.advance(discarded);
         discard -= discarded;
         if discard == 0
-            && let Some((response, unread_bytes)) = next_response(&mut input, port, &batch)?
+            && let Some((response, unread_bytes)) = handle_next_request(&mut input, port, &batch)?
         {
             discard = unread_bytes;
             for chunk in response {
@@ -96,7 +96,7 @@ async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Res
 
 /// Handles the next request in `input`. Returns the response and the number of request bytes that have not
 /// arrived yet and must be discarded, or `None` if more input is needed.
-fn next_response(
+fn handle_next_request(
     input: &mut BytesMut,
     port: u16,
     batch: &Bytes,

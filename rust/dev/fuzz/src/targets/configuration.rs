@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use chronik_node::config_catalogue;
 use chronik_server::settings::{ConfigInputs, Settings, format_errors};
-use chronik_server::table::settings_table;
+use chronik_server::table::format_settings_table;
 use chronik_server::{compat, env};
 
 use crate::FuzzOutcome;
@@ -66,7 +66,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         Some(&settings),
         "the same inputs give different settings"
     );
-    assert!(settings_table(&settings).lines().count() > 10);
+    assert!(format_settings_table(&settings).lines().count() > 10);
     assert!((1..=settings.peers.len().max(1)).contains(&settings.replication_factor.value));
     assert!((1..=settings.replication_factor.value).contains(&settings.min_insync_replicas.value));
     assert!(settings.peers.is_empty() || settings.peers.iter().any(|peer| peer.id == settings.node_id.value));

@@ -14,7 +14,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     if text.starts_with("RULE:") {
         let rules = PrincipalRules::parse(&text);
         return FuzzOutcome::accepted_if(
-            rules.is_ok_and(|rules| rules.map("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()),
+            rules.is_ok_and(|rules| rules.map_formatted_name("CN=Jürgen,OU=a\\=b,O=Acme").is_ok()),
         );
     }
     let Some(name) = DistinguishedName::from_der(data) else { return FuzzOutcome::Rejected };

@@ -84,5 +84,5 @@ impl LocalNode for NodeWithoutShard {
         0
     }
 
-    fn run(&self, _work: BrokerTask) {}
+    fn submit_task(&self, _work: BrokerTask) {}
 }

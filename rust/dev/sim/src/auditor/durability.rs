@@ -59,7 +59,7 @@ pub(super) struct DurabilityChecker {
 impl DurabilityChecker {
     /// Checks, before a replica's first turn in an incarnation, that it has the durable state of earlier
     /// incarnations. Returns the violation, if any.
-    pub(super) fn before_turn(
+    pub(super) fn check_before_turn(
         &mut self,
         node: NodeId,
         incarnation: u64,
@@ -70,7 +70,7 @@ impl DurabilityChecker {
         if std::mem::replace(&mut expected.incarnation, incarnation) == incarnation {
             return None;
         }
-        if expected.member.is_some_and(|before| before != replica.member()) {
+        if expected.member.is_some_and(|before| before != replica.member_id()) {
             // The replica was corrupt, and the group replaced it with a new member on the same disk.
             *expected = DurableState { incarnation, ..DurableState::default() };
             return None;
@@ -108,7 +108,7 @@ impl DurabilityChecker {
     pub(super) fn after_turn(&mut self, node: NodeId, replica: &Replica) {
         let log = replica.log();
         let expected = self.expected.entry((replica.key(), node)).or_default();
-        let member = replica.member();
+        let member = replica.member_id();
         if expected.member.is_some_and(|before| before != member) {
             // A new member on the same disk starts without votes or acknowledgements.
             *expected = DurableState { incarnation: expected.incarnation, ..DurableState::default() };
@@ -134,7 +134,7 @@ impl DurabilityChecker {
             // Two wiped nodes may mistake each other for a new cluster. That is allowed, because they are a
             // minority.
             DurableResponse::Vote { term }
-                if self.is_wiped(key, replica.member()) && !self.is_wiped_node(key, to) =>
+                if self.is_wiped(key, replica.member_id()) && !self.is_wiped_node(key, to) =>
             {
                 Some(format!(
                     "{key:?}: node {node}, whose disk was wiped, voted for node {to} in term {term}"
@@ -143,7 +143,7 @@ impl DurabilityChecker {
             DurableResponse::Vote { term } => {
                 let expected = self.expected.entry((key, node)).or_default();
                 expected.vote = expected.vote.filter(|(known, _)| *known >= term).or(Some((term, to)));
-                let before = *self.votes.entry((key, replica.member(), term)).or_insert(to);
+                let before = *self.votes.entry((key, replica.member_id(), term)).or_insert(to);
                 (before != to).then(|| {
                     format!("{key:?}: node {node} voted for node {before} and for node {to} in term {term}")
                 })

@@ -75,7 +75,7 @@ pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, ran
     for (name, partitions, configs) in requested {
         loop {
             let node = admin.client.random_node();
-            match admin.create(node, &name, partitions, &configs).await {
+            match admin.create_topic(node, &name, partitions, &configs).await {
                 Ok(id) => {
                     topics.push(Topic { name, id, partitions });
                     break;
@@ -124,10 +124,10 @@ pub(super) async fn churn_topic(client: Client) {
     let admin = Admin { client };
     let client = &admin.client;
     while !client.is_closing() {
-        let Ok(id) = admin.create(client.random_node(), &name, 1, &[]).await else {
+        let Ok(id) = admin.create_topic(client.random_node(), &name, 1, &[]).await else {
             // The topic may exist from an earlier attempt whose response was lost.
             if let Some(id) = admin.fetch_topic_id(client.random_node(), &name).await {
-                admin.delete(client.random_node(), id).await;
+                admin.delete_topic(client.random_node(), id).await;
             }
             client.back_off().await;
             continue;
@@ -138,12 +138,12 @@ pub(super) async fn churn_topic(client: Client) {
         let partition = TopicPartition::new(&name, id, 0);
         for _ in 0..client.random.below(8) {
             producer::produce_one_batch(&writer, &partition, &mut values).await;
-            let end = client.workload.observations.confirmed_end(&partition);
+            let end = client.workload.observations.observed_end_offset(&partition);
             // The response is recorded in the history, where the checker validates it.
             let _ = client.fetch(&partition, client.random_node(), (end - 1).max(0), 0, "").await;
         }
         for _ in 0..20 {
-            if admin.delete(client.random_node(), id).await {
+            if admin.delete_topic(client.random_node(), id).await {
                 admin.record_topic_metadata(client.random_node(), &name, id).await;
                 // Act as a client that is unaware of the deletion. The fetch must fail with an unknown topic
                 // error.
@@ -177,7 +177,7 @@ pub(super) async fn delete_records(client: Client, partitions: Rc<[TopicPartitio
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions).cloned() else { return };
         let node = leader.get(client, &partition).await;
-        let end = client.workload.observations.confirmed_end(&partition);
+        let end = client.workload.observations.observed_end_offset(&partition);
         let before = client.random.below(end.unsigned_abs() + 1).cast_signed();
         if admin.delete_records_before(&partition, node, before).await.is_none() {
             leader.invalidate();
@@ -197,7 +197,7 @@ struct Admin {
 }
 
 impl Admin {
-    async fn create(
+    async fn create_topic(
         &self,
         node: NodeId,
         name: &Rc<str>,
@@ -245,7 +245,7 @@ impl Admin {
     }
 
     /// Deletes a topic. Returns true if the topic is known not to exist any more.
-    async fn delete(&self, node: NodeId, id: TopicId) -> bool {
+    async fn delete_topic(&self, node: NodeId, id: TopicId) -> bool {
         let args = DeleteArgs { topic_id: history_topic_id(CHURNED_TOPIC, id), ..DeleteArgs::default() };
         let pending =
             self.client.record_invocation(node, &Text::default(), Operation::Delete(Call::new(args)));
@@ -301,7 +301,7 @@ impl Admin {
             }
         });
         if start.is_some() {
-            self.client.workload.observations.record_path("records_deleted");
+            self.client.workload.observations.count_rare_path("records_deleted");
         }
         start
     }

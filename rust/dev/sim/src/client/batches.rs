@@ -8,7 +8,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::produce::PartitionProduceResponse;
 use chronik_wire::types::NodeId;
 
-use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_TRANSACTION_V1, produce_request};
+use super::requests::{PRODUCE_VERSION, PRODUCE_VERSION_TRANSACTION_V1, build_produce_request};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
 use crate::environment::CallError;
 
@@ -36,7 +36,7 @@ pub(super) struct BatchTransaction {
 }
 
 impl Batch {
-    fn builder(&self) -> BatchBuilder {
+    fn to_batch_builder(&self) -> BatchBuilder {
         let mut builder = BatchBuilder::new();
         if let Some(Producer { id, epoch, sequence }) = self.producer {
             builder = builder.producer(id, epoch, sequence.unwrap_or_default());
@@ -67,7 +67,7 @@ impl Batch {
         let pending = client.record_invocation(node, &partition.key, Operation::Send(Call::new(args)));
         let timeout_ms =
             if client.random.chance(200) { 30 + client.random.below(500) } else { PRODUCE_TIMEOUT_MS };
-        let mut request = produce_request(partition, self.builder(), timeout_ms as i32);
+        let mut request = build_produce_request(partition, self.to_batch_builder(), timeout_ms as i32);
         request.transactional_id = transaction.map(|transaction| transaction.transactional_id.to_string());
         let keeps_epoch = transaction.is_some_and(|transaction| !transaction.uses_transaction_v2);
         let version = if keeps_epoch { PRODUCE_VERSION_TRANSACTION_V1 } else { PRODUCE_VERSION };
@@ -102,7 +102,7 @@ impl Batch {
             return Err(error_code);
         }
         client.workload.observations.count_acknowledged();
-        client.workload.observations.confirm_end(partition, base_offset + self.values.len() as i64);
+        client.workload.observations.record_end_offset(partition, base_offset + self.values.len() as i64);
         Ok(())
     }
 }

@@ -45,7 +45,7 @@ impl Connection {
         let chunks = request_frame(version, 7, Some(&self.client_id), request)
             .expect("the client's request can be encoded");
         let frame = Bytes::from(chunks.concat()).slice(4..);
-        let result = self.env.call(self.id.get(), node, pinned, frame, timeout_us).await;
+        let result = self.env.send_request(self.id.get(), node, pinned, frame, timeout_us).await;
         match result {
             Ok(None) => Ok(None),
             Ok(Some(frame)) => {

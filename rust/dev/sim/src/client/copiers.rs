@@ -10,7 +10,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::add_offsets_to_txn::AddOffsetsToTxnRequest;
 use chronik_wire::types::NodeId;
 
-use super::group_requests::txn_offset_commit_request;
+use super::group_requests::build_txn_offset_commit_request;
 use super::members::{
     AssignmentStatus, GroupMember, commit_status, fetch_committed_offset, history_error_code, is_fenced,
 };
@@ -37,7 +37,7 @@ const STALL_US_MAX: u64 = 3_000_000;
 /// Maximum number of records copied in one transaction.
 const RECORDS_MAX: usize = 8;
 
-fn copy_value(partition: &TopicPartition, offset: i64) -> Text {
+fn value_of_copy(partition: &TopicPartition, offset: i64) -> Text {
     Text::from(format!("copy:{}:{offset}", partition.key))
 }
 
@@ -49,7 +49,7 @@ pub(super) async fn run_copier(
     outputs: Vec<TopicPartition>,
 ) {
     while !producer.client.is_closing() {
-        let Some(mut identity) = producer.init().await else {
+        let Some(mut identity) = producer.init_producer_id().await else {
             producer.client.back_off().await;
             continue;
         };
@@ -65,7 +65,7 @@ pub(super) async fn run_copier(
                     continue;
                 }
             }
-            if let Some(partition) = member.client.random.pick(member.owned()).cloned() {
+            if let Some(partition) = member.client.random.pick(member.owned_partitions()).cloned() {
                 can_continue = copy_batch(
                     &mut member,
                     &mut producer,
@@ -97,7 +97,7 @@ async fn copy_batch(
 ) -> bool {
     let position = match positions.get(&partition.key) {
         Some(position) => *position,
-        None => match member.committed_offset(partition, true).await {
+        None => match member.query_committed_offset(partition, true).await {
             None => return true,
             Some(..0) => {
                 match member.client.list_offset(partition, member.client.random_node(), EARLIEST).await {
@@ -122,14 +122,14 @@ async fn copy_batch(
     if records.is_empty() {
         return true;
     }
-    let values: Vec<Text> = records.iter().map(|record| copy_value(partition, record.offset)).collect();
-    let name = producer.begin();
+    let values: Vec<Text> = records.iter().map(|record| value_of_copy(partition, record.offset)).collect();
+    let name = producer.begin_transaction();
     if let StepOutcome::Failed = producer.write_values(identity, &name, output, values, &mut Vec::new()).await
     {
         return false;
     }
     if let StepOutcome::Failed = commit_position(member, producer, identity, &name, partition, next).await {
-        producer.end(identity, &name, false).await;
+        producer.end_transaction(identity, &name, false).await;
         return false;
     }
     if member.client.random.chance(60) {
@@ -140,11 +140,11 @@ async fn copy_batch(
         return false;
     }
     let should_commit = member.client.random.chance(850);
-    if !producer.end(identity, &name, should_commit).await {
+    if !producer.end_transaction(identity, &name, should_commit).await {
         return false;
     }
     if should_commit {
-        member.client.workload.observations.record_path("records_copied");
+        member.client.workload.observations.count_rare_path("records_copied");
         positions.insert(partition.key.clone(), next);
     }
     true
@@ -167,9 +167,10 @@ async fn commit_position(
     let version = if producer.uses_transaction_v2 { COMMIT_VERSIONS.1 } else { COMMIT_VERSIONS.0 };
     let identity_in_group = member.identity().clone();
     let producer_fields = (&*producer.transactional_id, identity.id, identity.epoch);
-    let request = txn_offset_commit_request(producer_fields, &identity_in_group, topic_partition, offset);
+    let request =
+        build_txn_offset_commit_request(producer_fields, &identity_in_group, topic_partition, offset);
     for _ in 0..ATTEMPTS_MAX {
-        let node = member.coordinator().await;
+        let node = member.find_coordinator().await;
         let args = TxnOffsetCommitArgs {
             transaction: name.clone(),
             group: Text::from(&*identity_in_group.group),
@@ -192,7 +193,7 @@ async fn commit_position(
             return StepOutcome::Done;
         }
         if is_fenced(code) {
-            member.client.workload.observations.record_path("positions_fenced");
+            member.client.workload.observations.count_rare_path("positions_fenced");
         }
         if is_fenced(code) || code == ErrorCode::REBALANCE_IN_PROGRESS || is_non_retriable(code) {
             return StepOutcome::Failed;
@@ -215,7 +216,7 @@ async fn add_offsets_to_transaction(
         group_id: member.identity().group.clone(),
     };
     for _ in 0..ATTEMPTS_MAX {
-        let node = producer.coordinator().await;
+        let node = producer.find_coordinator().await;
         let response =
             producer.client.send_request(node, false, ADD_OFFSETS_VERSION, &request).await.ok().flatten();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
@@ -261,7 +262,7 @@ pub(crate) async fn check_copies(
             }
         };
         for (offset, _) in read_all(&client, partition, node).await {
-            if offset < position && !copies.contains_key(&copy_value(partition, offset)) {
+            if offset < position && !copies.contains_key(&value_of_copy(partition, offset)) {
                 client.report_violation(&format!(
                     "record {offset} of {} was not copied, although the committed offset is {position}",
                     partition.key

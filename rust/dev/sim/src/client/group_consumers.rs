@@ -32,9 +32,9 @@ pub(super) async fn consume(mut member: GroupMember) {
                 continue;
             }
         }
-        for partition in member.owned().to_vec() {
+        for partition in member.owned_partitions().to_vec() {
             fetch_and_commit(&mut member, &partition, &mut positions).await;
-            if !member.owned().contains(&partition) {
+            if !member.owned_partitions().contains(&partition) {
                 break;
             }
         }
@@ -59,7 +59,7 @@ async fn fetch_and_commit(
     let position = match positions.get(&partition.key) {
         Some(position) => *position,
         None => {
-            let Some(offset) = start_offset(member, partition).await else { return };
+            let Some(offset) = fetch_start_offset(member, partition).await else { return };
             member.client.record_position(partition, offset);
             offset
         }
@@ -90,9 +90,9 @@ async fn fetch_and_commit(
 
 /// Returns the group's committed offset for a partition, or the log start offset if nothing is committed.
 /// Returns `None` if a request fails.
-async fn start_offset(member: &mut GroupMember, partition: &TopicPartition) -> Option<i64> {
+async fn fetch_start_offset(member: &mut GroupMember, partition: &TopicPartition) -> Option<i64> {
     let require_stable = member.client.random.chance(500);
-    match member.committed_offset(partition, require_stable).await? {
+    match member.query_committed_offset(partition, require_stable).await? {
         ..0 => {
             let node = member.client.random_node();
             member.client.list_offset(partition, node, EARLIEST).await

@@ -35,7 +35,7 @@ pub(super) struct GroupIdentity {
     pub(super) generation: i32,
 }
 
-pub(super) fn join_group_request(
+pub(super) fn build_join_group_request(
     identity: &GroupIdentity,
     partitions: &[TopicPartition],
 ) -> JoinGroupRequest {
@@ -77,7 +77,7 @@ fn topic_names(partitions: &[TopicPartition]) -> Vec<String> {
 
 /// Builds a SyncGroup request that assigns the partitions round-robin to `members`, which is empty except at
 /// the group leader. Only simulated members read an assignment, so it is simply one byte per partition index.
-pub(super) fn sync_group_request(
+pub(super) fn build_sync_group_request(
     identity: &GroupIdentity,
     members: &[JoinGroupResponseMember],
     partition_count: usize,
@@ -98,14 +98,14 @@ pub(super) fn sync_group_request(
     }
 }
 
-/// Returns the partitions of an assignment that [`sync_group_request`] encoded.
+/// Returns the partitions of an assignment that [`build_sync_group_request`] encoded.
 pub(super) fn decode_assignment(assignment: &Bytes, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
     assignment.iter().filter_map(|number| partitions.get(usize::from(*number)).cloned()).collect()
 }
 
 /// Builds a ConsumerGroupHeartbeat request (KIP-848) with the owned partitions. A joining member also sends
 /// its subscription and rebalance timeout.
-pub(super) fn consumer_heartbeat_request(
+pub(super) fn build_consumer_heartbeat_request(
     identity: &GroupIdentity,
     partitions: &[TopicPartition],
     owned: &[TopicPartition],
@@ -130,7 +130,7 @@ fn to_topic_partitions(partitions: &[TopicPartition]) -> Vec<TopicPartitions> {
     partitions.iter().map(list).collect()
 }
 
-pub(super) fn offset_commit_request(
+pub(super) fn build_offset_commit_request(
     identity: &GroupIdentity,
     topic_partition: &TopicPartition,
     offset: i64,
@@ -155,7 +155,7 @@ pub(super) fn offset_commit_request(
     }
 }
 
-pub(super) fn txn_offset_commit_request(
+pub(super) fn build_txn_offset_commit_request(
     (transactional_id, producer_id, producer_epoch): (&str, i64, i16),
     identity: &GroupIdentity,
     topic_partition: &TopicPartition,
@@ -182,7 +182,7 @@ pub(super) fn txn_offset_commit_request(
 }
 
 /// Builds an OffsetFetch request for one partition, without a member ID.
-pub(super) fn offset_fetch_request(
+pub(super) fn build_offset_fetch_request(
     group: &str,
     topic_partition: &TopicPartition,
     require_stable: bool,

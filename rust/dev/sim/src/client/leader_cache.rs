@@ -2,7 +2,7 @@
 
 use chronik_wire::types::NodeId;
 
-use super::requests::{METADATA_VERSION, metadata_request};
+use super::requests::{METADATA_VERSION, build_metadata_request};
 use super::{Client, TopicPartition};
 
 /// The leader of the partition that was looked up last.
@@ -19,8 +19,9 @@ impl LeaderCache {
             return *leader;
         }
         let queried = client.random_node();
-        let response =
-            client.send_request(queried, false, METADATA_VERSION, &metadata_request(topic_partition)).await;
+        let response = client
+            .send_request(queried, false, METADATA_VERSION, &build_metadata_request(topic_partition))
+            .await;
         let leader = response.ok().flatten().and_then(|response| {
             client.workload.add_known_nodes(response.brokers.iter().map(|broker| NodeId(broker.node_id)));
             let partitions = response.topics.into_iter().next()?.partitions;

@@ -16,8 +16,8 @@ use chronik_wire::messages::leave_group::{LeaveGroupRequest, MemberIdentity};
 use chronik_wire::types::NodeId;
 
 use super::group_requests::{
-    GroupIdentity, consumer_heartbeat_request, decode_assignment, join_group_request, offset_commit_request,
-    offset_fetch_request, sync_group_request,
+    GroupIdentity, build_consumer_heartbeat_request, build_join_group_request, build_offset_commit_request,
+    build_offset_fetch_request, build_sync_group_request, decode_assignment,
 };
 use super::{Client, TopicPartition};
 
@@ -81,7 +81,7 @@ impl GroupMember {
     }
 
     /// Returns the partitions assigned to this member.
-    pub(super) fn owned(&self) -> &[TopicPartition] {
+    pub(super) fn owned_partitions(&self) -> &[TopicPartition] {
         &self.owned
     }
 
@@ -109,9 +109,9 @@ impl GroupMember {
     /// Joins the group or sends a heartbeat, and reports whether the assignment has changed.
     pub(super) async fn join_or_heartbeat(&mut self) -> AssignmentStatus {
         if self.uses_consumer_protocol {
-            return self.consumer_heartbeat().await;
+            return self.send_consumer_heartbeat().await;
         }
-        if self.is_joined && self.heartbeat().await {
+        if self.is_joined && self.send_classic_heartbeat().await {
             AssignmentStatus::Unchanged
         } else if self.join().await {
             AssignmentStatus::Changed
@@ -122,7 +122,7 @@ impl GroupMember {
 
     /// Returns the cached coordinator, or else sends FindCoordinator to a random node. Falls back to that
     /// node if the request fails.
-    pub(super) async fn coordinator(&mut self) -> NodeId {
+    pub(super) async fn find_coordinator(&mut self) -> NodeId {
         if let Some(node) = self.coordinator {
             return node;
         }
@@ -149,12 +149,12 @@ impl GroupMember {
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 if code == ErrorCode::NOT_COORDINATOR {
-                    self.client.workload.observations.record_path("coordinators_moved");
+                    self.client.workload.observations.count_rare_path("coordinators_moved");
                 }
                 self.coordinator = None;
             }
             ErrorCode::REBALANCE_IN_PROGRESS if !self.uses_consumer_protocol => {
-                self.client.workload.observations.record_path("rebalances_heard");
+                self.client.workload.observations.count_rare_path("rebalances_heard");
                 self.is_joined = false;
                 self.owned.clear();
             }
@@ -166,14 +166,14 @@ impl GroupMember {
         }
     }
 
-    async fn heartbeat(&mut self) -> bool {
+    async fn send_classic_heartbeat(&mut self) -> bool {
         let request = HeartbeatRequest {
             group_id: self.identity.group.clone(),
             generation_id: self.identity.generation,
             member_id: self.identity.member_id.clone(),
             ..HeartbeatRequest::default()
         };
-        let node = self.coordinator().await;
+        let node = self.find_coordinator().await;
         let response =
             self.client.send_request(node, false, HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
@@ -185,8 +185,8 @@ impl GroupMember {
     /// Makes one attempt to join the next generation, with JoinGroup and SyncGroup. Returns whether it
     /// succeeded.
     async fn join(&mut self) -> bool {
-        let node = self.coordinator().await;
-        let request = join_group_request(&self.identity, &self.partitions);
+        let node = self.find_coordinator().await;
+        let request = build_join_group_request(&self.identity, &self.partitions);
         let response = self.client.send_request(node, false, JOIN_VERSION, &request).await.ok().flatten();
         let Some(response) = response else {
             self.handle_error(ErrorCode::NETWORK_EXCEPTION);
@@ -202,7 +202,7 @@ impl GroupMember {
         }
         self.identity.member_id = response.member_id;
         self.identity.generation = response.generation_id;
-        let request = sync_group_request(&self.identity, &response.members, self.partitions.len());
+        let request = build_sync_group_request(&self.identity, &response.members, self.partitions.len());
         let response = self.client.send_request(node, false, SYNC_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
         self.handle_error(code);
@@ -215,9 +215,9 @@ impl GroupMember {
 
     /// Sends a ConsumerGroupHeartbeat request, which joins the group, keeps the session alive and receives
     /// assignments.
-    async fn consumer_heartbeat(&mut self) -> AssignmentStatus {
-        let node = self.coordinator().await;
-        let request = consumer_heartbeat_request(&self.identity, &self.partitions, &self.owned);
+    async fn send_consumer_heartbeat(&mut self) -> AssignmentStatus {
+        let node = self.find_coordinator().await;
+        let request = build_consumer_heartbeat_request(&self.identity, &self.partitions, &self.owned);
         let response =
             self.client.send_request(node, false, CONSUMER_HEARTBEAT_VERSION, &request).await.ok().flatten();
         let code = response.as_ref().map_or(ErrorCode::NETWORK_EXCEPTION, |response| response.error_code);
@@ -261,11 +261,11 @@ impl GroupMember {
 
     /// Notifies the coordinator that this member leaves the group.
     pub(super) async fn leave(&mut self) {
-        let node = self.coordinator().await;
+        let node = self.find_coordinator().await;
         // If the request is lost, the membership ends when the session times out.
         if self.uses_consumer_protocol {
             let identity = GroupIdentity { generation: LEAVE_GROUP_EPOCH, ..self.identity.clone() };
-            let request = consumer_heartbeat_request(&identity, &self.partitions, &[]);
+            let request = build_consumer_heartbeat_request(&identity, &self.partitions, &[]);
             let _ = self.client.send_request(node, false, CONSUMER_HEARTBEAT_VERSION, &request).await;
         } else {
             let member = MemberIdentity { member_id: self.identity.member_id.clone(), ..Default::default() };
@@ -285,7 +285,7 @@ impl GroupMember {
         topic_partition: &TopicPartition,
         offset: i64,
     ) -> Result<(), ErrorCode> {
-        let node = self.coordinator().await;
+        let node = self.find_coordinator().await;
         let args = CommitArgs {
             group: Text::from(&*self.identity.group),
             generation: self.identity.generation,
@@ -294,7 +294,7 @@ impl GroupMember {
         };
         let pending =
             self.client.record_invocation(node, &topic_partition.key, Operation::Commit(Call::new(args)));
-        let request = offset_commit_request(&self.identity, topic_partition, offset);
+        let request = build_offset_commit_request(&self.identity, topic_partition, offset);
         let version = *self.client.random.pick(COMMIT_VERSIONS).unwrap_or(&9);
         let response = self.client.send_request(node, false, version, &request).await.ok().flatten();
         let code = response
@@ -302,7 +302,7 @@ impl GroupMember {
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
         self.client.record_completion(&pending, history_error_code(code), commit_status(code), |_| ());
         if is_fenced(code) {
-            self.client.workload.observations.record_path("commits_fenced");
+            self.client.workload.observations.count_rare_path("commits_fenced");
         }
         self.handle_error(code);
         if code.is_none() { Ok(()) } else { Err(code) }
@@ -310,13 +310,13 @@ impl GroupMember {
 
     /// Fetches the group's committed offset from the coordinator, or through a pinned address that forwards
     /// the request. Returns `None` if the request fails, and -1 if no offset is committed.
-    pub(super) async fn committed_offset(
+    pub(super) async fn query_committed_offset(
         &mut self,
         partition: &TopicPartition,
         require_stable: bool,
     ) -> Option<i64> {
         let via_pinned_address = self.client.random.chance(400);
-        let node = if via_pinned_address { self.client.random_node() } else { self.coordinator().await };
+        let node = if via_pinned_address { self.client.random_node() } else { self.find_coordinator().await };
         let code = fetch_committed_offset(
             &self.client,
             &self.identity.group,
@@ -329,7 +329,7 @@ impl GroupMember {
             Ok(offset) => Some(offset),
             Err(code) => {
                 if code == ErrorCode::UNSTABLE_OFFSET_COMMIT {
-                    self.client.workload.observations.record_path("offsets_unstable");
+                    self.client.workload.observations.count_rare_path("offsets_unstable");
                 }
                 self.handle_error(code);
                 None
@@ -349,7 +349,7 @@ pub(super) async fn fetch_committed_offset(
 ) -> Result<i64, ErrorCode> {
     let args = OffsetFetchArgs { group: Text::from(group), bound_ms: None };
     let pending = client.record_invocation(node, &partition.key, Operation::OffsetFetch(Call::new(args)));
-    let request = offset_fetch_request(group, partition, require_stable);
+    let request = build_offset_fetch_request(group, partition, require_stable);
     let version = *client.random.pick(OFFSET_FETCH_VERSIONS).unwrap_or(&8);
     let response = client.send_request(node, pinned, version, &request).await.ok().flatten();
     let group = response.and_then(|response| response.groups.into_iter().next());

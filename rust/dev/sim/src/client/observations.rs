@@ -20,7 +20,7 @@ pub(crate) struct Observations {
     slowest_clock_per_mille: u64,
     history: RefCell<History>,
     /// The highest end offset that any response has confirmed, by partition key.
-    confirmed_ends: RefCell<BTreeMap<Text, i64>>,
+    observed_end_offsets: RefCell<BTreeMap<Text, i64>>,
     acknowledged: Cell<u64>,
     violations: RefCell<Vec<String>>,
     /// The rare paths that clients have encountered.
@@ -38,7 +38,7 @@ pub(super) struct PendingOperation {
 pub(crate) struct HistoryCheckpoint {
     event_count: usize,
     at_ns: u64,
-    confirmed_ends: BTreeMap<Text, i64>,
+    observed_end_offsets: BTreeMap<Text, i64>,
 }
 
 impl Observations {
@@ -47,7 +47,7 @@ impl Observations {
             env: Rc::clone(env),
             slowest_clock_per_mille,
             history: RefCell::default(),
-            confirmed_ends: RefCell::default(),
+            observed_end_offsets: RefCell::default(),
             acknowledged: Cell::new(0),
             violations: RefCell::default(),
             coverage: CoverageCounters::default(),
@@ -63,7 +63,7 @@ impl Observations {
         key: &Text,
         operation: Operation,
     ) -> PendingOperation {
-        let mut event = Event::invoked(self.env.stamp_ns(), client.clone(), key.clone(), operation);
+        let mut event = Event::invoked(self.env.next_timestamp_ns(), client.clone(), key.clone(), operation);
         event.node = Some(node.0);
         let invoked_us = self.env.now_us();
         PendingOperation { event_index: self.history.borrow_mut().push(event), node, invoked_us }
@@ -79,7 +79,7 @@ impl Observations {
     ) {
         let mut history = self.history.borrow_mut();
         let Some(event) = history.events.get_mut(pending.event_index) else { return };
-        event.returned_ns = Some(self.env.stamp_ns());
+        event.returned_ns = Some(self.env.next_timestamp_ns());
         event.error = error;
         event.status = status;
         set_result(&mut event.operation);
@@ -87,9 +87,9 @@ impl Observations {
     }
 
     /// Records an event that belongs to no client, such as the start of a phase.
-    pub(crate) fn record_marker(&self, operation: Operation) {
-        let mut event = Event::invoked(self.env.stamp_ns(), "sim", "", operation);
-        event.returned_ns = Some(self.env.stamp_ns());
+    pub(crate) fn record_simulator_event(&self, operation: Operation) {
+        let mut event = Event::invoked(self.env.next_timestamp_ns(), "sim", "", operation);
+        event.returned_ns = Some(self.env.next_timestamp_ns());
         event.status = Status::Ok;
         self.history.borrow_mut().push(event);
     }
@@ -98,19 +98,19 @@ impl Observations {
     /// longest that the node may wait, and is scaled for the slowest clock. Returns `None` if the node was
     /// frozen, slowed or down during the operation.
     pub(super) fn latency_bound_ms(&self, pending: &PendingOperation, wait_ms: u64) -> Option<u64> {
-        let disturbed = self.env.was_impaired_since(pending.node, pending.invoked_us);
-        (!disturbed).then(|| wait_ms * 1_000 / self.slowest_clock_per_mille.max(1))
+        let was_impaired = self.env.was_impaired_since(pending.node, pending.invoked_us);
+        (!was_impaired).then(|| wait_ms * 1_000 / self.slowest_clock_per_mille.max(1))
     }
 
     /// Returns the highest end offset of a partition that any response has confirmed.
-    pub(super) fn confirmed_end(&self, partition: &TopicPartition) -> i64 {
-        self.confirmed_ends.borrow().get(&partition.key).copied().unwrap_or(0)
+    pub(super) fn observed_end_offset(&self, partition: &TopicPartition) -> i64 {
+        self.observed_end_offsets.borrow().get(&partition.key).copied().unwrap_or(0)
     }
 
     /// Records that a response has shown the partition's end offset to be at least `end`.
-    pub(super) fn confirm_end(&self, partition: &TopicPartition, end: i64) {
-        let mut confirmed_ends = self.confirmed_ends.borrow_mut();
-        let known = confirmed_ends.entry(partition.key.clone()).or_default();
+    pub(super) fn record_end_offset(&self, partition: &TopicPartition, end: i64) {
+        let mut observed_end_offsets = self.observed_end_offsets.borrow_mut();
+        let known = observed_end_offsets.entry(partition.key.clone()).or_default();
         *known = (*known).max(end);
     }
 
@@ -120,7 +120,7 @@ impl Observations {
     }
 
     /// Returns the number of acknowledged batches.
-    pub(crate) fn acknowledged(&self) -> u64 {
+    pub(crate) fn acknowledged_batches(&self) -> u64 {
         self.acknowledged.get()
     }
 
@@ -135,8 +135,8 @@ impl Observations {
     }
 
     /// Counts one occurrence of a rare path.
-    pub(super) fn record_path(&self, path: &'static str) {
-        self.coverage.record_path(path);
+    pub(super) fn count_rare_path(&self, path: &'static str) {
+        self.coverage.count_rare_path(path);
     }
 
     /// Returns how often clients encountered each rare path.
@@ -154,15 +154,15 @@ impl Observations {
         let event_count = self.history.borrow().events.len();
         HistoryCheckpoint {
             event_count,
-            at_ns: self.env.stamp_ns(),
-            confirmed_ends: self.confirmed_ends.borrow().clone(),
+            at_ns: self.env.next_timestamp_ns(),
+            observed_end_offsets: self.observed_end_offsets.borrow().clone(),
         }
     }
 
     /// Discards everything observed after a checkpoint. Returns the full history from before the rewind, so
     /// that it can be checked.
     pub(super) fn rewind_to(&self, checkpoint: &HistoryCheckpoint) -> History {
-        self.confirmed_ends.replace(checkpoint.confirmed_ends.clone());
+        self.observed_end_offsets.replace(checkpoint.observed_end_offsets.clone());
         let full_history = self.history.take();
         let mut kept = full_history.events.get(..checkpoint.event_count).unwrap_or_default().to_vec();
         // Responses that arrived after the checkpoint are discarded, so the outcome of these operations is

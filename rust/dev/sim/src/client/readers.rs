@@ -14,16 +14,16 @@ pub(super) async fn poll_log_end(client: Client, partitions: Rc<[TopicPartition]
     let Some(home) = client.home else { return };
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions) else { return };
-        let confirmed_end = client.workload.observations.confirmed_end(partition);
+        let observed_end = client.workload.observations.observed_end_offset(partition);
         let succeeded = match client.random.below(10) {
-            0..=2 => client.fetch(partition, home, (confirmed_end - 1).max(0), 0, "").await.is_ok(),
-            3..=5 => client.fetch(partition, home, confirmed_end, 0, "").await.is_ok(),
+            0..=2 => client.fetch(partition, home, (observed_end - 1).max(0), 0, "").await.is_ok(),
+            3..=5 => client.fetch(partition, home, observed_end, 0, "").await.is_ok(),
             6 => {
                 let wait_ms = 50 + client.random.below(900);
-                client.fetch(partition, home, confirmed_end, wait_ms, "").await.is_ok()
+                client.fetch(partition, home, observed_end, wait_ms, "").await.is_ok()
             }
             7 if client.random.chance(300) => {
-                client.fetch_with_random_epochs(partition, home, confirmed_end).await;
+                client.fetch_with_random_epochs(partition, home, observed_end).await;
                 true
             }
             7 | 8 => client.list_offset(partition, home, LATEST).await.is_some(),
@@ -56,7 +56,8 @@ pub(super) async fn scan(client: Client, partitions: Rc<[TopicPartition]>) {
         };
         let mut position = start;
         if client.random.chance(900) {
-            position = start.max(client.workload.observations.confirmed_end(partition) - TAIL_SCAN_RECORDS);
+            position =
+                start.max(client.workload.observations.observed_end_offset(partition) - TAIL_SCAN_RECORDS);
         }
         client.record_position(partition, position);
         while !client.is_closing() {

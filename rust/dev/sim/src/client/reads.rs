@@ -12,8 +12,8 @@ use chronik_wire::types::NodeId;
 use super::admin::CHURNED_TOPIC;
 use super::observations::PendingOperation;
 use super::requests::{
-    FETCH_VERSIONS, LIST_OFFSETS_VERSION, OFFSET_FOR_LEADER_EPOCH_VERSION, fetch_request,
-    list_offsets_request, offset_for_leader_epoch_request, visible_records,
+    FETCH_VERSIONS, LIST_OFFSETS_VERSION, OFFSET_FOR_LEADER_EPOCH_VERSION, build_fetch_request,
+    build_list_offsets_request, build_offset_for_leader_epoch_request, decode_visible_records,
 };
 use super::{Client, TopicPartition};
 
@@ -58,7 +58,7 @@ impl Client {
     ) -> Result<FetchOutcome, ErrorCode> {
         let args = FetchArgs { offset, max_wait_ms: wait_ms, isolation, ..FetchArgs::default() };
         let pending = self.record_invocation(node, &partition.key, Operation::Fetch(Call::new(args)));
-        let mut request = fetch_request(partition, offset, wait_ms as i32, rack);
+        let mut request = build_fetch_request(partition, offset, wait_ms as i32, rack);
         request.isolation_level = i8::from(isolation == Isolation::ReadCommitted);
         let version = *self.random.pick(FETCH_VERSIONS).unwrap_or(&16);
         // This topic is recreated under the same name, so only its topic ID identifies it.
@@ -77,7 +77,7 @@ impl Client {
             return Err(ErrorCode::NETWORK_EXCEPTION);
         };
         let error = data.error_code;
-        let (records, next) = visible_records(&data, offset);
+        let (records, next) = decode_visible_records(&data, offset);
         let preferred = (data.preferred_read_replica >= 0).then_some(data.preferred_read_replica);
         let status = if error.is_none() { Status::Ok } else { Status::Fail };
         self.record_completion(&pending, error.0, status, |operation| {
@@ -88,7 +88,7 @@ impl Client {
         if error.is_error() {
             return Err(error);
         }
-        self.workload.observations.confirm_end(partition, data.high_watermark);
+        self.workload.observations.record_end_offset(partition, data.high_watermark);
         Ok(FetchOutcome {
             next: next.unwrap_or(offset).max(offset),
             records,
@@ -111,7 +111,7 @@ impl Client {
                 node,
                 false,
                 LIST_OFFSETS_VERSION,
-                &list_offsets_request(topic_partition, timestamp),
+                &build_list_offsets_request(topic_partition, timestamp),
             )
             .await;
         let partition = response
@@ -125,7 +125,7 @@ impl Client {
             call.result = result;
         })?;
         if timestamp == LATEST {
-            self.workload.observations.confirm_end(topic_partition, result.offset);
+            self.workload.observations.record_end_offset(topic_partition, result.offset);
         }
         Some(result.offset)
     }
@@ -145,7 +145,7 @@ impl Client {
                 node,
                 false,
                 OFFSET_FOR_LEADER_EPOCH_VERSION,
-                &offset_for_leader_epoch_request(topic_partition, epoch),
+                &build_offset_for_leader_epoch_request(topic_partition, epoch),
             )
             .await;
         let partition = response
@@ -193,7 +193,7 @@ impl Client {
         node: NodeId,
         offset: i64,
     ) {
-        let mut request = fetch_request(topic_partition, offset, 0, "");
+        let mut request = build_fetch_request(topic_partition, offset, 0, "");
         for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             partition.current_leader_epoch = self.random.below(12) as i32;
             partition.last_fetched_epoch = self.random.below(12) as i32;

@@ -30,7 +30,7 @@ pub(super) const METADATA_VERSION: i16 = 12;
 /// The size limit of a fetch and of each of its partitions, in bytes.
 const FETCH_BYTES: i32 = 64 << 10;
 
-pub(super) fn produce_request(
+pub(super) fn build_produce_request(
     topic_partition: &TopicPartition,
     batch: BatchBuilder,
     timeout_ms: i32,
@@ -48,7 +48,7 @@ pub(super) fn produce_request(
     }
 }
 
-pub(super) fn fetch_request(
+pub(super) fn build_fetch_request(
     topic_partition: &TopicPartition,
     offset: i64,
     max_wait_ms: i32,
@@ -58,14 +58,14 @@ pub(super) fn fetch_request(
         max_wait_ms,
         min_bytes: 1,
         max_bytes: FETCH_BYTES,
-        topics: vec![fetch_topic(topic_partition, offset)],
+        topics: vec![build_fetch_topic(topic_partition, offset)],
         rack_id: rack.to_owned(),
         ..FetchRequest::default()
     }
 }
 
 /// Builds the entry of a Fetch request for one partition.
-pub(super) fn fetch_topic(topic_partition: &TopicPartition, offset: i64) -> FetchTopic {
+pub(super) fn build_fetch_topic(topic_partition: &TopicPartition, offset: i64) -> FetchTopic {
     let partition = FetchPartition {
         partition: topic_partition.index,
         fetch_offset: offset,
@@ -79,7 +79,10 @@ pub(super) fn fetch_topic(topic_partition: &TopicPartition, offset: i64) -> Fetc
     }
 }
 
-pub(super) fn list_offsets_request(topic_partition: &TopicPartition, timestamp: i64) -> ListOffsetsRequest {
+pub(super) fn build_list_offsets_request(
+    topic_partition: &TopicPartition,
+    timestamp: i64,
+) -> ListOffsetsRequest {
     let partition = ListOffsetsPartition {
         partition_index: topic_partition.index,
         timestamp,
@@ -89,7 +92,7 @@ pub(super) fn list_offsets_request(topic_partition: &TopicPartition, timestamp: 
     ListOffsetsRequest { topics: vec![topic], ..ListOffsetsRequest::default() }
 }
 
-pub(super) fn offset_for_leader_epoch_request(
+pub(super) fn build_offset_for_leader_epoch_request(
     topic_partition: &TopicPartition,
     epoch: i32,
 ) -> OffsetForLeaderEpochRequest {
@@ -103,7 +106,7 @@ pub(super) fn offset_for_leader_epoch_request(
     OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic] }
 }
 
-pub(super) fn metadata_request(topic_partition: &TopicPartition) -> MetadataRequest {
+pub(super) fn build_metadata_request(topic_partition: &TopicPartition) -> MetadataRequest {
     let topic = MetadataRequestTopic { topic_id: topic_partition.topic_id, name: None };
     MetadataRequest {
         topics: Some(vec![topic]),
@@ -114,7 +117,7 @@ pub(super) fn metadata_request(topic_partition: &TopicPartition) -> MetadataRequ
 
 /// Returns the records at or after `offset` that an application would see, and the next offset to fetch.
 /// Control batches and the aborted transactions listed in the response are skipped.
-pub(super) fn visible_records(data: &PartitionData, offset: i64) -> (Vec<Record>, Option<i64>) {
+pub(super) fn decode_visible_records(data: &PartitionData, offset: i64) -> (Vec<Record>, Option<i64>) {
     let mut records = Vec::new();
     let mut next = None;
     let mut aborted = AbortedFilter::new(data);

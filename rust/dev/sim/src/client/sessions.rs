@@ -9,7 +9,7 @@ use chronik_history::{Call, FetchArgs, FetchResult, Operation, Status, Text};
 use chronik_wire::messages::fetch::{FetchRequest, PartitionData};
 
 use super::observations::PendingOperation;
-use super::requests::{fetch_topic, visible_records};
+use super::requests::{build_fetch_topic, decode_visible_records};
 use super::{Client, TopicPartition};
 
 /// A Fetch version that uses topic IDs.
@@ -35,7 +35,7 @@ impl SessionPartition {
     }
 
     fn record_response(&mut self, client: &Client, pending: &PendingOperation, data: &PartitionData) {
-        let (records, next) = visible_records(data, self.position);
+        let (records, next) = decode_visible_records(data, self.position);
         let status = if data.error_code.is_none() { Status::Ok } else { Status::Fail };
         let result = FetchResult {
             hw: Some(data.high_watermark),
@@ -53,7 +53,7 @@ impl SessionPartition {
         self.watermarks = None;
         if data.error_code.is_none() {
             self.watermarks = Some((data.high_watermark, data.last_stable_offset, data.log_start_offset));
-            client.workload.observations.confirm_end(&self.partition, data.high_watermark);
+            client.workload.observations.record_end_offset(&self.partition, data.high_watermark);
             self.position = next.unwrap_or(self.position).max(self.position);
         }
     }
@@ -86,13 +86,14 @@ pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[Topi
         for state in &mut states {
             // The position advances like a consumer's, and sometimes jumps to the confirmed end offset.
             if client.random.chance(500) {
-                state.position = client.workload.observations.confirmed_end(&state.partition);
+                state.position = client.workload.observations.observed_end_offset(&state.partition);
             }
         }
         let wait_ms = if client.random.chance(300) { client.random.below(400) } else { 0 };
         let changed: Vec<_> =
             states.iter().filter(|state| epoch == 0 || state.sent_position != Some(state.position)).collect();
-        let topics = changed.iter().map(|state| fetch_topic(&state.partition, state.position)).collect();
+        let topics =
+            changed.iter().map(|state| build_fetch_topic(&state.partition, state.position)).collect();
         let request = FetchRequest {
             max_wait_ms: wait_ms as i32,
             min_bytes: 1,

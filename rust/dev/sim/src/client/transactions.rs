@@ -64,7 +64,7 @@ pub(super) async fn run_transactions(
 ) {
     let mut producer = TransactionalProducer::new(client, transactional_id, partitions);
     while !producer.client.is_closing() {
-        let Some(mut identity) = producer.init().await else {
+        let Some(mut identity) = producer.init_producer_id().await else {
             producer.client.back_off().await;
             continue;
         };
@@ -98,7 +98,7 @@ impl TransactionalProducer {
 
     /// Returns the cached coordinator, or else sends FindCoordinator to a random node. Falls back to that
     /// node if the request fails.
-    pub(super) async fn coordinator(&mut self) -> NodeId {
+    pub(super) async fn find_coordinator(&mut self) -> NodeId {
         if let Some(node) = self.coordinator {
             return node;
         }
@@ -130,8 +130,8 @@ impl TransactionalProducer {
     }
 
     /// Sends one InitProducerId request. Returns `None` if it fails.
-    pub(super) async fn init(&mut self) -> Option<ProducerIdentity> {
-        let node = self.coordinator().await;
+    pub(super) async fn init_producer_id(&mut self) -> Option<ProducerIdentity> {
+        let node = self.find_coordinator().await;
         let request = InitProducerIdRequest {
             transactional_id: Some(self.transactional_id.to_string()),
             transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,
@@ -159,7 +159,7 @@ impl TransactionalProducer {
     }
 
     /// Records the start of a transaction, and returns its name in the history.
-    pub(super) fn begin(&mut self) -> Text {
+    pub(super) fn begin_transaction(&mut self) -> Text {
         self.transactions += 1;
         let name = Text::from(format!("{}/{}", self.client.name, self.transactions));
         let transactional_id = Text::from(&*self.transactional_id);
@@ -173,7 +173,7 @@ impl TransactionalProducer {
     /// Runs one transaction, which is randomly committed, aborted or abandoned. Returns false if the producer
     /// must be initialized again.
     async fn run_transaction(&mut self, identity: &mut ProducerIdentity) -> bool {
-        let name = self.begin();
+        let name = self.begin_transaction();
         let mut all_written = true;
         let mut added = Vec::new();
         for _ in 0..1 + self.client.random.below(4) {
@@ -187,7 +187,7 @@ impl TransactionalProducer {
             return false;
         }
         let commit = all_written && self.client.random.chance(700);
-        self.end(identity, &name, commit).await && all_written
+        self.end_transaction(identity, &name, commit).await && all_written
     }
 
     async fn write(
@@ -266,7 +266,7 @@ impl TransactionalProducer {
             ..AddPartitionsToTxnRequest::default()
         };
         for _ in 0..ATTEMPTS_MAX {
-            let node = self.coordinator().await;
+            let node = self.find_coordinator().await;
             let response = self.client.send_request(node, false, ADD_VERSION, &request).await.ok().flatten();
             let result = response
                 .and_then(|response| response.results_by_topic_v3_and_below.into_iter().next())
@@ -286,7 +286,12 @@ impl TransactionalProducer {
 
     /// Commits or aborts a transaction, with up to [`ATTEMPTS_MAX`] attempts. Returns false if none succeeds,
     /// in which case the producer must be initialized again.
-    pub(super) async fn end(&mut self, identity: &mut ProducerIdentity, name: &Text, commit: bool) -> bool {
+    pub(super) async fn end_transaction(
+        &mut self,
+        identity: &mut ProducerIdentity,
+        name: &Text,
+        commit: bool,
+    ) -> bool {
         let request = EndTxnRequest {
             transactional_id: self.transactional_id.to_string(),
             producer_id: identity.id,
@@ -295,7 +300,7 @@ impl TransactionalProducer {
         };
         let version = if self.uses_transaction_v2 { END_VERSIONS.1 } else { END_VERSIONS.0 };
         for _ in 0..ATTEMPTS_MAX {
-            let node = self.coordinator().await;
+            let node = self.find_coordinator().await;
             let args = EndArgs { transaction: name.clone(), commit, bound_ms: None };
             let pending =
                 self.client.record_invocation(node, &Text::default(), Operation::End(Call::new(args)));
@@ -320,7 +325,7 @@ impl TransactionalProducer {
             if is_non_retriable(error_code) {
                 // Another producer has fenced this one, or the coordinator aborted the transaction after its
                 // timeout.
-                self.client.workload.observations.record_path("ends_fenced");
+                self.client.workload.observations.count_rare_path("ends_fenced");
                 return false;
             }
             self.handle_error(error_code);

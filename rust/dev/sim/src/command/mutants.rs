@@ -66,7 +66,7 @@ impl Mutants {
         Ok(survivors.is_empty() && clean_failures == 0)
     }
 
-    fn campaign(&self, seeds: u64, failures_max: usize) -> Campaign {
+    fn build_campaign(&self, seeds: u64, failures_max: usize) -> Campaign {
         Campaign {
             from: self.from,
             seeds,
@@ -79,7 +79,7 @@ impl Mutants {
 
     fn try_to_kill(&self, mutant: Mutant) -> bool {
         let started = Instant::now();
-        let totals = self.campaign(self.seeds, 1).run(|| inject(mutant), |_, _| ());
+        let totals = self.build_campaign(self.seeds, 1).run(|| inject(mutant), |_, _| ());
         let first_failure = totals.failures.iter().next();
         let first_finding = first_failure.and_then(|(seed, outcome)| Some((seed, outcome.findings.first()?)));
         let seconds = started.elapsed().as_secs_f64();
@@ -96,7 +96,7 @@ impl Mutants {
     }
 
     fn run_clean_schedules(&self) -> usize {
-        let totals = self.campaign(self.clean, usize::MAX).run(
+        let totals = self.build_campaign(self.clean, usize::MAX).run(
             || (),
             |outcome, _| {
                 if !outcome.findings.is_empty() {

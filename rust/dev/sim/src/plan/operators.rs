@@ -24,7 +24,7 @@ pub(super) fn with_operator_actions(
     faults.extend(draw_rolling_upgrade(&mut random.fork(1), cluster, duration_ms));
     if cluster.nodes >= 3 {
         faults.extend(draw_deletions(&mut random.fork(2), cluster, duration_ms));
-        add_checked_action(&mut faults, &mut random.fork(3), cluster, duration_ms);
+        maybe_add_checked_action(&mut faults, &mut random.fork(3), cluster, duration_ms);
     }
     faults.sort_by_key(|fault| fault.at_ms);
     faults
@@ -70,7 +70,12 @@ fn draw_deletions(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) 
 }
 
 /// Adds an action whose outcome can be checked only in an otherwise healthy cluster, and removes the faults around it.
-fn add_checked_action(faults: &mut Vec<Fault>, random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) {
+fn maybe_add_checked_action(
+    faults: &mut Vec<Fault>,
+    random: &mut Random,
+    cluster: &ClusterPlan,
+    duration_ms: u64,
+) {
     let Some(latest_ms) = duration_ms.checked_sub(CHECKED_ACTION_MS).filter(|_| random.chance(300)) else {
         return;
     };

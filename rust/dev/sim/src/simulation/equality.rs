@@ -12,11 +12,11 @@ const COMPARE_BYTES: u64 = 1 << 20;
 
 /// Describes a difference between the replicas on healthy nodes. Returns `None` if they are identical, byte
 /// for byte.
-pub(super) fn replica_difference(servers: &Servers) -> Option<String> {
+pub(super) fn describe_replica_difference(servers: &Servers) -> Option<String> {
     let mut keys = servers.partitions();
     keys.push(PartitionKey::META);
     // This runs after every event, so compare the entries only once all log positions match.
-    let ends = keys.iter().find_map(|key| log_position_difference(servers, *key));
+    let ends = keys.iter().find_map(|key| describe_log_position_difference(servers, *key));
     ends.or_else(|| {
         keys.iter().find_map(|key| {
             let holders = servers.healthy_replica_nodes(*key);
@@ -30,7 +30,7 @@ pub(super) fn replica_difference(servers: &Servers) -> Option<String> {
 
 /// Describes two running replicas that have applied different entries at the same index, if there are any.
 /// Replicas on corrupt or restored disks are included.
-pub(super) fn divergence(servers: &Servers) -> Option<String> {
+pub(super) fn describe_divergence(servers: &Servers) -> Option<String> {
     servers.partitions().into_iter().chain([PartitionKey::META]).find_map(|key| {
         let serving: Vec<NodeId> =
             servers.ids().into_iter().filter(|id| log_position(servers, *id, key).is_ok()).collect();
@@ -39,7 +39,7 @@ pub(super) fn divergence(servers: &Servers) -> Option<String> {
     })
 }
 
-fn log_position_difference(servers: &Servers, key: PartitionKey) -> Option<String> {
+fn describe_log_position_difference(servers: &Servers, key: PartitionKey) -> Option<String> {
     let mut ends = Vec::new();
     for id in servers.healthy_replica_nodes(key) {
         match log_position(servers, id, key) {

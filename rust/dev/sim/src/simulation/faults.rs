@@ -21,7 +21,7 @@ use crate::environment::Event;
 use crate::plan::{CutShape, Fault, FaultKind};
 
 pub(super) use disks::restart_if_stopped;
-pub(super) use releases::are_connected;
+pub(super) use releases::check_release_compatibility;
 
 /// The state of the active faults.
 #[derive(Default)]
@@ -159,7 +159,7 @@ impl Simulation {
             FaultKind::BitFlip { .. } => disks::flip_bit(servers, victims, random),
             FaultKind::Wipe { .. } => disks::wipe(servers, victims),
             FaultKind::ClockJump { by_ms, .. } => {
-                servers.update_each(victims, |server| server.clock().jump(*by_ms))
+                servers.update_each(victims, |server| server.clock().jump_wall_clock(*by_ms))
             }
             FaultKind::Transfer { partition, to } => servers.transfer_leadership(*partition, NodeId(*to)),
             FaultKind::Rewind => faults.pending_rewind.replace(RewindStep::TakeSnapshot).is_none(),
@@ -173,7 +173,8 @@ impl Simulation {
                 .any(|id| files::delete_paths(servers, *id, (*directories, *count), random, env)),
             FaultKind::RestoreDisk { node, running, .. } => {
                 let id = NodeId(*node);
-                let copy = files::may_lose_data(servers, id).then(|| files::copy_disk(servers, id, *running));
+                let copy =
+                    files::can_safely_lose_data(servers, id).then(|| files::copy_disk(servers, id, *running));
                 copy.flatten().map(|copy| faults.disk_copies.insert(number, copy)).is_some()
             }
             FaultKind::RemoveWrongNode { down, removed } => {
@@ -182,7 +183,7 @@ impl Simulation {
                     return false;
                 }
                 faults.expectation = Some((number, Expectation::KeepsMajority { down }));
-                servers.stop(down, UnsyncedPolicy::Keep)
+                servers.kill(down, UnsyncedPolicy::Keep)
             }
             FaultKind::FillDisk { node } => {
                 if !is_healthy(servers) {
@@ -192,14 +193,14 @@ impl Simulation {
                     Some((number, Expectation::transfers_leadership(servers, NodeId(*node))));
                 servers.update_each(victims, |server| server.disk.fill())
             }
-            FaultKind::Upgrade { node } => releases::install(servers, NodeId(*node), Level::LATEST),
-            FaultKind::RollBack { node } => releases::install(servers, NodeId(*node), Level::V1),
+            FaultKind::Upgrade { node } => releases::install_release(servers, NodeId(*node), Level::LATEST),
+            FaultKind::RollBack { node } => releases::install_release(servers, NodeId(*node), Level::V1),
             FaultKind::RaiseLevel => changes.raise_level(),
         }
     }
 
     /// Checks the expectation of a fault, and schedules the next check.
-    pub(super) fn check_fault(&mut self, number: usize) {
+    pub(super) fn check_expectation(&mut self, number: usize) {
         let Simulation { servers, faults, env, .. } = self;
         let Some((_, expectation)) = faults.expectation.as_mut().filter(|(owner, _)| *owner == number) else {
             return;
@@ -222,7 +223,7 @@ impl Simulation {
         }
         let (sync_us, turn_us) = (servers.plan().sync_us, servers.plan().turn_us);
         if let Some((_, expectation)) = faults.expectation.take_if(|(owner, _)| *owner == number) {
-            coverage.record_path("operator_actions_checked");
+            coverage.count_rare_path("operator_actions_checked");
             expectation
                 .check_at_end()
                 .into_iter()
@@ -232,7 +233,7 @@ impl Simulation {
             FaultKind::Delete { .. } => {
                 for id in victims {
                     crashes::restart(servers, id);
-                    changes.await_repair(id);
+                    changes.start_repair(id);
                 }
             }
             FaultKind::RestoreDisk { node, down_ms, .. } => {
@@ -243,16 +244,16 @@ impl Simulation {
                     && Expectation::is_cluster_healthy(servers);
                 if down_ms == 0 {
                     faults.guarantees_void = true;
-                    coverage.record_path("histories_split");
+                    coverage.count_rare_path("histories_split");
                 } else if !is_healthy || faults.is_healed {
                     return;
                 }
                 files::restore_disk(servers, id, &copy);
                 env.schedule_after(down_ms * 1_000, Event::Start(id));
-                changes.await_repair(id);
+                changes.start_repair(id);
             }
             FaultKind::Upgrade { node } | FaultKind::RollBack { node } => {
-                releases::start(servers, NodeId(node), coverage);
+                releases::start_installed_release(servers, NodeId(node), coverage);
             }
             FaultKind::Crash { .. }
             | FaultKind::RemoveWrongNode { .. }
@@ -308,7 +309,7 @@ impl Simulation {
 
     /// Ends the fault phase. It ends all active faults, upgrades every node to the current release, and tries
     /// to start every node that is down.
-    pub(crate) fn heal(&mut self) {
+    pub(crate) fn end_fault_phase(&mut self) {
         self.faults.is_healed = true;
         for number in self.faults.victims.keys().copied().collect::<Vec<_>>() {
             self.end_fault(number);
@@ -316,7 +317,7 @@ impl Simulation {
         self.links.heal_all();
         let ids = self.servers.ids();
         for id in &ids {
-            releases::install(&mut self.servers, *id, Level::LATEST);
+            releases::install_release(&mut self.servers, *id, Level::LATEST);
         }
         restart_if_stopped(&mut self.servers, &ids);
         ids.into_iter().for_each(|id| self.servers.start(id));

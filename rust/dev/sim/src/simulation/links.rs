@@ -40,7 +40,7 @@ impl Links {
     /// Sends a message to the incarnation `receiver` of another node.
     pub(super) fn send(&mut self, link: Link, receiver: Incarnation, message: &PeerMessage) {
         let sent_us = self.env.now_us();
-        let arrivals = self.network.send(link, sent_us);
+        let arrivals = self.network.draw_arrival_times(link, sent_us);
         if arrivals.is_empty() {
             return;
         }
@@ -59,7 +59,7 @@ impl Links {
         receiver: Incarnation,
         frame: Bytes,
     ) -> Option<Bytes> {
-        if sent_us < self.restored_us || !self.network.is_delivered(link, sent_us) {
+        if sent_us < self.restored_us || !self.network.should_deliver(link, sent_us) {
             return None;
         }
         let Some((fault, survives)) = self.network.blackhole_of(link) else { return Some(frame) };
@@ -104,7 +104,7 @@ impl Links {
         self.network.heal(fault);
         let now_us = self.env.now_us();
         for message in self.held.remove(&fault).unwrap_or_default() {
-            self.coverage.record_path("messages_after_silence");
+            self.coverage.count_rare_path("messages_after_silence");
             let at_us = self.network.release_time_us(now_us);
             self.env.event_queue.borrow_mut().schedule(at_us, message);
         }

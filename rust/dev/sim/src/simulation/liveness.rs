@@ -6,14 +6,15 @@ use super::report::describe_replicas;
 use super::servers::Servers;
 
 /// Describes the first unfinished background work, if any.
-pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> {
+pub(super) fn describe_unfinished_work(servers: &Servers, now_us: u64) -> Option<String> {
     let image = servers.newest_image()?;
     for (key, assignment) in image.topics().flat_map(|topic| topic.keyed_partitions()) {
         let unfinished = if assignment.is_reassigning() {
             // A reassignment to a node that has lost its disk waits for an operator.
             (!servers.is_any_disk_lost()).then(|| format!("the reassignment {assignment:?} has not finished"))
         } else {
-            incomplete_isr(servers, key).or_else(|| compaction_backlog(servers, key, now_us))
+            describe_incomplete_isr(servers, key)
+                .or_else(|| describe_compaction_backlog(servers, key, now_us))
         };
         if let Some(text) = unfinished {
             return Some(format!("{key:?}: {text}; {}", describe_replicas(servers, key)));
@@ -23,7 +24,7 @@ pub(super) fn unfinished_work(servers: &Servers, now_us: u64) -> Option<String> 
 }
 
 /// Describes a node whose Metadata responses omit a healthy replica from the ISR, if there is one.
-fn incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
+fn describe_incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
     let holders = servers.healthy_replica_nodes(key);
     holders.iter().find_map(|id| {
         let isr =
@@ -34,7 +35,7 @@ fn incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
     })
 }
 
-fn compaction_backlog(servers: &Servers, key: PartitionKey, now_us: u64) -> Option<String> {
+fn describe_compaction_backlog(servers: &Servers, key: PartitionKey, now_us: u64) -> Option<String> {
     servers.healthy_replica_nodes(key).into_iter().find_map(|id| {
         let node = servers.node(id)?;
         let is_behind = !node.host.borrow().replica(key)?.is_compaction_caught_up(node.wall_ms(now_us));

@@ -124,7 +124,7 @@ impl MembershipChanges {
             let host = node.host.borrow();
             host.replica(key)
                 .filter(|replica| replica.is_leader())
-                .map(|replica| (replica.term(), replica.member(), replica.membership()))
+                .map(|replica| (replica.term(), replica.member_id(), replica.membership()))
         });
         Some(format!(
             "{:?}, {:?}; the target members are {target}, the current ones {:?}",
@@ -229,7 +229,7 @@ impl MembershipChanges {
 
     /// Waits for a node that has lost data to recover, with only the operator actions that the manual
     /// prescribes.
-    pub(super) fn await_repair(&mut self, id: NodeId) {
+    pub(super) fn start_repair(&mut self, id: NodeId) {
         self.start_change(ChangeGoal::Repaired(id));
     }
 
@@ -271,14 +271,14 @@ impl MembershipChanges {
             ChangeGoal::Joined(id) => {
                 let joined = image.has_vote(id) && servers.has_reached_target(PartitionKey::META);
                 if joined {
-                    self.coverage.record_path("nodes_joined");
+                    self.coverage.count_rare_path("nodes_joined");
                 }
                 return !joined;
             }
             ChangeGoal::Removed(id) if change.is_drained => {
                 if !image.brokers.contains_key(&id) {
                     servers.retire(id);
-                    self.coverage.record_path("nodes_left");
+                    self.coverage.count_rare_path("nodes_left");
                     self.env.print_event(|| format!("node {id} has left the cluster"));
                     return false;
                 }
@@ -304,7 +304,7 @@ impl MembershipChanges {
                     && partitions.all(|(key, ..)| servers.has_reached_target(key))
                 {
                     servers.update_each(&[id], |server| server.disk.set_corrupt(false));
-                    self.coverage.record_path("disks_readmitted");
+                    self.coverage.count_rare_path("disks_readmitted");
                     self.env.print_event(|| format!("node {id} is readmitted"));
                     return false;
                 }
@@ -320,7 +320,7 @@ impl MembershipChanges {
                 if accepted {
                     let moving = assignment.is_reassigning();
                     if !moving {
-                        self.coverage.record_path("partitions_moved");
+                        self.coverage.count_rare_path("partitions_moved");
                     }
                     return moving;
                 }
@@ -355,8 +355,8 @@ impl MembershipChanges {
             ChangeGoal::RemovalCancelled(id) => {
                 if image.is_draining(id) {
                     self.call_controller(&change.attempt, servers, |_| Action::CancelRemoval { id });
-                } else if servers.votes_everywhere(image, id) {
-                    self.coverage.record_path("removals_cancelled");
+                } else if servers.is_voter_in_all_its_groups(image, id) {
+                    self.coverage.count_rare_path("removals_cancelled");
                     return false;
                 }
             }
@@ -364,7 +364,7 @@ impl MembershipChanges {
             ChangeGoal::LevelRaised => {
                 let is_raised = |node: &Node| node.broker.node().membership.level() == Level::LATEST;
                 if image.level == Level::LATEST && servers.running().all(|(_, node)| is_raised(node)) {
-                    self.coverage.record_path("levels_raised");
+                    self.coverage.count_rare_path("levels_raised");
                     return false;
                 }
                 self.spawn_attempt(&change.attempt, servers, |broker, deadline_ms| async move {
@@ -383,7 +383,7 @@ impl MembershipChanges {
         if !servers.get(id).is_some_and(|server| awaits_repair(server) && !server.is_removed()) {
             return false;
         }
-        if servers.get(id).is_some_and(Server::cannot_start) {
+        if servers.get(id).is_some_and(Server::has_last_start_failed) {
             // Without its identity or its metadata, the node needs an empty disk.
             servers.update_each(&[id], |server| server.disk.files().wipe());
             servers.auditor.on_wiped(id);
@@ -394,9 +394,9 @@ impl MembershipChanges {
         }
         if !image.has_vote(id) {
             self.call_controller(&change.attempt, servers, |_| Action::ReadmitBroker { id });
-        } else if servers.votes_everywhere(image, id) {
+        } else if servers.is_voter_in_all_its_groups(image, id) {
             servers.update_each(&[id], |server| server.disk.set_corrupt(false));
-            self.coverage.record_path("disks_repaired");
+            self.coverage.count_rare_path("disks_repaired");
             self.env.print_event(|| format!("node {id} is repaired"));
             return false;
         }
@@ -438,7 +438,7 @@ impl MembershipChanges {
             servers.running().map(|(id, _)| id).filter(|id| !servers.is_frozen(*id)).collect();
         let Some(id) = self.random.pick(&available).copied() else { return };
         let Some(node) = servers.node(id) else { return };
-        let until_us = now_us + 2 * node.clock.span_us(ATTEMPT_TIMEOUT_MS);
+        let until_us = now_us + 2 * node.clock.to_simulated_duration_us(ATTEMPT_TIMEOUT_MS);
         attempt.set(AttemptState::InFlight { until_us });
         let call = call(Rc::clone(&node.broker), node.clock.now_ms(now_us) + ATTEMPT_TIMEOUT_MS);
         let outcome = Rc::clone(attempt);

@@ -69,7 +69,7 @@ impl NodeDisk {
     }
 
     /// Records that an operator has removed data, which the node must repair.
-    pub(super) fn await_repair(&mut self) {
+    pub(super) fn mark_awaiting_repair(&mut self) {
         if self.integrity == Integrity::Intact {
             self.integrity = Integrity::AwaitingRepair;
         }
@@ -77,7 +77,7 @@ impl NodeDisk {
     }
 
     /// Whether the disk has ever had a fault after which replicas may stop.
-    pub(super) fn has_failed(&self) -> bool {
+    pub(super) fn has_ever_failed(&self) -> bool {
         self.failed
     }
 

@@ -67,7 +67,7 @@ impl Servers {
 
     /// Describes the problems that nodes reported but that no injected fault explains. Such a node has either
     /// corrupted its own data or mistaken valid data for corrupt.
-    pub(crate) fn false_alarms(&self) -> Vec<String> {
+    pub(crate) fn describe_false_alarms(&self) -> Vec<String> {
         let alarmed = self.iter().filter(|(_, server)| server.raised_false_alarm());
         let mut alarms: Vec<String> = alarmed
             .map(|(id, _)| format!("node {id} found corruption or a rollback on a disk that never failed"))
@@ -79,7 +79,7 @@ impl Servers {
         );
         // A leader counts conflicts that a follower's disk caused, so a failed disk on any node can explain
         // them.
-        if !self.iter().any(|(_, server)| server.disk.has_failed()) {
+        if !self.iter().any(|(_, server)| server.disk.has_ever_failed()) {
             let alarmed = self.iter().filter(|(_, server)| server.saw_conflicting_logs());
             alarms
                 .extend(alarmed.map(|(id, _)| format!("node {id} saw logs conflict, though no disk failed")));
@@ -125,7 +125,7 @@ impl Servers {
     }
 
     /// Whether a node runs a voting replica of the metadata and of every partition that is assigned to it.
-    pub(super) fn votes_everywhere(&self, image: &MetaImage, id: NodeId) -> bool {
+    pub(super) fn is_voter_in_all_its_groups(&self, image: &MetaImage, id: NodeId) -> bool {
         let node = self.node(id).filter(|node| !node.broker.node().membership.is_recovering_from_rollback());
         let Some(host) = node.map(|node| node.host.borrow()) else { return false };
         image.partitions_of(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
@@ -134,7 +134,7 @@ impl Servers {
             let voters =
                 leader.and_then(|leader| Some(leader.host.borrow().replica(key)?.membership().voters));
             let votes =
-                replica.zip(voters).is_some_and(|(replica, voters)| voters.contains(&replica.member()));
+                replica.zip(voters).is_some_and(|(replica, voters)| voters.contains(&replica.member_id()));
             votes && self.has_reached_target(key)
         })
     }

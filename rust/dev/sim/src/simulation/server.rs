@@ -94,7 +94,7 @@ impl Server {
     }
 
     /// Whether the last start failed.
-    pub(super) fn cannot_start(&self) -> bool {
+    pub(super) fn has_last_start_failed(&self) -> bool {
         self.start_error.is_some()
     }
 
@@ -111,7 +111,7 @@ impl Server {
     /// Whether the node reported corruption or a rollback on a disk that never failed.
     pub(super) fn raised_false_alarm(&self) -> bool {
         let counters = self.counters();
-        !self.disk.has_failed() && counters["damage_refusals"] + counters["disk_rollbacks"] > 0
+        !self.disk.has_ever_failed() && counters["damage_refusals"] + counters["disk_rollbacks"] > 0
     }
 
     /// Whether the node saw a replica lose acknowledged entries, or two committed logs differ.
@@ -179,7 +179,7 @@ impl Server {
     }
 
     /// Whether the installed release can open the disk.
-    pub(super) fn supports_its_disk(&self) -> bool {
+    pub(super) fn can_release_open_disk(&self) -> bool {
         let levels = chronik_log::read_levels(self.disk.files()).ok().flatten();
         levels.is_none_or(|levels| levels.required <= self.max_level)
     }
@@ -191,7 +191,7 @@ impl Server {
 
     /// Kills the process without a clean shutdown. Returns the process and its deferred events, or `None` if
     /// it is not running.
-    pub(super) fn stop(
+    pub(super) fn kill(
         &mut self,
         id: NodeId,
         policy: UnsyncedPolicy,

@@ -130,11 +130,11 @@ impl Servers {
     /// Runs one turn of a node, with the auditor's checks before and after it. Returns `None` if the
     /// incarnation is not running, or if the node lost power during the turn, in which case its messages are
     /// never sent.
-    pub(super) fn turn(&mut self, id: NodeId, incarnation: Incarnation) -> Option<TurnOutput> {
+    pub(super) fn run_turn(&mut self, id: NodeId, incarnation: Incarnation) -> Option<TurnOutput> {
         let node = self.by_id.get(&id)?.node().filter(|node| node.incarnation == incarnation)?;
         node.turn_scheduled.set(false);
-        self.auditor.before_turn(id, incarnation, &node.host.borrow());
-        let output = node.turn(self.env.now_us());
+        self.auditor.check_before_turn(id, incarnation, &node.host.borrow());
+        let output = node.run_turn(self.env.now_us());
         if self.stop_if_power_cut(id) {
             return None;
         }
@@ -142,7 +142,7 @@ impl Servers {
         let node = server.node()?;
         let elected =
             self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
-        self.auditor.check_stops(server.disk.has_failed());
+        self.auditor.check_stops(server.disk.has_ever_failed());
         for (to, key, message) in &output.messages {
             self.auditor.on_message_sent((id, *to), *key, &node.host.borrow(), message);
         }
@@ -159,13 +159,13 @@ impl Servers {
         let Some(policy) = powerless.and_then(|server| server.disk.take_power_cut()) else { return false };
         self.env.print_event(|| format!("node {id} loses power"));
         self.auditor.on_power_cut(id);
-        self.stop(id, policy)
+        self.kill(id, policy)
     }
 
     /// Kills a node's process without a clean shutdown. Returns false if it is not running.
-    pub(super) fn stop(&mut self, id: NodeId, policy: UnsyncedPolicy) -> bool {
+    pub(super) fn kill(&mut self, id: NodeId, policy: UnsyncedPolicy) -> bool {
         let closes_connections = self.random.chance(700);
-        let stopped = self.by_id.get_mut(&id).and_then(|server| server.stop(id, policy, &self.env));
+        let stopped = self.by_id.get_mut(&id).and_then(|server| server.kill(id, policy, &self.env));
         let Some((node, backlog)) = stopped else { return false };
         let incarnation = node.incarnation;
         self.auditor.forget_removed(id, incarnation, &node.host.borrow(), &node.broker.node().image());
@@ -181,7 +181,7 @@ impl Servers {
 
     /// Permanently stops a node that has been removed from the cluster.
     pub(super) fn retire(&mut self, id: NodeId) {
-        self.stop(id, UnsyncedPolicy::Keep);
+        self.kill(id, UnsyncedPolicy::Keep);
         self.update_each(&[id], Server::mark_removed);
         self.env.record_node_status(id, NodeStatus::Removed, "removed");
     }

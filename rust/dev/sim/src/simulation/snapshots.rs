@@ -36,7 +36,7 @@ impl ClusterSnapshot {
     /// Takes a snapshot of all nodes.
     pub(super) fn take(servers: &Servers) -> ClusterSnapshot {
         let saved = servers.iter().map(|(id, server)| {
-            let (disk, was_running) = (server.disk.files().image(), server.node().is_some());
+            let (disk, was_running) = (server.disk.files().capture_image(), server.node().is_some());
             (id, NodeSnapshot { disk, was_running, is_corrupt: server.disk.is_corrupt() })
         });
         ClusterSnapshot { servers: saved.collect(), auditor: servers.auditor.clone() }
@@ -50,7 +50,7 @@ impl ClusterSnapshot {
     /// Stops all nodes, restores their disks, and starts those that were running.
     pub(super) fn restore(&self, servers: &mut Servers) {
         for id in servers.ids() {
-            servers.stop(id, UnsyncedPolicy::Keep);
+            servers.kill(id, UnsyncedPolicy::Keep);
         }
         let violations = servers.auditor.violations().to_vec();
         servers.auditor = self.auditor.clone();

@@ -12,7 +12,7 @@ use crate::groups::partitions::Partitions;
 
 /// The maximum number of balancing passes over all topics. Every move reduces the imbalance, so a few passes
 /// normally suffice. Any imbalance that remains at this limit is accepted.
-const ROUNDS_MAX: usize = 64;
+const BALANCE_PASSES_MAX: usize = 64;
 
 pub(super) fn assign(input: &AssignorInput) -> Targets {
     let mut targets = retain_previous_targets(input);
@@ -103,7 +103,7 @@ fn assign_unowned(input: &AssignorInput, targets: &mut Targets) {
 
 /// Moves partitions from members with many to subscribers with few, until no move improves the balance.
 fn balance(input: &AssignorInput, targets: &mut Targets) {
-    for _ in 0..ROUNDS_MAX {
+    for _ in 0..BALANCE_PASSES_MAX {
         let mut moved = false;
         for topic in input.partition_counts.keys() {
             while move_one_partition(input, targets, *topic) {

@@ -134,7 +134,7 @@ impl Node {
         let now_ms = self.time.now_ms.get() + ms;
         self.time.now_ms.set(now_ms);
         self.host.borrow_mut().on_tick(now_ms);
-        self.broker.on_heartbeat(now_ms);
+        self.broker.on_heartbeat_interval(now_ms);
     }
 
     /// Polls all tasks and runs host turns until the node is idle. Returns whether there was any progress.
@@ -158,11 +158,11 @@ impl Node {
             progressed |= done;
             !done
         });
-        if self.host.borrow().is_dirty() {
+        if self.host.borrow().needs_turn() {
             progressed = true;
             let output = self.host.borrow_mut().turn(self.time.now_ms.get());
             assert!(output.messages.is_empty(), "a single node must not send peer messages");
-            self.broker.announce_leader_changes();
+            self.broker.process_replica_reports();
         }
         progressed || self.time.has_tasks()
     }

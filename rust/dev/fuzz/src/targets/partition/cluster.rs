@@ -299,7 +299,7 @@ impl Cluster {
         let target = &mut self.nodes[node];
         let Some(host) = &mut target.host else { return false };
         let mut progressed = false;
-        if host.is_dirty() {
+        if host.needs_turn() {
             progressed = true;
             let output = host.turn(self.now_ms);
             if let Some(job) = output.sync {
@@ -362,7 +362,7 @@ impl Cluster {
     pub(super) fn leader(&self) -> Option<usize> {
         let views = self.nodes.iter().enumerate().filter_map(|(node, target)| {
             let view = target.host.as_ref()?.view(KEY).ok()?;
-            view.confirmed.then_some((view.leader_epoch, node))
+            view.is_established_leader.then_some((view.leader_epoch, node))
         });
         views.max().map(|(_, node)| node)
     }

@@ -84,14 +84,14 @@ pub(super) async fn read_user_writes(client: Client, writes: Rc<UserWrites>) {
     let mut position = 0;
     while !client.is_closing() {
         client.long_pause().await;
-        let request = requests::fetch_request(&writes.guarded, position, 0, "");
+        let request = requests::build_fetch_request(&writes.guarded, position, 0, "");
         let response = client.send_request(client.random_node(), true, FETCH_VERSIONS[0], &request).await;
         let topics = response.into_iter().flatten().flat_map(|response| response.responses);
         for data in topics.flat_map(|topic| topic.partitions) {
-            let (records, next) = requests::visible_records(&data, position);
+            let (records, next) = requests::decode_visible_records(&data, position);
             position = next.unwrap_or(position);
             for record in records {
-                client.workload.observations.record_path("writes_of_users_read");
+                client.workload.observations.count_rare_path("writes_of_users_read");
                 writes.stored.borrow_mut().insert(record.value.clone());
                 writes.check_value(&client, &record.value);
             }
@@ -115,7 +115,7 @@ impl UserSession<'_> {
         let auth_bytes = format!("\0{user:?}\0{PASSWORD}").into();
         let code = self.send_request(2, &SaslAuthenticateRequest { auth_bytes }).await?.error_code;
         if !code.is_none() {
-            client.workload.observations.record_path("logins_refused");
+            client.workload.observations.count_rare_path("logins_refused");
             if *user != User::Changing {
                 client.report_violation(&format!(
                     "node {node} rejected a password that has never changed: {code}"
@@ -138,7 +138,7 @@ impl UserSession<'_> {
         let value = Text::from(format!("{}-{}", client.name, client.workload.env.now_us()));
         let request = |partition| {
             let batch = BatchBuilder::new().record(0, Some(value.as_bytes()), Some(value.as_bytes()));
-            requests::produce_request(partition, batch, TIMEOUT_MS)
+            requests::build_produce_request(partition, batch, TIMEOUT_MS)
         };
         let mut combined = request(&writes.guarded);
         combined.topic_data.extend(request(&writes.forbidden).topic_data);
@@ -157,7 +157,7 @@ impl UserSession<'_> {
                 ));
             }
             if is_rejected && topic.name == GUARDED_TOPIC {
-                client.workload.observations.record_path("writes_refused");
+                client.workload.observations.count_rare_path("writes_refused");
                 writes.rejected.borrow_mut().insert(value.clone());
                 writes.check_value(client, &value);
             }

@@ -56,7 +56,7 @@ pub(crate) async fn change_users(client: Client) {
             _ => revoke_write(&client, User::Changing).await,
         };
         if is_done {
-            client.workload.observations.record_path("users_changed");
+            client.workload.observations.count_rare_path("users_changed");
         }
         client.long_pause().await;
     }

@@ -28,7 +28,7 @@ pub(super) fn check_failure_detection(
         }
     }
     if is_considered_dead {
-        coverage.record_path("silent_nodes_given_up");
+        coverage.count_rare_path("silent_nodes_given_up");
     }
     if let Some(text) = violation {
         servers.auditor.report_violation(text);

@@ -26,7 +26,7 @@ fn unsynced_policy(unsynced: Unsynced, random: &SharedRandom) -> UnsyncedPolicy 
 
 /// Crashes a node immediately. Returns false if it is not running.
 pub(super) fn crash(servers: &mut Servers, id: NodeId, unsynced: Unsynced, random: &SharedRandom) -> bool {
-    servers.stop(id, unsynced_policy(unsynced, random))
+    servers.kill(id, unsynced_policy(unsynced, random))
 }
 
 /// Makes nodes lose power after `changes` further disk modifications, which may be in the middle of a turn.
@@ -69,7 +69,7 @@ pub(super) fn restart(servers: &mut Servers, id: NodeId) {
     // A delayed power cut is still pending if the disk has had too few modifications. Apply it now.
     let policy = servers.get_mut(id).and_then(|server| server.disk.take_power_cut());
     if let Some(policy) = policy {
-        servers.stop(id, policy);
+        servers.kill(id, policy);
     }
     servers.start(id);
 }

@@ -45,7 +45,7 @@ pub(super) fn wipe(servers: &mut Servers, victims: &[NodeId]) -> bool {
 fn corrupt_disk(servers: &mut Servers, victims: &[NodeId], corrupt: impl FnOnce(&MemDisk) -> bool) -> bool {
     let Some(id) = victims.first().copied() else { return false };
     let is_corrupt = servers.get(id).is_some_and(|server| server.disk.is_corrupt());
-    if !(is_corrupt || servers.can_lose_disk(id)) || !servers.stop(id, UnsyncedPolicy::Keep) {
+    if !(is_corrupt || servers.can_lose_disk(id)) || !servers.kill(id, UnsyncedPolicy::Keep) {
         return false;
     }
     if let Some(server) = servers.get_mut(id) {
@@ -62,7 +62,7 @@ pub(super) fn corrupt_index_files(
     random: &SharedRandom,
     coverage: &CoverageCounters,
 ) -> bool {
-    let Some(id) = victims.first().copied().filter(|id| servers.stop(*id, UnsyncedPolicy::Keep)) else {
+    let Some(id) = victims.first().copied().filter(|id| servers.kill(*id, UnsyncedPolicy::Keep)) else {
         return false;
     };
     let Some(disk) = servers.get(id).map(|server| server.disk.files()) else { return false };
@@ -74,7 +74,7 @@ pub(super) fn corrupt_index_files(
         disk.remove_files(&index_files)
     };
     if affected > 0 {
-        coverage.record_path("index_files_spoilt");
+        coverage.count_rare_path("index_files_spoilt");
     }
     true
 }
@@ -87,7 +87,7 @@ pub(super) fn end_descriptor_shortage(
 ) {
     servers.update_each(victims, |server| server.disk.files().limit_open_files(None));
     if victims.iter().any(|id| servers.get(*id).is_some_and(Server::has_survived_rejected_opens)) {
-        coverage.record_path("shortages_outlived");
+        coverage.count_rare_path("shortages_outlived");
     }
 }
 
@@ -97,7 +97,7 @@ pub(in crate::simulation) fn restart_if_stopped(servers: &mut Servers, ids: &[No
     let mut keys = servers.partitions();
     keys.push(PartitionKey::META);
     for id in ids {
-        if servers.get(*id).is_some_and(|server| !server.disk.has_failed()) {
+        if servers.get(*id).is_some_and(|server| !server.disk.has_ever_failed()) {
             continue;
         }
         let stopped = servers.node(*id).is_some_and(|node| {
@@ -107,7 +107,7 @@ pub(in crate::simulation) fn restart_if_stopped(servers: &mut Servers, ids: &[No
                 Err(error) => matches!(error, ReplicaError::Stopped { .. }),
             })
         });
-        if stopped && servers.stop(*id, UnsyncedPolicy::Keep) {
+        if stopped && servers.kill(*id, UnsyncedPolicy::Keep) {
             servers.start(*id);
         }
     }

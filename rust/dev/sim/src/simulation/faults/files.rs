@@ -10,7 +10,7 @@ use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
 
 /// Whether a node can lose data now without breaking the guarantees, and is expected to notice it.
-pub(super) fn may_lose_data(servers: &Servers, id: NodeId) -> bool {
+pub(super) fn can_safely_lose_data(servers: &Servers, id: NodeId) -> bool {
     let is_intact = servers.get(id).is_some_and(|server| !server.disk.is_corrupt());
     let is_protected =
         servers.node(id).is_some_and(|node| node.broker.node().membership.level() >= Level::V2);
@@ -26,12 +26,12 @@ pub(super) fn delete_paths(
     random: &SharedRandom,
     env: &Environment,
 ) -> bool {
-    if !may_lose_data(servers, id) || !servers.stop(id, UnsyncedPolicy::Keep) {
+    if !can_safely_lose_data(servers, id) || !servers.kill(id, UnsyncedPolicy::Keep) {
         return false;
     }
     let is_synced = servers.plan().durability != SyncPlan::Os;
     let Some(server) = servers.get_mut(id) else { return false };
-    server.disk.await_repair();
+    server.disk.mark_awaiting_repair();
     let disk = server.disk.files();
     for _ in 0..count {
         // A disk with another fault may reject the deletion.
@@ -78,19 +78,19 @@ fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option
 /// Copies the disk of a node. The node is stopped during the copy unless `running` is true.
 pub(super) fn copy_disk(servers: &mut Servers, id: NodeId, running: bool) -> Option<DiskImage> {
     if !running {
-        servers.stop(id, UnsyncedPolicy::Keep);
+        servers.kill(id, UnsyncedPolicy::Keep);
     }
-    let copy = servers.get(id).map(|server| server.disk.files().image());
+    let copy = servers.get(id).map(|server| server.disk.files().capture_image());
     servers.start(id);
     copy
 }
 
 /// Stops a node and replaces the contents of its disk with a copy.
 pub(super) fn restore_disk(servers: &mut Servers, id: NodeId, copy: &DiskImage) {
-    servers.stop(id, UnsyncedPolicy::Keep);
+    servers.kill(id, UnsyncedPolicy::Keep);
     servers.auditor.on_restored(id);
     servers.update_each(&[id], |server| {
         server.disk.files().restore(copy);
-        server.disk.await_repair();
+        server.disk.mark_awaiting_repair();
     });
 }

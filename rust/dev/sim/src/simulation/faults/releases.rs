@@ -12,31 +12,31 @@ use crate::simulation::servers::Servers;
 
 /// Stops a node and installs the release that supports up to `max_level`. Returns false if that release is
 /// already installed.
-pub(super) fn install(servers: &mut Servers, id: NodeId, max_level: Level) -> bool {
+pub(super) fn install_release(servers: &mut Servers, id: NodeId, max_level: Level) -> bool {
     if servers.get(id).is_none_or(|server| server.max_level == max_level) {
         return false;
     }
-    servers.stop(id, UnsyncedPolicy::Keep);
+    servers.kill(id, UnsyncedPolicy::Keep);
     servers.update_each(&[id], |server| server.max_level = max_level)
 }
 
 /// Starts the installed release. If it rejects the disk, the operator returns to the current release.
-pub(super) fn start(servers: &mut Servers, id: NodeId, coverage: &CoverageCounters) {
+pub(super) fn start_installed_release(servers: &mut Servers, id: NodeId, coverage: &CoverageCounters) {
     crashes::restart(servers, id);
-    if servers.get(id).is_some_and(|server| !server.supports_its_disk()) {
-        coverage.record_path("rollbacks_rejected");
+    if servers.get(id).is_some_and(|server| !server.can_release_open_disk()) {
+        coverage.count_rare_path("rollbacks_rejected");
         if servers.node(id).is_some() {
             servers
                 .auditor
                 .report_violation(format!("node {id} runs the previous release on a disk of a higher level"));
         }
-        install(servers, id, Level::LATEST);
+        install_release(servers, id, Level::LATEST);
         servers.start(id);
     }
 }
 
 /// Whether the peer handshake would connect two nodes. Also checks that the receiver's release can read the message.
-pub(in crate::simulation) fn are_connected(
+pub(in crate::simulation) fn check_release_compatibility(
     servers: &mut Servers,
     (from, to): (NodeId, NodeId),
     message: &PeerMessage,
@@ -52,7 +52,7 @@ pub(in crate::simulation) fn are_connected(
     };
     // A node that has lost its disk has also lost the level that it required.
     let has_run_without_data_loss = servers.node(previous).is_some()
-        && servers.get(previous).is_some_and(|server| !server.disk.has_failed());
+        && servers.get(previous).is_some_and(|server| !server.disk.has_ever_failed());
     if levels.active > Level::V1 && has_run_without_data_loss {
         servers
             .auditor
