@@ -218,7 +218,7 @@ class Node(RuntimeHandle):
             engine.thaw(self._id)
 
     def stats(self) -> dict[str, int]:
-        """Reads the node's counters, which count from its last start. These are the most useful in tests:
+        """Reads the node's counters, which a restart does not reset. These are the most useful in tests:
 
         - ``requests``: Kafka requests handled;
         - ``bytes_in``, ``bytes_out``: traffic from and to clients;

@@ -2,8 +2,8 @@
 //!
 //! Each produced record batch is one Raft entry, whose payload is the unmodified batch. A replica therefore
 //! writes each batch once, and replication, fetches and disk writes share the same `Bytes`. The crate is
-//! synchronous and uses no threads, clocks or sockets. It accesses files only through [`Disk`];
-//! `disk/file.rs` implements that for real files.
+//! synchronous and accesses files only through [`Disk`]. Its only thread and its only clock reads are in
+//! [`FileDisk`], the implementation for real files.
 //!
 //! # The interface
 //! - *Opening*: [`PartitionLog::open`] recovers a log, as described in `log/recovery.rs`. A new log creates

@@ -195,7 +195,7 @@ impl ReplyCache {
             cache.push(id, reply);
         }
         if cache.order.len() != count {
-            return Err(DecodeError::inconsistent("there are more replies than are kept"));
+            return Err(DecodeError::inconsistent("the replies exceed the limits of the reply cache"));
         }
         Ok(cache)
     }

@@ -167,7 +167,7 @@ impl Members {
         let before = nodes.len();
         nodes.dedup();
         if members.voters.is_empty() || nodes.len() != before || nodes.contains(&None) {
-            return Err(DecodeError::unknown("set of members of size", before as u64));
+            return Err(DecodeError::unknown("membership of size", before as u64));
         }
         Ok(members)
     }
@@ -265,7 +265,7 @@ impl MemberChange {
     /// skipping it would make the replicas' memberships differ.
     pub(crate) fn decode(data: Bytes) -> Result<MemberChange, DecodeError> {
         let mut reader = Reader::new(data);
-        reader.set_context("change of members");
+        reader.set_context("membership change");
         let (kind, id) = (reader.read_u8()?, reader.read_unsigned_varlong()?);
         reader.finish()?;
         let member = member_of(id).ok_or(DecodeError::unknown("member", id))?;
@@ -273,7 +273,7 @@ impl MemberChange {
             ADD => Ok(MemberChange::Add(member)),
             PROMOTE => Ok(MemberChange::Promote(member)),
             REMOVE => Ok(MemberChange::Remove(member)),
-            other => Err(DecodeError::unknown("change of members", other)),
+            other => Err(DecodeError::unknown("membership change", other)),
         }
     }
 

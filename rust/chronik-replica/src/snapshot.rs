@@ -115,14 +115,14 @@ fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let producers = AppliedProducers::decode(&mut reader)?;
     let aborted = AbortedTransactions::decode(&mut reader)?;
     let compaction = CompactionState::decode(&mut reader)?;
-    reader.set_context("machine state");
+    reader.set_context("state machine snapshot");
     let state_machine = match reader.read_u8()? {
         0 => None,
         1 => {
             let length = reader.read_bounded(limits::SNAPSHOT_BYTES_MAX)?;
             Some(reader.take(length)?)
         }
-        other => return Err(DecodeError::unknown("machine mark", other)),
+        other => return Err(DecodeError::unknown("state machine flag", other)),
     };
     reader.finish()?;
     Ok(DecodedSnapshot { checksum, producers, aborted, compaction, state_machine })

@@ -217,9 +217,8 @@ impl Cluster {
         let report_count = |node| self.view.with(|view| view.level_report_count(node));
         let initial_counts: BTreeMap<NodeId, u64> =
             self.peers().map(|node| (node, report_count(node))).collect();
-        let has_reported = |node| {
-            initial_counts.get(&node).is_none_or(|initial_counts| report_count(node) > *initial_counts)
-        };
+        let has_reported =
+            |node| initial_counts.get(&node).is_none_or(|initial| report_count(node) > *initial);
         let until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
         self.poll_until(until_ms, || self.peers().all(has_reported)).await;
         let obstacle = |NodeLevel { node, report }| match report.filter(|_| has_reported(node)) {

@@ -236,7 +236,7 @@ async fn auto_create_topics(
         match metadata.image.topic(&name) {
             Some(topic) => created_concurrently.push(topic.id),
             None => {
-                tracing::debug!(node = config.node.0, topic = %name, %error, "topic is not created on first use");
+                tracing::debug!(node = config.node.0, topic = %name, %error, "automatic topic creation failed");
                 creation_errors.insert(name, auto_creation_error(error.code));
             }
         }

@@ -56,7 +56,7 @@ impl MetadataView {
     pub(crate) async fn for_request(context: &Context) -> MetadataView {
         let gate_result = context.broker.controller.pass_metadata_gate(context.metadata_deadline_ms()).await;
         if let Err(error) = &gate_result {
-            tracing::debug!(node = context.broker.node.config.node.0, %error, "answering without confirmed metadata");
+            tracing::debug!(node = context.broker.node.config.node.0, %error, "responding with possibly stale metadata");
         }
         MetadataView {
             image: context.broker.node.image(),

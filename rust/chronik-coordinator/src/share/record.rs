@@ -155,7 +155,7 @@ pub fn from_wire_batches(batches: &[WireBatch]) -> Result<Vec<StateBatch>, Decod
         batch
             .is_valid()
             .then_some(batch)
-            .ok_or(DecodeError::inconsistent("a batch of records that no log has"))
+            .ok_or(DecodeError::inconsistent("a state batch has an invalid range or delivery count"))
     };
     batches.iter().map(batch).collect()
 }

@@ -136,9 +136,7 @@ impl ShareStates {
                 match self.get(&key).map(|state| state.updated(&update)) {
                     Some(updated) => self.put(key, updated),
                     None => {
-                        return Err(DecodeError::inconsistent(
-                            "an update of a share state that was never begun",
-                        ));
+                        return Err(DecodeError::inconsistent("an update of an uninitialized share state"));
                     }
                 }
             }
@@ -157,7 +155,7 @@ impl CoordinatorState for ShareStates {
         transaction: Option<OpenTransaction>,
     ) -> Result<(), DecodeError> {
         if transaction.is_some() {
-            return Err(DecodeError::inconsistent("a record about share groups is part of a transaction"));
+            return Err(DecodeError::inconsistent("a share state record is part of a transaction"));
         }
         self.apply_record(ShareRecord::decode(record)?)
     }

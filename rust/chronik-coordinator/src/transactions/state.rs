@@ -90,7 +90,7 @@ impl CoordinatorState for TransactionsState {
         transaction: Option<OpenTransaction>,
     ) -> Result<(), DecodeError> {
         if transaction.is_some() {
-            return Err(DecodeError::inconsistent("a record about transactions is itself part of one"));
+            return Err(DecodeError::inconsistent("a transaction state record is part of a transaction"));
         }
         match record::decode(record)? {
             (transactional_id, Some(transaction)) => self.put(transactional_id, transaction),

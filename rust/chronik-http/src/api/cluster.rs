@@ -59,7 +59,7 @@ pub(super) async fn list_background_tasks(
         }
     }
     all.retain(|task| task.topic.is_empty() || context.visibility.may_describe_topic(&task.topic));
-    let task = request.paginate(&all)?.iter().map(|task| {
+    let tasks = request.paginate(&all)?.iter().map(|task| {
         json!({
             "node": task.node,
             "kind": task.kind,

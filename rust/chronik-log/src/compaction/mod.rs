@@ -20,7 +20,7 @@
 //! # Why only the plan is replicated
 //! The result depends only on the plan and on the log below [`up_to`](CompactionPlan::up_to):
 //! - For each key, the record with the largest offset below `up_to` is kept. Aborted transactions are ignored
-//!   and removed.
+//!   and removed, and so are records without a key.
 //! - Tombstones and transaction markers below [`tombstones_below`](CompactionPlan::tombstones_below) are
 //!   removed.
 //! - The batch that ends at `up_to` is kept, without records if necessary, so that consumers advance to the

@@ -39,7 +39,7 @@ impl ColdBytes {
 
 impl fmt::Debug for ColdBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} bytes from {} on of {:?}", self.length, self.position, self.file)
+        write!(f, "{} bytes at position {} of {:?}", self.length, self.position, self.file)
     }
 }
 

@@ -216,7 +216,7 @@ fn encode_prefix_position(prefix_position: &PrefixPosition, header: &mut BytesMu
 }
 
 fn decode_prefix_position(reader: &mut Reader) -> Result<PrefixPosition, DecodeError> {
-    reader.set_context("place in a prefix");
+    reader.set_context("compacted prefix position");
     Ok(PrefixPosition {
         up_to: Offset(reader.read_varlong()?),
         tombstones_below: Offset(reader.read_varlong()?),
@@ -383,7 +383,7 @@ fn decode_outcome(reader: &mut Reader) -> Result<ReadIndexOutcome, DecodeError> 
             Ok(ReadIndexOutcome::NotLeader { hint: (hint >= 0).then_some(NodeId(hint)) })
         }
         NOT_READY => Ok(ReadIndexOutcome::NotReady),
-        other => Err(DecodeError::unknown("barrier outcome", other)),
+        other => Err(DecodeError::unknown("ReadIndex outcome", other)),
     }
 }
 

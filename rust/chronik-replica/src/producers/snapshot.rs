@@ -82,7 +82,7 @@ impl AbortedTransactions {
         for _ in 0..count {
             let producer = reader.read_varlong()?;
             let distance = reader.read_unsigned_varlong()?;
-            let overflow = DecodeError::unknown("distance of a marker", distance);
+            let overflow = DecodeError::unknown("offset delta of an abort marker", distance);
             let next = last.checked_add_unsigned(distance).filter(|next| *next > last || list.is_empty());
             last = next.ok_or(overflow)?;
             let first = Offset(last.saturating_sub(reader.read_varlong()?));
@@ -134,7 +134,7 @@ fn read_optional(reader: &mut Reader) -> Result<Option<i64>, DecodeError> {
     match reader.read_u8()? {
         0 => Ok(None),
         1 => reader.read_varlong().map(Some),
-        other => Err(DecodeError::unknown("mark of an open transaction or a producer's time", other)),
+        other => Err(DecodeError::unknown("presence flag of an optional producer field", other)),
     }
 }
 

@@ -246,7 +246,7 @@ impl ReadIndexExchange {
             ReadIndexOutcome::NotLeader { .. } | ReadIndexOutcome::NotReady => {
                 if self.gate.on_rejection(request_id, env.now_ms) {
                     env.counters.read_gate_retries.increment();
-                    tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id = request_id, ?outcome, "round refused");
+                    tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id = request_id, ?outcome, "round rejected");
                 } else {
                     env.counters.barrier_answers_ignored.increment();
                 }
@@ -330,7 +330,7 @@ impl ReadIndexExchange {
         let (expired, round_timed_out) = self.gate.on_tick(env.now_ms, member.leader().is_some());
         if round_timed_out {
             env.counters.read_gate_retries.increment();
-            tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), "round lost");
+            tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), "round timed out");
         }
         complete_reads(expired, member, env);
         if self.gate.should_start_round(env.now_ms) {

@@ -4,7 +4,7 @@ use thiserror::Error;
 
 /// An error from decoding malformed input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{at}: {kind}; the writer runs another version, or the bytes are damaged")]
+#[error("{at}: {kind}; the data is corrupt or was written by another version")]
 pub struct DecodeError {
     /// The structure and field that was being read.
     pub at: &'static str,

@@ -82,7 +82,7 @@ impl PartialEq for Records {
 
 impl fmt::Debug for Records {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Records({} bytes in {} pieces)", self.byte_count, self.chunks.len())
+        write!(f, "Records({} bytes in {} chunks)", self.byte_count, self.chunks.len())
     }
 }
 

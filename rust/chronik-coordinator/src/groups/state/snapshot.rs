@@ -168,12 +168,14 @@ pub(super) fn read(bytes: &Bytes) -> Result<GroupsState, DecodeError> {
     for StoredRecord { position, transaction, key, value } in stored.records {
         let record = CoordinatorRecord { key, value: Some(value) };
         let record = GroupRecord::decode(&record)?
-            .ok_or(DecodeError::inconsistent("a snapshot of groups holds a record about something else"))?;
+            .ok_or(DecodeError::inconsistent("a group snapshot contains an unknown record type"))?;
         let transaction = transaction.map(|(producer, epoch)| OpenTransaction { producer, epoch });
         match record {
             GroupRecord::Offset { group, topic, partition, value: Some(value) } => {
                 if position > stored.position {
-                    return Err(DecodeError::inconsistent("an offset is later than the last one"));
+                    return Err(DecodeError::inconsistent(
+                        "an offset's position exceeds the snapshot's position",
+                    ));
                 }
                 let offset = CommittedOffset::from_record(value, position);
                 if let Some(open) = transaction {
@@ -187,9 +189,7 @@ pub(super) fn read(bytes: &Bytes) -> Result<GroupsState, DecodeError> {
     }
     // Snapshots are compared byte by byte, so accept only the canonical encoding of a state.
     if write(&state) != *bytes {
-        return Err(DecodeError::inconsistent(
-            "a snapshot of groups is not in the form in which it is written",
-        ));
+        return Err(DecodeError::inconsistent("a group snapshot is not canonically encoded"));
     }
     Ok(state)
 }

@@ -110,11 +110,11 @@ pub(super) fn set_dead_peer_timeout(stream: &TcpStream, limit: Duration) {
     // The keepalive time has a resolution of one second.
     let probes = TcpKeepalive::new().with_time(limit.max(Duration::from_secs(1)));
     if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
-        tracing::debug!(%error, "the kernel does not ask a silent peer");
+        tracing::debug!(%error, "cannot enable TCP keepalive on a peer connection");
     }
     #[cfg(any(target_os = "linux", target_os = "android"))]
     if let Err(error) = SockRef::from(stream).set_tcp_user_timeout(Some(limit)) {
-        tracing::debug!(%error, "the kernel keeps its own time for lost connections");
+        tracing::debug!(%error, "cannot set TCP_USER_TIMEOUT on a peer connection");
     }
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
     let _ = (stream, limit);
@@ -125,7 +125,7 @@ pub(super) fn set_dead_peer_timeout(stream: &TcpStream, limit: Duration) {
 pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     if let Err(error) = SockRef::from(stream).set_tcp_notsent_lowat(limits::PEER_WRITE_BYTES as u32) {
-        tracing::debug!(%error, "the kernel takes what it likes to send");
+        tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT on a peer connection");
     }
     #[cfg(not(any(target_os = "linux", target_os = "android")))]
     let _ = stream;

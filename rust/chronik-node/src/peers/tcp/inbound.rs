@@ -107,7 +107,7 @@ impl Peers {
                 _ = newest.wait_for(|newest| *newest != connection_id) => {}
                 () = self.wait_until_peer_outdated(&theirs) => {}
                 () = wait_for_inactivity(self.config.inactivity_timeout, || outbound.receive_count()) => {
-                    tracing::debug!(peer = from.0, "the peer says nothing; ending its connection");
+                    tracing::debug!(peer = from.0, "closing the connection of an inactive peer");
                 }
             }
         });
