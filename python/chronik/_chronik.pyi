@@ -293,10 +293,10 @@ class Cluster:
         """Starts a wait that ends when a node knows the topic, or after `limit_ms`."""
 
     def create_topic(self, name: str, partitions: int, replication_factor: int | None, config: dict[str, str]) -> None:
-        """Creates a topic, and returns when every node knows the leader of each partition."""
+        """Creates a topic, and returns when every running, unfrozen node knows the leader of each partition."""
 
     def delete_topic(self, name: str) -> None:
-        """Deletes a topic, and returns when it is gone from the metadata of every node."""
+        """Deletes a topic, and returns when it is gone from the metadata of every running, unfrozen node."""
 
     def set_password(self, user: str, password: str | None) -> None:
         """Sets a user's password, or deletes the user if it is None."""
@@ -371,7 +371,7 @@ class Cluster:
         """Returns the IDs of the clients that have connected."""
 
     def transfer_leader(self, topic: str, partition: int, to: int) -> None:
-        """Moves leadership and waits until it is confirmed."""
+        """Moves leadership, and waits until every running, unfrozen node reports the new leader."""
 
     def cut(self, a: int, b: int, one_way: bool) -> None:
         """Cuts the link between two nodes, or only from a to b."""
@@ -389,7 +389,7 @@ class Cluster:
         """Heals all links."""
 
     def power_cut(self) -> None:
-        """Crashes and restarts all nodes. In-memory disks lose their unsynced bytes."""
+        """Crashes all nodes, and restarts those that were running. In-memory disks lose their unsynced bytes."""
 
     def add_node(self, rack: str | None, port: int | None) -> int:
         """Adds a node and returns its ID."""

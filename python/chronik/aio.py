@@ -127,18 +127,18 @@ class AsyncRecording:
         await on_thread(self.history.__exit__, kind, error, traceback)
 
     async def wait_for_writes(self, more: int, timeout: Duration = 30.0) -> None:
-        """As :meth:`chronik.testing.TimelineRecording.wait_for_writes`."""
+        """As :meth:`chronik.testing.Recording.wait_for_writes`."""
         await wait_for(*self._conditions.writes(more, timeout))
 
     async def wait_for_reads(
         self, more: int, nodes: Iterable[AsyncNode | int] | None = None, timeout: Duration = 30.0
     ) -> None:
-        """As :meth:`chronik.testing.TimelineRecording.wait_for_reads`."""
+        """As :meth:`chronik.testing.Recording.wait_for_reads`."""
         unwrapped = None if nodes is None else [_unwrap_node(node) for node in nodes]
         await wait_for(*self._conditions.reads(more, unwrapped, timeout))
 
     async def wait_for_refusals(self, more: int, node: AsyncNode | int, timeout: Duration = 30.0) -> None:
-        """As :meth:`chronik.testing.TimelineRecording.wait_for_refusals`."""
+        """As :meth:`chronik.testing.Recording.wait_for_refusals`."""
         await wait_for(*self._conditions.refusals(more, _unwrap_node(node), timeout))
 
     async def heal(self) -> None:

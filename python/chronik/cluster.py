@@ -423,10 +423,11 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     def reset(self) -> None:
         """Returns the cluster to its state right after the start, and ends all faults between clients and brokers.
 
-        Link faults stay active, and the broker clock does not go back.
+        This includes the users, the ACLs and the certificate that the nodes present. Link faults stay active, the
+        counters of :meth:`stats` keep their values, and the broker clock does not go back.
 
         Raises:
-            ClusterStateError: The cluster has a ``data_dir``.
+            ClusterStateError: The cluster has a ``data_dir``, or nodes were added or removed after the start.
 
         Example:
             cluster.reset()
@@ -459,9 +460,10 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
                 node.restart()
 
     def power_cut(self) -> None:
-        """Simulates a power failure: all nodes stop at the same moment, lose their unsynced writes and restart.
+        """Simulates a power failure: all nodes stop at the same moment and lose their unsynced writes.
 
-        With ``data_dir``, nothing is lost: the files keep all writes, as after :meth:`Node.kill`.
+        The nodes that were running then restart, and stopped nodes stay stopped. With ``data_dir``, nothing is lost:
+        the files keep all writes, as after :meth:`Node.kill`.
 
         Example:
             producer.send("orders", b"acknowledged").get(timeout=30)
@@ -493,6 +495,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
     def wait_for_group(self, group: str, topic: str | None = None, timeout: Duration = 30) -> None:
         """Waits until a consumer group has committed the end offset of every partition.
+
+        A partition also counts as read if it is empty, or if only transaction markers follow the committed offset.
 
         Args:
             group: The group id. The group need not exist yet.
@@ -594,7 +598,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         return timeline.write(self, path)
 
     def stats(self) -> dict[str, int]:
-        """Adds up the counters of all running nodes.
+        """Adds up the counters of all nodes, including stopped nodes.
 
         Returns:
             The totals by counter name. :meth:`Node.stats` lists the counters.

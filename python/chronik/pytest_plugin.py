@@ -181,7 +181,10 @@ def chronik_cluster(request: pytest.FixtureRequest) -> Generator[Cluster | Exter
 
 @pytest.fixture(autouse=True)
 def _chronik_marker(request: pytest.FixtureRequest) -> Generator[None]:
-    """Applies the marker's ``env=`` and ``topics=`` before the test's other function-scoped fixtures are set up."""
+    """Sets the marker's ``env=`` variables, and creates its ``topics=`` if the test uses the session cluster.
+
+    It runs before the test's other function-scoped fixtures are set up.
+    """
     # The closest marker with `env=` applies, so a module can set it once for tests that have markers of their own.
     markers = list(request.node.iter_markers("chronik"))
     variables = next((marker.kwargs["env"] for marker in markers if "env" in marker.kwargs), None)
@@ -206,7 +209,7 @@ def _chronik_marker(request: pytest.FixtureRequest) -> Generator[None]:
 
 @pytest.fixture(scope="session")
 def chronik_session_options() -> dict[str, Any]:
-    """The options of ``chronik_session_cluster``. Override this fixture to return the same options as the marker."""
+    """The options of ``chronik_session_cluster``. Override this fixture to return any marker options but ``env``."""
     return {}
 
 

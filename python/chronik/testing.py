@@ -68,7 +68,9 @@ def fetch_at(
     max_bytes: int = 1 << 20,
     timeout: Duration = 10.0,
 ) -> FetchResult:
-    """Sends one Fetch request (version 11) to a node, whether or not it is the leader.
+    """Sends one Fetch request to a node, whether or not it is the leader.
+
+    The request has version 11, or an older one if the cluster's ``kafka_version`` requires it.
 
     Args:
         node: The node, or its address as ``host:port``.
@@ -115,7 +117,9 @@ def list_offsets_at(
     isolation: int = 0,
     timeout: Duration = 10.0,
 ) -> ListOffsetsResult:
-    """Sends one ListOffsets request (version 5) to a node, whether or not it is the leader.
+    """Sends one ListOffsets request to a node, whether or not it is the leader.
+
+    The request has version 5, or an older one if the cluster's ``kafka_version`` requires it.
 
     Args:
         node: The node, or its address as ``host:port``.

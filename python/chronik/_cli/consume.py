@@ -24,7 +24,7 @@ ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
 
 
 def consume(brokers: Brokers, options: Namespace) -> None:
-    """Prints records up to the current end of the topic, or indefinitely with ``--follow``."""
+    """Prints records up to ``--until``, ``--count`` or the current end of the topic; ``--follow`` waits for more."""
     isolation = ISOLATION_LEVELS.index(options.isolation)
     options.follow = options.follow or (options.start == END and options.until is None)
     with contextlib.closing(Consumer(brokers, options.topic, options.at, isolation, print_notice)) as consumer:

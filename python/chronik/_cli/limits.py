@@ -12,7 +12,7 @@ PROGRESS_REDRAW_SECONDS = 0.1
 
 HTTP_BODY_BYTES_MAX = 1 << 20
 
-# Keys and values are truncated to this size in a terminal.
+# Keys, values and header values are truncated to this size in a terminal and with --verbose, but never with --json.
 SHOWN_BYTES_MAX = 4096
 # The maximum number of rows per list that `chronik cluster describe` shows in a terminal.
 SHOWN_ROWS_MAX = 10

@@ -96,7 +96,7 @@ def alter(brokers: Brokers, options: Namespace) -> None:
 
 
 def delete(brokers: Brokers, options: Namespace) -> None:
-    """Deletes topics. If one of them does not exist, none is deleted."""
+    """Deletes topics. If one of them does not exist, none is deleted, unless ``--if-exists`` is given."""
     names = []
     for name in dict.fromkeys(options.topics):
         try:

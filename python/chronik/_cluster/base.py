@@ -25,7 +25,7 @@ def runtime_of(handle: RuntimeHandle) -> Runtime:
 
 
 class ClusterBase(RuntimeHandle):
-    """Declarations for type checkers. ``Cluster`` implements them, and each subclass adds one group of methods."""
+    """The base of ``Cluster``'s mixins. It declares, for type checkers, the members of ``Cluster`` that they use."""
 
     if TYPE_CHECKING:
 

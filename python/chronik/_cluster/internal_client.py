@@ -13,8 +13,8 @@ from .._kafka.exceptions import Hints
 
 # How long a call without a `timeout` argument retries, for example during an election.
 CALL_SECONDS: Final = 30.0
-# The timeout for a single response during a wait. It is short so that an isolated broker cannot use up the timeout of
-# the whole wait.
+# The timeout for a single response during a wait or a failure report, and for the retries of the report. It is short so
+# that an isolated broker cannot use up the timeout of the whole wait.
 WAIT_RESPONSE_SECONDS: Final = 2.0
 _SETTINGS_CACHED_MAX: Final = 32
 

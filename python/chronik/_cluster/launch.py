@@ -1,6 +1,6 @@
 """Parses the options with which the pytest plugin and ``chronik run`` give a cluster to an existing test suite.
 
-Every function takes ``origin``, the name of the option as the user wrote it, for its error messages.
+Each ``parse_*`` function takes ``origin``, the name of the option as the user wrote it, for its error messages.
 """
 
 from __future__ import annotations

@@ -47,7 +47,10 @@ class RecordWait:
         self._lock = threading.Lock()
 
     def step(self) -> list[Record] | None:
-        """Returns the matching records if there are enough. Otherwise waits briefly for more, and returns None."""
+        """Returns the matching records if there are enough. Otherwise waits briefly for more, and returns None.
+
+        Raises ClusterTimeoutError if there are too few and the timeout has expired.
+        """
         with self._lock:
             failure = _catch_transient_error(self._reader.read)
             with RequireAwait("pass a function that is not async as where="):

@@ -37,8 +37,8 @@ _GROUPS_SHOWN_MAX: Final = 10
 class Records:
     """Writes and reads records and offsets without a Kafka client.
 
-    These calls are the test's own: interceptions, ACLs and quotas do not apply to them. They retry for 30 seconds, for
-    example during an election, and then raise ``ClusterTimeoutError``.
+    Interceptions, ACLs and quotas do not apply to these calls on an in-process cluster. A call without a ``timeout``
+    argument retries for 30 seconds, for example during an election, and then raises ``ClusterTimeoutError``.
     """
 
     if TYPE_CHECKING:
@@ -166,7 +166,9 @@ class Records:
         Raises:
             InvalidValueError: The file is malformed, or an option does not apply to its format. Nothing is written.
             SystemRefusedError: The file cannot be read. This is an ``OSError``.
-            NotFoundError: The topic does not exist and is not auto-created.
+            NotFoundError: The topic does not exist and is not auto-created, or ``keep_partitions`` is set and a
+                record's partition does not exist.
+            KafkaError: The broker rejected a record. Other records may have been written.
 
         Example:
             assert cluster.load("orders", "tests/data/orders.json", key_field="customer.id") == 250
@@ -237,7 +239,7 @@ class Records:
         where: Callable[[Record], object] | None = None,
         timeout: Duration = 10,
     ) -> list[Record]:
-        """Waits until a topic holds at least ``count`` matching records. The append itself ends the wait.
+        """Waits until a topic holds at least ``count`` matching records, and returns as soon as they are committed.
 
         Args:
             topic: The topic. It need not exist yet, and is never created.

@@ -42,11 +42,12 @@ class Runtime:
         engine: The Rust cluster, or None while the cluster is not running.
         nodes: The nodes by ID. They remain after the cluster has stopped.
         internal_password: The password with which this process authenticates to the cluster.
-        had_faults: Whether a fault was injected or the clock was advanced. Such a cluster must not be reused:
-            ``reset()`` restores neither the clock nor the links, and disconnected clients can return at any time.
+        had_faults: Whether :meth:`inject_fault` was called, as it also is for ``advance``, ``compact`` and similar
+            calls, or an interception with ``drop_response`` was created. The pytest plugin does not reuse such a
+            cluster: ``reset()`` restores neither the clock nor the links, and disconnected clients can return.
         steps: The marks and faults of the current timeline.
         interception_seeds: One line for the failure report per interception with a probability.
-        recordings: The histories that are being recorded. Every fault is added to them.
+        recordings: The histories that are being recorded. :meth:`inject_fault` adds its fault to each of them.
         history_logs: The events of the most recent histories, which the timeline shows.
     """
 

@@ -39,18 +39,20 @@ class Security(ClusterBase):
             user: The user to authenticate as. Required with SASL, unless ``token`` is given. With ``security="SSL"``
                 the client gets a certificate for this user, which is required unless ``ssl.client.auth`` is changed.
             client: The library whose setting names to use. The default is ``"confluent-kafka"``.
-            mechanism: The SASL mechanism. With ``"OAUTHBEARER"`` the client gets a new token whenever it requests one.
+            mechanism: The SASL mechanism. With ``"OAUTHBEARER"`` the client gets a new token whenever it requests one,
+                except for a Java client, which reads one token from a file.
             certificate: The kind of client certificate, for ``security="SSL"``.
-            token: A fixed token for ``"OAUTHBEARER"``, from :meth:`token`.
-            check_revocation: Whether the client rejects nodes whose certificate is revoked.
+            token: A fixed token from :meth:`token`. It is used only with ``mechanism="OAUTHBEARER"``.
+            check_revocation: Whether the client rejects nodes whose certificate is revoked. This requires TLS, and is
+                not supported for Java.
 
         Returns:
             A configuration dict for confluent-kafka, keyword arguments for kafka-python and aiokafka, or properties for
                 Java.
 
         Raises:
-            InvalidValueError: The cluster needs a user and none is given, the user has no password, or the name of a
-                library was passed as ``user``.
+            InvalidValueError: The cluster needs a user and none is given, the user has no password, the name of a
+                library was passed as ``user``, or the cluster uses TLS with a key store from ``config``.
 
         Example:
             producer = Producer(cluster.client_config("alice"))
@@ -115,14 +117,14 @@ class Security(ClusterBase):
 
         Args:
             user: The user that the token identifies.
-            lifetime: How long the token is valid, in seconds or as a ``timedelta``. A negative lifetime gives an
-                expired token.
+            lifetime: How long the token is valid by the broker clock, in seconds or as a ``timedelta``. A negative
+                lifetime gives an expired token.
 
         Returns:
             A signed JSON Web Token (JWT).
 
         Raises:
-            InvalidValueError: The cluster has no SASL listener.
+            InvalidValueError: The cluster has no SASL listener, or verifies tokens with a key set from ``config``.
 
         Example:
             expired = cluster.token("alice", lifetime=timedelta(hours=-1))
@@ -140,6 +142,7 @@ class Security(ClusterBase):
 
         Raises:
             InvalidValueError: The user name or the password is empty.
+            KafkaError: The user to delete does not exist.
 
         Example:
             cluster.set_password("alice", "rotated")
@@ -151,7 +154,7 @@ class Security(ClusterBase):
         self._users = {name: known for name, known in self._users.items() if name != user} | checked
 
     def add_acls(self, acls: Sequence[Acl]) -> None:
-        """Adds ACLs, and waits until every node enforces them.
+        """Adds ACLs, and waits until every node that is running and not frozen enforces them.
 
         Args:
             acls: The entries to add.
@@ -171,7 +174,7 @@ class Security(ClusterBase):
             acls: The entries to remove.
 
         Raises:
-            InvalidValueError: An entry does not exist.
+            InvalidValueError: An entry does not exist. The other entries are still removed.
             KafkaError: Authorization is disabled, because the cluster was created without ``acls=``.
 
         Example:
@@ -186,8 +189,8 @@ class Security(ClusterBase):
             certificate: ``"valid"``, ``"expired"``, ``"wrong-host"`` or ``"revoked"``.
 
         Raises:
-            InvalidValueError: The cluster does not generate its own certificates; it needs ``security="SSL"`` or
-                ``"SASL_SSL"``.
+            InvalidValueError: The cluster does not generate its own certificates. That requires ``security="SSL"`` or
+                ``"SASL_SSL"``, and no key store in ``config``.
 
         Example:
             cluster.use_certificate("expired")

@@ -26,13 +26,13 @@ class TopicAdmin(ClusterBase):
         replication_factor: int | None = None,
         config: Mapping[str, options.ConfigValue] | None = None,
     ) -> None:
-        """Creates a topic, and waits until every node knows the leader of each partition.
+        """Creates a topic, and waits until every node that is running and not frozen knows the partition leaders.
 
         Args:
             name: The topic name.
             partitions: The number of partitions.
-            replication_factor: The number of replicas per partition. The default is 3, or the number of nodes if there
-                are fewer.
+            replication_factor: The number of replicas per partition. The default is the broker setting
+                ``default.replication.factor``. If that is not set, it is 3, or the number of nodes if there are fewer.
             config: Topic settings by their Kafka names.
 
         Raises:
@@ -77,6 +77,7 @@ class TopicAdmin(ClusterBase):
 
         Raises:
             NotFoundError: The topic or partition does not exist.
+            ClusterStateError: All nodes are stopped or frozen.
             ClusterTimeoutError: No leader was elected, for example because most replicas are down.
 
         Example:
@@ -88,17 +89,18 @@ class TopicAdmin(ClusterBase):
             ]
 
     def followers(self, topic: str, partition: int = 0) -> list[Node]:
-        """Finds the followers of a partition.
+        """Finds the followers of a partition. If an election is in progress, waits for its result.
 
         Args:
             topic: The topic name.
             partition: The partition number.
 
         Returns:
-            The nodes that hold a replica, except the leader. Stopped nodes are included.
+            The nodes that hold a replica, except the leader, in the order of their IDs. Stopped nodes are included.
 
         Raises:
             NotFoundError: The topic or partition does not exist.
+            ClusterStateError: All nodes are stopped or frozen.
             ClusterTimeoutError: No leader was elected.
 
         Example:
@@ -133,6 +135,7 @@ class TopicAdmin(ClusterBase):
         Raises:
             NotFoundError: The topic or partition does not exist.
             InvalidValueError: The node holds no replica of the partition.
+            ClusterStateError: The node is stopped or frozen.
             ClusterTimeoutError: The node did not become the leader, for example because it is isolated.
 
         Example:

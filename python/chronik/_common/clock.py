@@ -1,7 +1,7 @@
 """Provides the real time, even if a test has patched the ``time`` module.
 
 Tests replace the functions of ``time`` with freezegun, time-machine or ``mock.patch``. A deadline on a frozen clock
-never expires, so all of chronik reads the time and sleeps through this module. ruff enforces that for ``monotonic``.
+never expires, so chronik's deadlines and waits use this module. ruff enforces that for ``monotonic``.
 """
 
 from __future__ import annotations

@@ -181,7 +181,10 @@ class History:
         return clock.monotonic_ns()
 
     def wrap(self, client: Any, *, client_name: str | None = None, node: int | None = None) -> Any:
-        """Wraps a client so that its requests are recorded. Its behaviour does not change.
+        """Wraps a client so that its requests are recorded.
+
+        The client behaves as before, except that a producer's ``send`` requires ``partition=`` if the topic has more
+        than one partition.
 
         Args:
             client: A ``KafkaProducer`` or ``KafkaConsumer`` of kafka-python, or a :class:`Connection`. The values that

@@ -33,7 +33,7 @@ WRITE_TIMEOUT_SECONDS = 1.5
 """A writer that receives no response within this time looks up the leader again."""
 DRAIN_SECONDS = 60.0
 STOP_SECONDS = 10.0
-"""An interrupted client stops immediately, unless it is connecting to an unresponsive host."""
+"""How long ``abandon`` waits for the clients. Only one that is connecting to an unresponsive host stops slowly."""
 BACKOFF_SECONDS = 0.01
 
 
@@ -265,7 +265,7 @@ class Recording(History):
         return self._shared.counter(f"reads at {_node_id(node)}")
 
     def refusals(self, node: Node | int) -> int:
-        """Returns the number of reads that a node has rejected, as it must without a confirmed log end."""
+        """Returns the number of reads to which a node has responded with an error, as an isolated node must."""
         return self._shared.counter(f"refusals at {_node_id(node)}")
 
     def wait_for_writes(self, more: int, timeout: Duration = 30.0) -> None:

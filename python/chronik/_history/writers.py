@@ -218,7 +218,7 @@ class IdempotentWriter(Writer):
 
 
 class IdempotenceBrokenError(Exception):
-    """A batch whose predecessors are all acknowledged was permanently rejected."""
+    """A batch was rejected with an error that is not retriable and that no earlier rejection explains."""
 
     def __init__(self, client: str, sequence: int, code: int) -> None:
         """Builds the message from the client's name, the batch's base sequence and the Kafka error code."""

@@ -2,7 +2,8 @@
 
 # How long the client waits for one broker's response before it retries or tries another broker.
 RESPONSE_TIMEOUT_SECONDS = 10.0
-# The timeout for information that the caller can do without.
+# The timeout for information that the caller can do without. It is also the margin by which the client waits longer
+# than a request allows the broker to wait.
 BEST_EFFORT_SECONDS = 2.0
 # How long a new topic may take to appear in the metadata.
 TOPIC_CREATION_SECONDS = 3.0

@@ -16,7 +16,7 @@ MEMBERS_MAX: Final = 50
 
 
 def members_of(cluster: Cluster) -> list[str]:
-    """Returns a line for each member of each group whose coordinator responds."""
+    """Returns a line per member of the consumer and streams groups whose coordinators respond, up to a limit."""
     lines: list[str] = []
     # A node may be stopped or frozen, and a client may have chosen a name that is not UTF-8.
     tolerated = (ChronikError, UnicodeDecodeError)

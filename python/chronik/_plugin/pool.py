@@ -1,8 +1,9 @@
-"""The clusters of one pytest session, or of one worker under pytest-xdist. Each is reset and reused between tests.
+"""The clusters of one pytest session, or of one worker under pytest-xdist, which are reused between tests if possible.
 
 A client that outlives its test keeps requesting its topics and rejoining its group at the addresses that it knows. A
-cluster that still has clients is therefore not reused. It is not stopped either, because clients without a cluster
-log errors and retry forever, which slows down the following tests and the exit of the process.
+cluster that still has clients is therefore not reused. Unless it has fixed ports or a data directory, it is not stopped
+either, because clients without a cluster log errors and retry forever, which slows down the following tests and the
+exit of the process.
 """
 
 from __future__ import annotations
@@ -135,7 +136,7 @@ def stop_unless_in_use(cluster: Cluster) -> None:
 
 
 def leave_running(cluster: Cluster) -> None:
-    """Keeps a cluster running until the process exits, or until ``stop_left_running`` is called."""
+    """Keeps a cluster running until the process exits, unless its ports or files are needed or too many remain."""
     _left_running.append(cluster)
     while len(_left_running) > LEFT_RUNNING_MAX:
         _stop_if_owned(_left_running.popleft())
@@ -164,8 +165,7 @@ def create_missing_topics(cluster: Cluster | ExternalCluster, topics: object) ->
     """Applies ``topics=`` to a cluster that is already running."""
     requested = initial_topics.validate(topics)
     if requested:
-        # Skip the topics that an external cluster already has. `ExternalCluster.create_topic` would register them for
-        # deletion after the test.
+        # An external cluster may have the topics from an earlier run. Only the missing ones are created.
         existing = cluster.topics() if not isinstance(cluster, Cluster) else []
         initial_topics.create([topic for topic in requested if topic.name not in existing], cluster.create_topic)
 

@@ -75,8 +75,8 @@ impl Broker {
         &self.parts.hosts
     }
 
-    /// Starts the background tasks: reconciling this shard's replicas with the metadata and, on shard 0,
-    /// joining the cluster.
+    /// Starts the background tasks: reconciling this shard's replicas with the metadata and, on shard 0, the
+    /// bootstrap, the disk history and this node's registration.
     pub fn start(&self) {
         let BrokerParts { node, hosts, runtime, cluster, controller, partitions, .. } = &*self.parts;
         runtime.spawn(Box::pin(Rc::clone(partitions).reconcile_forever()));
@@ -228,9 +228,9 @@ impl Broker {
         self.parts.corrupt_replicas.on_log_task_done(report);
     }
 
-    /// Processes what this shard's replicas reported during a turn: corrupt replicas, completed reassignments
-    /// and leadership changes. Leadership changes are announced to the other nodes, and start or stop
-    /// coordinators. Must be called after each turn.
+    /// Processes what this shard's replicas reported during a turn: disk activity, corrupt replicas,
+    /// completed reassignments and leadership changes. Leadership changes are announced to the other nodes,
+    /// and start or stop coordinators. Must be called after each turn.
     pub fn process_replica_reports(&self) {
         self.parts.cluster.check_disk_activity();
         if !self.parts.hosts.own().borrow().has_reports() {

@@ -23,7 +23,8 @@ pub struct BrokerConfig {
     /// The nodes that the cluster is bootstrapped with, all of which vote in the metadata group. Includes
     /// this node, unless it joined later.
     pub voters: Vec<NodeId>,
-    /// The voter that campaigns immediately when the metadata group starts for the first time.
+    /// The voter that creates the list of initial members (see `cluster::bootstrap`), and campaigns
+    /// immediately when the metadata group starts for the first time.
     pub designated: NodeId,
     /// The address that Metadata responses advertise to clients.
     pub advertised: Endpoint,

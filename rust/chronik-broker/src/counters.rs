@@ -40,7 +40,7 @@ counters! {
     fetches_refused_by_gate,
     /// Fetches that were parked as long polls.
     fetches_parked,
-    /// Reads that had to load data from the disk first.
+    /// Attempts to read a log that had to load data from the disk first. One read may need several.
     cold_reads,
     /// Fetch sessions created.
     fetch_sessions_created,
@@ -56,7 +56,8 @@ counters! {
     bytes_fetched,
     /// Duplicate batches of idempotent producers that were acknowledged with their original offset.
     batches_deduplicated,
-    /// Produce requests whose transaction was verified with the transaction coordinator before the append.
+    /// Produce requests whose transaction was sent to the transaction coordinator for verification, whatever
+    /// the result.
     transactions_verified,
     /// Transactional offset commits that were dropped because the transaction ended between its verification
     /// and the append.
@@ -67,7 +68,7 @@ counters! {
     disk_rollbacks,
     /// Transaction markers committed, including duplicates.
     transaction_markers_written,
-    /// Produced batches that were rejected.
+    /// Produced batches that were rejected, or whose append failed or timed out.
     batches_refused,
     /// Request frames received, including malformed ones.
     requests,
@@ -91,7 +92,7 @@ counters! {
     topics_unknown,
     /// Partitions rejected because the local replica's storage has failed or is full (KAFKA_STORAGE_ERROR).
     storage_refusals,
-    /// Produce requests received on the pinned address and forwarded to the leader.
+    /// Produced batches that were received on the pinned address and forwarded to the leader.
     produces_forwarded,
     /// Times that a group, transaction or share coordinator became active at this node.
     coordinators_opened,
@@ -104,7 +105,8 @@ counters! {
     /// Coordinator requests rejected because this node is not the coordinator, or the coordinator is still
     /// loading.
     coordinator_refusals,
-    /// Coordinator requests received on the pinned address and forwarded to the coordinator's node.
+    /// Coordinator requests received on the pinned address that were forwarded to the coordinator's node and
+    /// got a response.
     coordinator_forwards,
     /// Share sessions opened.
     share_sessions_opened,

@@ -195,8 +195,8 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
 }
 
-/// Starts recording a request on the timeline, if there is one. Forwarded requests are not recorded. Of the
-/// process's own requests, only successful changes are.
+/// Starts recording a request on the timeline, if there is one. Forwarded requests are not recorded. A
+/// request from the process that runs the node is recorded only if it succeeds and is not a lookup.
 fn begin_trace<'a>(
     broker: &'a BrokerParts,
     connection: &Connection,
@@ -219,7 +219,8 @@ fn begin_trace<'a>(
     Some(in_flight)
 }
 
-/// Whether the process sends this request only to inspect the cluster or to prepare a write.
+/// Whether the process that runs the node sends this request only to inspect the cluster or to prepare a
+/// write.
 fn is_lookup(api: ApiKey) -> bool {
     matches!(
         api,

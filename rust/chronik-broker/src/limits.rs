@@ -1,7 +1,7 @@
 //! The size limits and timeouts of this crate. Every collection in the broker that can grow is bounded by one
 //! of these constants.
 
-/// Maximum bytes of records in one Fetch response, whatever the client requests.
+/// Maximum bytes of records in one Fetch or ShareFetch response, whatever the client requests.
 pub const FETCH_RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// Bytes read ahead from the disk when a read finds that its data is not in memory. Doubles with each further
 /// attempt.
@@ -12,9 +12,10 @@ pub const COLD_READ_TRIES_MAX: u32 = 10;
 pub const FETCH_PARTITIONS_MAX: usize = 10_000;
 /// Maximum fetch sessions per shard; the least recently used one is evicted.
 pub const FETCH_SESSIONS_MAX: usize = 1_000;
-/// Maximum time for which a Fetch may be parked, whatever its `max_wait_ms`.
+/// Maximum time for which a Fetch or ShareFetch waits for records, whatever its `max_wait_ms`.
 pub const FETCH_WAIT_MS_MAX: u64 = 300_000;
-/// Minimum timeout of a fetch at the read gate, even if its `max_wait_ms` is 0.
+/// Minimum timeout of a fetch at the read gate, even if its `max_wait_ms` is 0. A lower `gate_cap_ms` takes
+/// precedence.
 pub const GATE_WAIT_MS_MIN: u64 = 250;
 /// Timeout at the metadata read gate for requests that describe the cluster, as a multiple of the peer
 /// timeout. After it, the node assumes that it may be partitioned.
@@ -22,7 +23,8 @@ pub const METADATA_GATE_PEER_TIMEOUTS: u64 = 6;
 /// Maximum time for which a pending read gate may delay a response that already has results from other
 /// partitions.
 pub const GATE_STRAGGLER_MS_MAX: u64 = 250;
-/// Maximum partitions in one request such as Produce, ListOffsets or OffsetForLeaderEpoch.
+/// Maximum partitions in one request such as Produce, ListOffsets or OffsetForLeaderEpoch. Also the maximum
+/// keys in one FindCoordinator request.
 pub const REQUEST_PARTITIONS_MAX: usize = 10_000;
 /// Minimum timeout of Produce and DeleteRecords. These requests wait for a majority of the replicas, so one
 /// with a timeout of 0 could otherwise never succeed.
@@ -39,7 +41,8 @@ pub const DENIALS_PER_LINE: u64 = 100;
 pub const DENIAL_LINES_PER_WINDOW_MAX: u64 = 100;
 /// Minimum duration of the window for [`DENIAL_LINES_PER_WINDOW_MAX`].
 pub const DENIAL_WINDOW_MS: u64 = 1_000;
-/// Maximum topics in one Metadata request.
+/// Maximum topics in one Metadata, DescribeTopicPartitions or DeleteShareGroupOffsets request, and maximum
+/// resources in one DescribeConfigs request.
 pub const METADATA_TOPICS_MAX: usize = 10_000;
 /// Maximum timeout of a Produce or admin request.
 pub const REQUEST_TIMEOUT_MS_MAX: u64 = 300_000;
@@ -63,12 +66,13 @@ pub const PRODUCER_ID_TIMEOUT_MS: u64 = 2_000;
 pub const PENDING_CALLS_MAX: usize = 10_000;
 /// Number of forwarded requests that a node remembers, so that it does not serve a duplicate.
 pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
-/// Delay before a call to the controller or another node is resent if it got no response.
+/// Delay before a call to the controller or another node is resent if it got no response. Also the maximum
+/// backoff after a failed attempt to call the controller.
 pub const CALL_RESEND_MS: u64 = 500;
 /// How often a request to raise the cluster level checks the reports of the other nodes.
 pub const LEVEL_POLL_MS: u64 = 10;
-/// Interval at which the leader of the metadata group is polled for whether a membership change has
-/// completed.
+/// Pause between the retries of each step of a node removal: catching up with the metadata, the safety check,
+/// and querying whether the metadata group has reached its target members.
 pub const QUORUM_POLL_MS: u64 = 50;
 /// Maximum node messages queued for the transport between two turns. Further messages are dropped.
 pub const NODE_OUTBOX_MAX: usize = 100_000;
@@ -76,7 +80,7 @@ pub const NODE_OUTBOX_MAX: usize = 100_000;
 pub const LEADERSHIP_PER_MESSAGE_MAX: usize = 4_096;
 /// Maximum partitions, over all topics, whose leader one node tracks.
 pub const LEADER_TABLE_MAX: usize = 1_000_000;
-/// Maximum bytes of one node message on the wire, including its command.
+/// Maximum bytes of the command or reply in a `ControllerCall` or `ControllerReply` message.
 pub const NODE_MESSAGE_BYTES_MAX: usize = chronik_metadata::limits::REPLY_BYTES_MAX;
 const _: () = assert!(chronik_metadata::limits::COMMAND_BYTES_MAX <= NODE_MESSAGE_BYTES_MAX);
 /// Maximum size of a record batch, whatever `max.message.bytes` allows. A batch must fit into one log entry.
@@ -105,15 +109,16 @@ pub const COORDINATOR_PENDING_BEFORE_EXPIRY_MAX: usize = 1_000;
 pub const COORDINATOR_RETRY_MS: u64 = 50;
 /// Timeout for all share coordinator calls that one share group request needs.
 pub const SHARE_STATE_MS: u64 = 5_000;
-/// Maximum concurrent share coordinator calls of one request.
+/// Maximum concurrent calls to share coordinators or partition leaders for one share group request.
 pub const SHARE_CALLS_IN_FLIGHT_MAX: usize = 64;
-/// Timeout of one WriteTxnMarkers request to one node.
+/// Timeout of one WriteTxnMarkers request to one node, and of the metadata read gate if a partition that
+/// needs a marker is unknown.
 pub const MARKER_CALL_MS: u64 = 5_000;
 /// Backoff before markers that could not be written are retried.
 pub const MARKER_RETRY_MS: u64 = 100;
 /// Maximum length of a share group member id in bytes, which is that of a UUID in text form.
 pub const SHARE_MEMBER_BYTES_MAX: usize = 36;
-/// Maximum share sessions on one node.
+/// Maximum share sessions on one node. `group.share.max.share.sessions` can only lower it.
 pub const SHARE_SESSIONS_MAX: usize = 2_000;
 /// Maximum share sessions of one connection; opening another one closes the oldest.
 pub const SHARE_SESSIONS_PER_CONNECTION_MAX: usize = 16;
@@ -142,7 +147,7 @@ pub const REPAIRS_PER_COMMAND_MAX: usize = 1_000;
 /// replica is replaced, as a multiple of the peer timeout. A leader that has lost its majority steps down
 /// well before that, even if thousands of groups process the loss one after the other.
 pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;
-/// Interval between checks of whether a corrupt replica's partition works without it.
+/// Maximum interval between checks of whether a corrupt replica's partition works without it.
 pub const REPAIR_POLL_MS: u64 = 1_000;
 /// Maximum bytes read from the file `node/accept-data-loss`.
 pub const ACCEPT_DATA_LOSS_BYTES_MAX: usize = 64;
@@ -174,8 +179,8 @@ pub const TIMELINE_MEMBERS_MAX: usize = 128;
 /// Maximum bytes of a name or message that a timeline keeps. The longest valid topic name fits.
 pub const TIMELINE_NAME_BYTES_MAX: usize = 256;
 
-/// Minimum time between two epochs of a disk that is being written, in milliseconds. Peers cannot distinguish
-/// a copy from the original if the node stopped within this time after the copy was taken.
+/// Interval at which the epoch of a disk that is being written advances, in milliseconds. Peers cannot
+/// distinguish a copy from the original if the node stopped within this time after the copy was taken.
 pub const DISK_HISTORY_INTERVAL_MS: u64 = 1_000;
 /// Maximum replicas of a rolled-back disk that wait at the read gate at the same time.
 pub const REPLICAS_RECOVERING_MAX: usize = 64;

@@ -72,7 +72,7 @@ impl Context {
         self.arrived_ms + config.gate_cap_ms.min(limits::METADATA_GATE_PEER_TIMEOUTS * config.peer_timeout_ms)
     }
 
-    /// Returns the deadline at the read gate for requests without a timeout field.
+    /// Returns the latest deadline at a read gate, which is `gate_cap_ms` after the request's arrival.
     pub(crate) fn gate_deadline_ms(&self) -> u64 {
         self.arrived_ms + self.broker.node.config.gate_cap_ms
     }

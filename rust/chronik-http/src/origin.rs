@@ -6,7 +6,8 @@ use std::net::IpAddr;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
 
-/// Rejects a request that another website may have caused. `hosts` are the allowed host names of this server.
+/// Rejects a request that another website may have caused. `hosts` are the allowed domain names of this
+/// server; IP addresses and names without a dot are always allowed.
 pub(crate) fn check_same_origin(request: &Request, hosts: &[String]) -> Result<(), HttpError> {
     let authority = request.header("host").unwrap_or_default();
     let host = without_port(authority);

@@ -43,7 +43,8 @@ pub struct Site {
 }
 
 impl Site {
-    /// Creates a site that accepts the host names in `hosts`. If `sasl` is set, clients must authenticate.
+    /// Creates a site that accepts the domain names in `hosts`, in addition to IP addresses and names without
+    /// a dot. If `sasl` is set, clients must authenticate for everything except the health checks.
     pub fn new(
         endpoints: Endpoints,
         hosts: Vec<String>,
@@ -90,7 +91,7 @@ impl Site {
                 .with_message("the HTTP API is read-only; use a Kafka client to make changes"));
         }
         let nodes = (self.nodes)();
-        // In an embedded cluster, some nodes may be partitioned. Prefer a node that is ready.
+        // In an embedded cluster, some nodes may be cut off from the others. Prefer a node that is ready.
         let best = nodes.iter().min_by_key(|node| health::not_ready_reason(node.state()).is_some());
         let node = &**best
             .ok_or_else(|| Status::UNAVAILABLE.with_message("no node is running; restart or thaw a node"))?;

@@ -22,7 +22,7 @@ pub struct LogConfig {
     /// limit.
     pub tail_bytes: usize,
     /// Whether a write counts as persisted only after an fsync. It is `false` for the durability modes `os`
-    /// and `memory`, in which a write counts as persisted immediately and the log is never dirty.
+    /// and `memory`, in which a write counts as persisted immediately and the log never needs a sync.
     pub fsync: bool,
 }
 

@@ -62,8 +62,8 @@ pub struct Entry {
     /// For a batch, the offset of its first record. For other kinds, the log end offset when the entry was
     /// appended.
     pub base_offset: Offset,
-    /// The payload. A batch is stored exactly as the producer sent it, except for its base offset and leader
-    /// epoch.
+    /// The payload. For a batch, these are the bytes that a fetch returns, including the base offset and
+    /// leader epoch that the leader assigned.
     pub data: Bytes,
 }
 

@@ -34,12 +34,13 @@ pub enum LogError {
         log_start: Offset,
         log_end: Offset,
     },
-    /// The disk is full. Nothing was appended, but a conflicting suffix may already have been truncated.
+    /// The file system is full, or a quota or file size limit was reached. Nothing was appended, but a
+    /// conflicting suffix may already have been truncated.
     #[error("{}", .cause.message(.file))]
     DiskFull {
         /// The file that could not grow.
         file: String,
-        /// The resource that ran out.
+        /// The limit that was reached.
         cause: DiskFullCause,
     },
     /// Persisted bytes are corrupt or missing. Returned when a log is opened or read.
@@ -77,9 +78,9 @@ pub enum LogError {
          start the release that wrote the data, or a later one"
     )]
     UnsupportedLevel {
-        /// The level that the disk requires.
+        /// The cluster level that the disk requires.
         required: Level,
-        /// The highest level that this binary supports.
+        /// The highest cluster level that this binary supports.
         supported: Level,
     },
     /// Any other disk error. If a write failed, the log is poisoned, unless the error is
@@ -89,14 +90,15 @@ pub enum LogError {
 }
 
 impl LogError {
-    /// Whether the replica must stop serving from this log. A full disk is not a storage fault, because
-    /// writes resume when space is freed.
+    /// Whether the error is corruption, a poisoned log or any [`Disk`](Self::Disk) error, including a
+    /// [transient](Self::is_transient) one. A full disk is not a storage fault, because writes resume when
+    /// space is freed.
     pub fn is_storage_fault(&self) -> bool {
         matches!(self, LogError::Corrupt { .. } | LogError::Poisoned { .. } | LogError::Disk(_))
     }
 
     /// Whether a retry may succeed without any repair: the disk was full, the process had no free file
-    /// descriptor, or a non-blocking read missed the cache. A failed sync is never transient.
+    /// descriptor, or a non-blocking read missed the cache. A lack of space during an fsync is not transient.
     pub fn is_transient(&self) -> bool {
         match self {
             LogError::DiskFull { .. } | LogError::Disk(DiskError::NotCached { .. }) => true,

@@ -28,13 +28,14 @@ const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// A point in the history of a disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DiskEpoch {
-    /// How many rollbacks the disk has detected. Each one begins a new lineage, which supersedes all earlier ones.
+    /// How many rollbacks the disk has detected. Each one begins a new lineage, which supersedes all earlier
+    /// ones.
     pub rollbacks: u32,
     /// The number of this start of the node within the lineage.
     pub start: u64,
     /// A random number drawn at this start. It distinguishes two starts from the same copy.
     pub token: u64,
-    /// How often the epoch was advanced since this start.
+    /// How many times the epoch was advanced since this start.
     pub step: u64,
 }
 
@@ -101,7 +102,8 @@ impl Lineage {
         }
     }
 
-    /// Begins a new lineage that supersedes both this one and the one that contains `lost`.
+    /// Begins a new lineage after a rollback. It supersedes both this lineage and the one that contains
+    /// `lost`, the epoch that a peer has seen and this disk lacks.
     pub fn supersede(&mut self, lost: DiskEpoch, token: u64) {
         let rollbacks = lost.rollbacks.max(self.newest().unwrap_or_default().rollbacks).saturating_add(1);
         self.0 = vec![DiskEpoch { rollbacks, start: 1, token, step: 0 }];
@@ -181,7 +183,8 @@ impl DiskHistory {
     }
 
     /// Clears `is_recovering` and the known peer epochs on the disk of a stopped node. When this is done on
-    /// every node, a cluster can start from copies that were taken at different times.
+    /// every node, a cluster can start from copies that were taken at different times. A missing or corrupt
+    /// history is left unchanged.
     ///
     /// # Errors
     /// The disk fails.

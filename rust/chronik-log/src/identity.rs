@@ -37,7 +37,8 @@ const FILE: &str = "identity";
 const TEMPORARY_FILE: &str = "identity.tmp";
 
 const MAGIC: [u8; 8] = *b"CHRIDEN1";
-/// Replaces [`MAGIC`] above level 1. It is followed by the levels and their CRC.
+/// Replaces [`MAGIC`] if the disk requires a cluster level above 1. It is followed by the levels and their
+/// CRC.
 const LEVELS_MAGIC: [u8; 8] = *b"CHRIDEN2";
 /// Marks the start of the owner's node id in the record.
 const OWNER_MAGIC: [u8; 8] = *b"CHRIOWN1";
@@ -73,7 +74,7 @@ impl StoredLevels {
         StoredLevels { required: self.required.max(other.required).max(active), active }
     }
 
-    /// Checks that a binary whose highest level is `supported` may use the disk.
+    /// Checks that a binary whose highest cluster level is `supported` may use the disk.
     ///
     /// # Errors
     /// [`LogError::UnsupportedLevel`].
@@ -162,7 +163,8 @@ impl NodeIdentity {
         self.record.levels
     }
 
-    /// Durably raises the stored levels to at least `levels`. Writes nothing if they are that high already.
+    /// Durably raises the stored cluster levels to at least `levels`. Writes nothing if they are that high
+    /// already.
     ///
     /// # Errors
     /// The disk fails; the levels count as unchanged then.
@@ -174,11 +176,13 @@ impl NodeIdentity {
         self.replace(IdentityRecord { levels, ..self.record.clone() })
     }
 
-    /// Durably stores the initial members together with the cluster's levels. It may succeed only once for
-    /// each disk.
+    /// Durably stores the initial members, and raises the stored cluster levels to at least `levels`.
     ///
     /// # Errors
     /// The disk fails; the members count as unset then.
+    ///
+    /// # Panics
+    /// If the initial members are already set, or there are more than [`IDENTITY_MEMBERS_MAX`].
     pub fn set_initial_members(
         &mut self,
         members: InitialMembers,

@@ -141,8 +141,8 @@ pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
 /// The segment's summary, the first point of each block, and the handle for reading the other points.
 pub(crate) type LoadedIndex = (SegmentSummary, Vec<IndexPoint>, IndexFile);
 
-/// Reads an index file. Returns `None` if the file is corrupt, unreadable or of an unknown version, because
-/// the caller can scan the segment instead. Only transient errors are returned.
+/// Reads an index file. Returns `None` if the file is missing, unreadable, invalid or written for another
+/// segment, because the caller can scan the segment instead. Only transient errors are returned.
 pub(crate) fn load(
     disk: &Arc<dyn Disk>,
     dir: &str,

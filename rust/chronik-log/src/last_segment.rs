@@ -127,7 +127,9 @@ pub(crate) struct LastSegmentUpdate {
 }
 
 impl LastSegmentUpdate {
-    /// Writes and syncs the record. The segment and its directory entry must already be durable.
+    /// Writes and syncs the record, unless the log was truncated or a later segment was recorded in the
+    /// meantime. A transient write error is ignored. The segment and its directory entry must already be
+    /// durable.
     pub(crate) fn run(self) -> Result<(), LogError> {
         let mut written = self.target.0.lock();
         if written.truncations != self.truncations || written.record >= self.record {

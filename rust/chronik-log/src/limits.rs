@@ -21,18 +21,19 @@ pub const SNAPSHOT_BYTES_MAX: u64 = MAX_STORED_STATE_BYTES as u64 + (1 << 10);
 /// prefix.
 pub const SENT_SNAPSHOT_BYTES_MAX: u64 = SNAPSHOT_BYTES_MAX + MANIFEST_BYTES_MAX;
 
-/// Read size for lookups. It is somewhat larger than the default distance between two points of the sparse
-/// index.
+/// Read size for lookups, and the minimum read size for fetches and replication. It is somewhat larger than
+/// the default distance between two points of the sparse index.
 pub(crate) const LOOKUP_WINDOW_BYTES: usize = 8 << 10;
 
-/// Read size for sequential scans of a segment, as in recovery.
+/// Read size for sequential scans of a file, as in recovery, and the maximum read-ahead for fetches and
+/// replication.
 pub(crate) const SCAN_WINDOW_BYTES: usize = 1 << 20;
 
 /// Read size when searching backwards for the last entry of a segment.
 pub(crate) const TAIL_WINDOW_BYTES: u64 = 16 << 10;
 
-/// How often an inspection reads a partition's files before it reports corruption. A concurrent writer can
-/// make a single read look inconsistent.
+/// Maximum number of times that an inspection reads a partition's files before it reports corruption. A
+/// concurrent writer can make a single read look inconsistent.
 pub(crate) const INSPECTION_ATTEMPTS_MAX: usize = 3;
 
 /// Without fsync, the maximum total size of recently closed segments whose index files are postponed. Older
@@ -94,8 +95,8 @@ pub(crate) const REGISTRY_OBSOLETE_RECORDS_MAX: usize = 1024;
 /// interval is per file, so it must be long enough to span many appends on a node with many partitions.
 pub(crate) const LINK_CHECK_INTERVAL_MS: u64 = 1_000;
 
-/// Maximum number of keys that one compaction pass keeps in memory, at about 25 to 50 bytes each. A log with
-/// more keys is compacted in several passes.
+/// A compaction pass stops collecting keys after the batch that reaches this number. Each key takes about 25
+/// to 50 bytes of memory. A log with more keys is compacted in several passes.
 pub const COMPACTION_KEYS_MAX: usize = if cfg!(test) { 16 } else { 1_800_000 };
 
 /// Size of a compaction's write buffer.

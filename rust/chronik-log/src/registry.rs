@@ -42,7 +42,8 @@ pub struct ReplicaRegistry {
     disk: Arc<dyn Disk>,
     /// Never locked during I/O, because shards read it.
     replicas: Mutex<BTreeSet<ReplicaId>>,
-    /// The number of records in the file, or `None` if the file must be rewritten. Locked while the file is written.
+    /// The number of records in the file, or `None` if the file must be rewritten. Locked while the file is
+    /// written.
     records: Mutex<Option<usize>>,
 }
 
@@ -81,7 +82,7 @@ impl ReplicaRegistry {
         Ok(registry)
     }
 
-    /// Whether the replica was created on this disk.
+    /// Whether the replica was created on this disk and has not been removed since.
     pub fn contains(&self, replica: ReplicaId) -> bool {
         self.replicas.lock().contains(&replica)
     }

@@ -60,7 +60,7 @@ pub(crate) struct Segment {
     pub(crate) indexed_bytes: u64,
     /// Whether a job must verify the entries, because recovery skipped them or a read found corruption.
     pub(crate) unverified: bool,
-    /// Kept open while the segment is active or dirty.
+    /// Kept open while the segment is active or needs a sync.
     pub(crate) file: Option<Arc<dyn DiskFile>>,
     /// Whether the segment has writes that no sync batch includes yet.
     pub(crate) needs_sync: bool,

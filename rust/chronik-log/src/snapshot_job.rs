@@ -78,7 +78,7 @@ impl SnapshotJob {
         Ok(())
     }
 
-    /// Returns a guard for the flag. Closing the log blocks while the guard is held.
+    /// Takes the read lock on `log_is_open`. Closing the log blocks while the guard is held.
     fn log_is_open(&self) -> RwLockReadGuard<'_, bool> {
         self.log_is_open.read()
     }

@@ -212,8 +212,8 @@ pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Option<LogState>, LogEr
     Ok(newest_slot(&*file, dir)?.map(|(_, state, _)| state))
 }
 
-/// Whether the closed log in `dir` has synced entries but no record of its last segment. Release 0.1 removes that record
-/// when it opens a log. This release writes it with the first sync, so only a log that is never synced stays without it.
+/// Whether the closed log in `dir` has synced entries but no record of its last segment. Release 0.1 removes
+/// that record when it opens a log, and this release writes it again with the log's next sync.
 ///
 /// # Errors
 /// The disk fails, or the state file is corrupt.

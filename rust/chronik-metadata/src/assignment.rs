@@ -58,7 +58,8 @@ pub struct Assignment {
     /// The nodes that hold a replica, in order of preference. During a reassignment the target replicas come
     /// first, followed by the replicas being removed.
     pub replicas: Vec<NodeId>,
-    /// The designated leader: the replica that campaigns immediately when the partition is created.
+    /// The designated leader, which is the first of `replicas`. It campaigns immediately when the partition
+    /// is created.
     pub designated: NodeId,
     /// The voters that the partition's Raft group started with, all of generation 0. The list never changes,
     /// because a replica that is added later replays the log starting from this membership.
@@ -73,11 +74,12 @@ pub struct Assignment {
     pub adding: Vec<NodeId>,
     /// The replicas that a reassignment is removing.
     pub removing: Vec<NodeId>,
-    /// The replicas that the partition lost to broker removals. Always empty at level 1.
+    /// The replicas that the partition lost to broker removals. Always empty at cluster level 1.
     pub(crate) displaced: Vec<DisplacedReplica>,
 }
 
-/// Uses the level 1 encoding, which omits `displaced`. A snapshot stores the displaced replicas separately.
+/// Uses the encoding of cluster level 1, which omits `displaced`. A snapshot stores the displaced replicas
+/// separately.
 impl Coded for Assignment {
     const BYTES_MIN: usize = 5 * Vec::<NodeId>::BYTES_MIN + NodeId::BYTES_MIN + u32::BYTES_MIN;
 

@@ -14,7 +14,7 @@ const COMPACTION_BACKOFF_MS_MIN: u64 = 100;
 /// The effective values of the broker settings that request handlers and background tasks use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerSettings {
-    /// Whether a Metadata request creates unknown topics (`auto.create.topics.enable`).
+    /// Whether a Metadata request may create unknown topics (`auto.create.topics.enable`).
     pub auto_create_topics: bool,
     /// Whether DeleteTopics is allowed (`delete.topic.enable`).
     pub delete_topics: bool,

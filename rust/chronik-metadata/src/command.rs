@@ -35,7 +35,8 @@ pub use scram::{AlterScramCredentials, ScramCredential, ScramMechanism};
 const COMMAND_VERSION: u8 = 3;
 
 /// Uniquely identifies a command. A proposer that does not know whether its command was committed retries
-/// with the same id and receives the original reply.
+/// with the same id. As long as the original reply is in the controller's reply cache, the command is not
+/// applied twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CommandId {
     /// The proposing node.

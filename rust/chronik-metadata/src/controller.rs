@@ -61,8 +61,8 @@ impl Controller {
         self.publish_image();
         let reply = CommandReply { offset, body };
         self.replies.push(command.id, reply.clone());
-        // At level 1 the cache must hold exactly the same commands as in release 0.1, which has no byte
-        // limit.
+        // At cluster level 1 the reply cache must hold exactly the same commands as in release 0.1, which has
+        // no byte limit.
         if self.state.image.level >= Level::V2 {
             self.replies.enforce_byte_limit();
         }
@@ -78,8 +78,8 @@ impl Controller {
         Ok(self.apply(&Command::decode(command)?, offset))
     }
 
-    /// Advances past the record at `offset` without applying it. Only records for which
-    /// [`Command::is_oversized_string_error`] holds may be skipped.
+    /// Advances past the record at `offset` without applying it. A record may be skipped only if
+    /// [`Command::is_oversized_string_error`] is true for its decode error.
     pub fn skip_record(&mut self, offset: Offset) {
         self.advance_offset(offset);
         self.publish_image();
@@ -98,7 +98,8 @@ impl Controller {
     /// a command.
     ///
     /// # Errors
-    /// POLICY_VIOLATION if the action would grow the settings beyond `settings_bytes_max`.
+    /// POLICY_VIOLATION if the action would grow the total size of configuration overrides, ACLs, quotas,
+    /// credentials and tokens beyond `settings_bytes_max`.
     pub fn check_size_limit(&self, action: &Action, settings_bytes_max: usize) -> Result<(), ItemError> {
         size::check_size_limit(&self.state, action, settings_bytes_max)
     }
@@ -140,7 +141,7 @@ impl Controller {
 }
 
 /// The most recent replies, oldest first. The cache is limited by the number of replies, by their total
-/// number of items and, from level 2, by their encoded size.
+/// number of items and, from cluster level 2, by their encoded size.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct ReplyCache {
     order: VecDeque<CommandId>,

@@ -234,7 +234,7 @@ impl MetaImage {
         self.group_configs.keys().map(String::as_str)
     }
 
-    /// Whether a broker is being removed. A draining broker is not assigned new replicas.
+    /// Whether a broker is being removed. Automatic placement assigns no new replicas to a draining broker.
     pub fn is_draining(&self, node: NodeId) -> bool {
         self.draining.contains(&node)
     }
@@ -250,8 +250,8 @@ impl MetaImage {
         quorum::target_members(&self.quorum, initial_members, holds_replicas)
     }
 
-    /// Returns the admitted member of the metadata group on `node`, or `None` if the broker is draining, was
-    /// removed or has never registered.
+    /// Returns the member of the metadata group on `node`, which is bound to the broker's admitted disk.
+    /// Returns `None` if the broker is draining, was removed or has never registered.
     pub fn quorum_member(&self, node: NodeId) -> Option<Member> {
         self.quorum.get(&node).filter(|entry| !entry.is_leaving).map(|entry| entry.member)
     }
@@ -267,15 +267,16 @@ impl MetaImage {
         self.has_left(node) && self.quorum.get(&node).is_some_and(|entry| entry.member.directory == directory)
     }
 
-    /// Whether a broker is registered with its admitted disk and is not draining. A disk is admitted when the
-    /// broker first registers with it, or later by a `ReadmitBroker` command.
+    /// Whether a broker is eligible to vote: it is registered with its admitted disk and is not draining. It
+    /// may still be only a learner in the metadata group. A disk is admitted when the broker first registers
+    /// with it, or later by a `ReadmitBroker` command.
     pub fn has_vote(&self, node: NodeId) -> bool {
         let admitted = self.quorum_member(node).map(|member| member.directory);
         self.brokers.get(&node).is_some_and(|broker| Some(broker.directory) == admitted)
     }
 
     /// Adds a registering broker to the metadata group if it is new or was removed earlier. An existing
-    /// member stays bound to its admitted disk.
+    /// member stays bound to its admitted disk, even if the broker now has another.
     pub(crate) fn join_quorum(&mut self, broker: &Broker) {
         if self.quorum_member(broker.id).is_none() && !self.is_draining(broker.id) {
             self.put_in_quorum(broker, broker.votes);
@@ -283,7 +284,7 @@ impl MetaImage {
     }
 
     /// Replaces a broker's member of the metadata group with one on the disk that the broker is now
-    /// registered with.
+    /// registered with. Does nothing if that disk is already admitted or the broker is draining.
     pub(crate) fn readmit_to_quorum(&mut self, node: NodeId) {
         let Some(broker) = self.brokers.get(&node).cloned() else { return };
         let admitted_directory = self.quorum_member(node).map(|member| member.directory);

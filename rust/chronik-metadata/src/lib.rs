@@ -1,13 +1,14 @@
-//! The cluster metadata: the controller state machine of the Raft group `__meta`, its commands, the image that it
-//! produces, and the catalogue of configuration keys.
+//! The cluster metadata: the controller state machine of the Raft group `__meta`, its commands, the image
+//! that it produces, and the catalogue of configuration keys.
 //!
-//! A handler proposes a [`Command`] as one record in the log of `__meta`. Every replica passes the committed record to
-//! [`Controller::apply`]. The proposer finds its [`CommandReply`] under the [`CommandId`], and all other code reads the
-//! resulting [`MetaImage`].
+//! A handler proposes a [`Command`] as one record in the log of `__meta`. Every replica passes the committed
+//! record to [`Controller::apply`]. The proposer finds its [`CommandReply`] under the [`CommandId`], and all
+//! other code reads the resulting [`MetaImage`].
 //!
-//! Every replica must compute the same bytes, so this crate never reads a clock, draws random numbers or iterates an
-//! unordered map. Ids, seeds and the set of live nodes are part of the command. It also does not choose partition
-//! leaders: each partition's Raft group elects its own.
+//! Every replica must compute the same bytes, so this crate never reads a clock, draws random numbers or
+//! iterates an unordered map. Random ids, times and the set of live nodes are part of the command. The
+//! controller only designates the first candidate of a new partition; each partition's Raft group elects its
+//! own leader.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 

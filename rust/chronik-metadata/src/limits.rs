@@ -14,9 +14,9 @@ pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
 /// tokens. The rest of the state consists of topics and brokers, which are limited by number, and the reply
 /// cache.
 pub const SETTINGS_BYTES_MAX: usize = MAX_STATE_BYTES / 2;
-/// The maximum length of any string in a command.
+/// The maximum length of a string that the codec decodes. Longer error messages are truncated to this length.
 pub const STRING_BYTES_MAX: usize = 32 * 1024;
-/// The maximum number of topics, resources or operations in one command.
+/// The maximum number of items, such as topics, partitions, config resources or ACLs, in one command.
 pub const ITEMS_PER_COMMAND_MAX: usize = 10_000;
 
 /// The maximum number of replies in the reply cache, from which proposers read their results and which
@@ -25,8 +25,8 @@ pub const CACHED_REPLIES_MAX: usize = 1_024;
 /// The maximum total number of items (such as topics or resources) in the reply cache, which bounds its
 /// memory. The newest reply is kept regardless of its size.
 pub const CACHED_REPLY_ITEMS_MAX: usize = 16_384;
-/// The maximum encoded size of the reply cache, enforced from level 2. The newest reply is kept regardless of
-/// its size.
+/// The maximum encoded size of the reply cache, enforced from cluster level 2. The newest reply is kept
+/// regardless of its size.
 pub const CACHED_REPLY_BYTES_MAX: usize = MAX_STATE_BYTES / 8;
 
 /// The maximum number of registered brokers.

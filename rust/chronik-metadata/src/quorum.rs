@@ -34,8 +34,8 @@ pub fn metadata_generation(directory: DirectoryId) -> u32 {
     folded.max(1)
 }
 
-/// Returns the target members of the metadata group, each with whether it is a voter. Initial members are the
-/// first to become voters, followed by the others in order of node id.
+/// Returns the target members of the metadata group, each with whether it is a voter. Initial members that
+/// still have their original disk are the first to become voters, followed by the others in order of node id.
 ///
 /// A leaving broker remains a member while it holds replicas, because it needs the metadata to learn when
 /// they have been reassigned.

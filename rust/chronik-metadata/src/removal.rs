@@ -13,8 +13,8 @@
 //!
 //! The prediction applies the real `DrainBroker` command to a copy of the image. It is separate from applying
 //! commands because it depends on which nodes the caller considers alive, and it therefore also works at
-//! level 1. A node can still fail after the check, so the leader of each Raft group checks every membership
-//! change again.
+//! cluster level 1. A node can still fail after the prediction, so the leader of each Raft group checks every
+//! membership change again.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -85,8 +85,8 @@ impl RemovalCheck<'_> {
     /// Checks that `node` can be removed, and returns warnings about the consequences.
     ///
     /// # Errors
-    /// The controller would reject the removal, or a partition or the metadata quorum would have no live majority. A
-    /// removal that is already in progress is not rejected again.
+    /// The controller would reject the removal, or a partition or the metadata quorum would have no live
+    /// majority. Majorities are not checked if the removal is already in progress.
     pub fn check(&self, node: NodeId) -> Result<Vec<String>, ItemError> {
         let mut state = ControllerState { image: self.image.clone(), cursor: 0 };
         reassignments::drain(&mut state, &DrainBroker { id: node, live: self.live.to_vec() })?;

@@ -324,7 +324,8 @@ pub enum ReadConsistency {
     /// Every read passes the read gate.
     #[default]
     Linearizable,
-    /// Only reads at the end of the replica's local log pass the read gate.
+    /// A fetch passes the read gate only if its offset is at or beyond the end of the log as the replica
+    /// knows it.
     Tail,
     /// No read passes the read gate, so a read can be stale.
     Local,

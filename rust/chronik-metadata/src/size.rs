@@ -24,8 +24,8 @@ pub(crate) fn check_size_limit(
         return Ok(());
     }
     let before = settings_bytes(&state.image);
-    // An action stores little more than its own encoded size, so the trial run can be skipped far below the
-    // limit.
+    // An action stores little more than its own encoded size, so the trial run is skipped if twice that size
+    // still fits.
     if before + 2 * encoded_bytes(action) <= bytes_max {
         return Ok(());
     }

@@ -1,7 +1,8 @@
 //! The steps that start a node on its shards, shared by the server and the embedded cluster.
 //!
-//! 1. `host_node` opens the replicas on each shard, and starts the peer connections on shard 0.
-//! 2. `start_broker` starts the broker's background tasks on each shard.
+//! 1. `host_node` adds the node to each shard. Shard 0 opens the metadata replica and starts the peer
+//!    connections.
+//! 2. `start_broker` starts the broker's background tasks on each shard, which open the other replicas.
 //! 3. `open_listeners` starts accepting Kafka clients.
 
 use std::collections::BTreeMap;
@@ -166,7 +167,7 @@ impl NodeSetup {
     }
 }
 
-/// A bound peer listener, and the plan for connecting to the other nodes.
+/// A bound peer listener, and the settings for connecting to the other nodes.
 pub(crate) struct PeerSetup {
     pub(crate) config: PeersConfig,
     pub(crate) port: BoundPort,
@@ -258,9 +259,9 @@ pub(crate) fn is_any_node_loading_logs(shard: &Shard) -> bool {
         .any(|hosted| !hosted.scope.is_frozen() && hosted.state.background_tasks.is_reading_logs())
 }
 
-/// Whether every node on this shard has opened its logs, knows the controller, and sees all other nodes as
-/// alive and registered with their current incarnations. Nodes that await readmission are ignored, because
-/// they receive no metadata.
+/// Whether every node on this shard has opened its logs, knows the controller, and sees every node on this
+/// shard as alive and registered with its current incarnation. Nodes that await readmission are ignored,
+/// because they receive no metadata.
 pub(crate) fn have_all_nodes_joined(shard: &Shard) -> bool {
     let hosted_nodes = shard.hosted_nodes();
     let hosted_nodes: Vec<_> =

@@ -58,8 +58,8 @@ pub const MEMORY_BYTES_ASSUMED: u64 = 4 << 30;
 pub const REQUESTS_MEMORY_DIVISOR: usize = 4;
 /// The caches of recent log entries may use a node's memory divided by this number.
 pub const TAILS_MEMORY_DIVISOR: usize = 8;
-/// The maximum total size of one node's requests that await a response. At this limit, no client socket is
-/// read.
+/// The upper bound on the total size of one node's requests that await a response. A node with little memory
+/// has a lower limit; see [`REQUESTS_MEMORY_DIVISOR`].
 pub const NODE_REQUEST_BYTES_MAX: usize = 512 << 20;
 /// The maximum size of one connection's unsent responses. At this limit, the connection starts no further
 /// request.
@@ -100,8 +100,8 @@ const _: () = {
 };
 /// The maximum size of the handshake frame, which is read before the other side is identified.
 pub const PEER_HANDSHAKE_BYTES_MAX: usize = 1 << 10;
-/// The maximum size of the messages queued for one peer. Further messages are dropped, and Raft retransmits
-/// what is still needed.
+/// The maximum total size of the non-urgent messages queued for one peer. Further ones are dropped, and Raft
+/// retransmits what is still needed. An empty queue accepts one larger message.
 pub const PEER_QUEUE_BYTES_MAX: usize = 64 << 20;
 /// The number of bytes handed to a peer connection at a time, which bounds how long an urgent message waits
 /// behind other messages.
@@ -109,7 +109,7 @@ pub const PEER_WRITE_BYTES: usize = 256 << 10;
 /// The number of bytes read from a peer before the reader yields to the shard. Handling a whole replication
 /// window of small entries in one turn would delay the heartbeats of a node that is catching up.
 pub const PEER_READ_BYTES: usize = 2 << 20;
-/// The maximum number of messages in each of the two queues for one peer, the urgent and the regular one.
+/// The maximum number of messages in each of the two queues for one peer, the urgent and the normal one.
 pub const PEER_QUEUE_MESSAGES_MAX: usize = 65_536;
 /// How long a busy leader may delay messages on which no acknowledgement depends, in order to send them with
 /// the next append. These are commit index updates, and entries for followers that the majority does not
@@ -117,7 +117,9 @@ pub const PEER_QUEUE_MESSAGES_MAX: usize = 65_536;
 pub const PEER_APPEND_LINGER: Duration = Duration::from_millis(1);
 /// The timeout for connecting to one address of a peer.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout for the handshake on an established peer connection.
+/// The timeout for setting up an established peer connection: TLS, the secret exchange and the handshake. A
+/// dialer applies it to each step. It also bounds the wait for the admin request that follows a handshake,
+/// and how long a dial attempt continues after the peer has connected to this node.
 pub const PEER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum number of resolved addresses that are tried for one host name, and of alternative addresses
 /// that are tried for one peer.
@@ -178,7 +180,7 @@ pub const NODES_MAX: usize = 64;
 /// events are bounded by their senders: there is one sync report per node, and tasks are limited by the
 /// number of executing requests.
 pub const SHARD_EVENTS_MAX: usize = 100_000;
-/// The maximum number of threads that perform blocking disk reads for one shard.
+/// The maximum number of threads that run blocking work, such as disk reads, for one shard.
 pub const DISK_READERS_MAX: usize = 8;
 /// The maximum number of threads that sync the logs of one sync job in parallel.
 pub const SYNC_THREADS_MAX: usize = 16;
@@ -187,10 +189,11 @@ pub const SYNC_JOBS_MAX: usize = 1_024;
 
 // ---- control -----------------------------------------------------------------------------------------------------
 
-/// The timeout for the nodes of an embedded cluster to join each other at startup. Time spent loading logs
-/// does not count.
+/// The timeout for the nodes of an embedded cluster to join each other at startup or after a restore. Time
+/// spent loading logs does not count.
 pub const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// How often a starting server logs that it is still loading its logs.
+/// How often a starting server logs that it is still loading its logs. An embedded cluster waits for its logs
+/// in steps of this length.
 pub const START_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a stopping node may write the index files that speed up its next start.
 pub const SHUTDOWN_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
@@ -198,7 +201,9 @@ pub const SHUTDOWN_INDEX_TIMEOUT: Duration = Duration::from_secs(5);
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long dropping a cluster or server waits for the shard threads to exit.
 pub const DROP_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for a call from a cluster or server handle to a shard, including the work on the shard.
+/// The timeout for a call from a cluster or server handle to a shard, including the work on the shard. It
+/// also bounds how long an embedded cluster waits for an added or restarted node to join, and for the
+/// partitions of a readmitted node to catch up.
 pub const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of log lines kept per node. The oldest lines are discarded first.
 pub const LOG_LINES_PER_NODE: usize = 2_000;
@@ -209,7 +214,8 @@ pub const LOG_LINE_BYTES_MAX: usize = 4 << 10;
 pub const LOG_FEED_LINES_MAX: usize = 10_000;
 /// How long a query for a partition's leader waits for an election.
 pub const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout for an admin request.
+/// The timeout for an admin operation, such as a topic change, a leader transfer, a call to a coordinator or
+/// the start of a node removal.
 pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// The time after which an incomplete leader transfer is requested again.
 pub const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -221,15 +227,16 @@ pub const DUE_WORK_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long `advance` waits while a link has a fault. The fault may prevent all progress, so this timeout is
 /// not an error.
 pub const DUE_WORK_WITH_FAULTS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The first pause between two checks for such work. Each further pause is twice as long.
+/// The first pause when an embedded cluster polls its coordinators or replicas. Each further pause is twice
+/// as long.
 pub const POLL_PAUSE_MIN: Duration = Duration::from_micros(250);
-/// The longest pause between two checks for such work.
+/// The longest pause when an embedded cluster polls its coordinators or replicas.
 pub const POLL_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// The maximum number of client ids that an error message lists.
 pub const CLIENT_IDS_SHOWN_MAX: usize = 10;
 
-/// The timeout for moving all replicas off a node that is being removed, and for a readmitted node to catch
-/// up.
+/// The timeout for moving all replicas off a node that is being removed, and for a readmitted node to become
+/// a voter in the metadata group.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a node waits for a removal to finish before it reports the progress.
 pub const REMOVAL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -239,8 +246,7 @@ pub const REMOVAL_REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 /// How often a server checks the free space on its volume.
 pub const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-// ---- background tasks on logs
-// ------------------------------------------------------------------------------------
+// ---- background tasks on logs ----------------------------------------------------------------------------
 
 /// The number of bytes that a log task reads and writes in one step, before it pauses and checks for
 /// cancellation.

@@ -314,7 +314,7 @@ impl Cluster {
         Ok(PendingResponse::new(self.owner, pending))
     }
 
-    /// Creates a topic. Returns when every node knows the leader of every partition.
+    /// Creates a topic. Returns when every live node knows the leader of every partition.
     #[pyo3(signature = (name, partitions, replication_factor, config))]
     fn create_topic(
         &self,
@@ -329,7 +329,7 @@ impl Cluster {
         })
     }
 
-    /// Deletes a topic. Returns when no node lists it any more.
+    /// Deletes a topic. Returns when no live node lists it any more.
     fn delete_topic(&self, py: Python<'_>, name: String) -> PyResult<()> {
         self.call(py, move |cluster| cluster.delete_topic(&name))
     }
@@ -424,7 +424,7 @@ impl Cluster {
         self.call(py, move |cluster| cluster.evict(&group, client_id.as_deref()))
     }
 
-    /// Compacts a topic and waits for its replicas.
+    /// Compacts a topic. Returns when every running replica that can reach its leader has finished.
     fn compact(&self, py: Python<'_>, topic: String) -> PyResult<()> {
         self.call(py, move |cluster| cluster.compact(&topic))
     }
@@ -466,12 +466,13 @@ impl Cluster {
         self.call_inline_if_idle(py, move |cluster| cluster.disconnect(client_id))
     }
 
-    /// Returns the IDs of the clients that have connected since startup or the last reset.
+    /// Returns the IDs of the clients that have connected since startup or the last reset. Only the most
+    /// recent IDs are kept.
     fn client_ids(&self, py: Python<'_>) -> PyResult<Vec<String>> {
         self.call_inline(py, |cluster| Ok(cluster.client_ids()))
     }
 
-    /// Moves leadership and waits until it is confirmed.
+    /// Makes `to` the leader of a partition. Returns when every live node reports it as the leader.
     fn transfer_leader(&self, py: Python<'_>, topic: String, partition: i32, to: i32) -> PyResult<()> {
         self.call(py, move |cluster| cluster.transfer_leader(&topic, partition, NodeId(to)))
     }
@@ -501,7 +502,8 @@ impl Cluster {
         self.call(py, chronik_node::Cluster::recover)
     }
 
-    /// Simulates a power failure: all nodes lose their unsynced bytes and restart.
+    /// Simulates a power failure: the running nodes lose the unsynced bytes of their in-memory disks and
+    /// restart.
     fn power_cut(&self, py: Python<'_>) -> PyResult<()> {
         self.call(py, chronik_node::Cluster::power_cut)
     }

@@ -14,8 +14,8 @@ use pyo3::prelude::*;
 use crate::calls::{CallTracker, lifecycle_calls};
 use crate::gil;
 
-/// How long a call waits for older abandoned calls. Most calls take milliseconds, and a hung call must not
-/// delay the call that would unblock it for long.
+/// How long a call waits for older abandoned calls, and a stop for all older calls. Most calls take
+/// milliseconds, and a hung call must not long delay the call that would unblock it.
 const OLDER_CALLS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a start waits for the abandoned starts and stops of other clusters, which may still hold its

@@ -33,6 +33,7 @@ impl Drop for PendingResponse {
 }
 
 /// Waits up to `limit_ms` for the first response to these requests, and returns it without its length prefix.
+/// Returns `None` on timeout.
 ///
 /// Signal handlers do not run during the wait, so the caller waits in short slices.
 #[pyfunction]

@@ -72,7 +72,7 @@ pub(crate) struct KafkaNames {
     errors: Vec<&'static str>,
 }
 
-/// Returns the names that an interception accepts.
+/// Returns the API and error names that an interception accepts.
 #[pyfunction]
 pub(crate) fn kafka_names() -> KafkaNames {
     KafkaNames { apis: InterceptionSpec::api_names(), errors: InterceptionSpec::error_names() }

@@ -1,7 +1,7 @@
 //! Extracts the fields of a record batch that replication needs. `chronik-wire` defines the batch format.
 //!
 //! The base offset and the leader epoch are not covered by the batch's CRC, so the leader sets them in place.
-//! All other bytes stay as the producer sent them.
+//! Replication changes no other bytes.
 
 use bytes::Bytes;
 use chronik_wire::batch::{BatchHeader, BatchView, ControlMarker, EndTransaction};

@@ -53,8 +53,9 @@ pub(crate) struct CatchUp {
 }
 
 impl CatchUp {
-    /// Whether the leader may read entries from disk for this follower now. A follower without a slot may
-    /// take a free one only if no other follower is waiting. The metadata group may always take one.
+    /// Whether the leader may read entries from disk for this follower now. A follower with a slot may,
+    /// unless the slot has expired and others are waiting. A follower without one may take a free slot if no
+    /// follower is waiting; the metadata group may always take one.
     pub(crate) fn may_read(&self, key: PartitionKey, follower: NodeId, now_ms: u64) -> bool {
         match self.slots.get(&(key, follower)) {
             Some(slot) => self.waiting.is_empty() || now_ms < slot.granted_ms + limits::CATCH_UP_SLOT_MS,

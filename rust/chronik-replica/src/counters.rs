@@ -43,7 +43,8 @@ macro_rules! counters {
 }
 
 counters! {
-    /// ReadIndex rounds that this node started for its own read gates, as leader or follower.
+    /// ReadIndex rounds that this node started for its own read gates, as leader or follower. A read that a
+    /// sole voter passes immediately also counts as one.
     read_gate_rounds,
     /// Requests that entered the read gate and could not pass immediately.
     read_gate_waits,
@@ -74,10 +75,10 @@ counters! {
     duplicate_batches,
     /// Duplicate markers for transactions that had already ended.
     duplicate_markers,
-    /// Appends that failed with an unknown outcome: they were not known to be committed by their deadline, or
-    /// after leadership was lost.
+    /// Appends that failed with an unknown outcome: they were not known to be committed by their deadline,
+    /// soon after leadership was lost, or when their replica stopped or was removed.
     appends_timed_out,
-    /// Appends that were committed, but not confirmed on `min.insync.replicas` members in time.
+    /// Appends that were committed, but not known to be on `min.insync.replicas` members in time.
     appends_short,
     /// Proposed batches that were overwritten by the entries of a new leader.
     appends_replaced,

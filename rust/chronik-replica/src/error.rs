@@ -22,7 +22,7 @@ pub enum ReplicaError {
     /// The operation requires the leader.
     #[error("this node is not the leader of partition {key:?}; the leader is {leader:?}")]
     NotLeader { key: PartitionKey, leader: Option<NodeId> },
-    /// The target of a leadership transfer is not a voter.
+    /// The target of a leadership transfer is not a voter, or its disk has not been admitted.
     #[error("node {node} is not a voter of partition {key:?}; choose one of its replicas")]
     NotVoter { key: PartitionKey, node: NodeId },
     /// The target of a leadership transfer has a full disk, and the leader has more space.
@@ -88,8 +88,8 @@ impl ReplicaError {
 /// Why an append failed. Each variant documents whether the batch can still be in the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// The batch is definitely not committed. Either it was not appended, because this replica does not lead
-    /// or is transferring its leadership, or a new leader has overwritten its entry.
+    /// The batch is definitely not committed: this replica does not lead or is transferring its leadership,
+    /// the batch was still queued at its deadline, or a new leader has overwritten its entry.
     #[error("not the leader; the leader is {hint:?}")]
     NotLeader {
         /// The leader, if one is known.
@@ -105,14 +105,16 @@ pub enum AppendError {
         /// `min.insync.replicas`.
         required: usize,
     },
-    /// The batch is committed and visible, but was not confirmed on `min.insync.replicas` members in time.
+    /// The batch is committed and visible, but was not known to be on `min.insync.replicas` members by its
+    /// deadline or when leadership ended.
     #[error("committed on fewer replicas than min.insync.replicas; wait for replicas to catch up")]
     NotEnoughReplicasAfterAppend,
-    /// The batch was appended, but it was not known to be committed by the deadline or after leadership was
-    /// lost. It may still be committed.
+    /// The batch was appended, but was not known to be committed by its deadline, soon after leadership was
+    /// lost, or when the replica stopped or was removed. It may still be committed.
     #[error("appended but not known to be committed; retry with an idempotent producer")]
     TimedOut,
-    /// The disk is full or the replica has stopped; nothing was appended.
+    /// The disk is full, writes are stalled, or the replica has stopped or could not be opened; nothing was
+    /// appended.
     #[error("storage of this replica failed or is full; nothing was appended")]
     Storage,
     /// The batch's first sequence number does not follow the producer's last one.

@@ -52,9 +52,11 @@ pub const READ_INDEX_CONTEXTS_MAX: usize = 32;
 /// Maximum time for which a leader keeps a ReadIndex request, and for which a request waits at the read gate,
 /// in milliseconds.
 pub const READ_INDEX_WAIT_MS_MAX: u64 = 60_000;
-/// Minimum timeout after which a ReadIndex round without a response is retried, in milliseconds.
+/// Minimum timeout after which a ReadIndex round or a request for a chunk of a compacted prefix is retried,
+/// in milliseconds.
 pub const ROUND_TIMEOUT_MS_MIN: u64 = 100;
-/// Maximum timeout after which a ReadIndex round without a response is retried, in milliseconds.
+/// Maximum timeout after which a ReadIndex round or a request for a chunk of a compacted prefix is retried,
+/// in milliseconds.
 pub const ROUND_TIMEOUT_MS_MAX: u64 = 2_000;
 
 /// Maximum time before a leader treats a follower as unresponsive, in election timeouts. The time exceeds one
@@ -107,7 +109,8 @@ pub const SNAPSHOT_RETRIES_MAX: u32 = 16;
 /// separately to receiving. One snapshot of any size is always allowed. The others wait for the leader's next
 /// attempt.
 pub const SNAPSHOT_TRANSFER_BYTES_MAX: usize = 2 * MAX_STATE_BYTES;
-/// Minimum time between two log lines of a host about a limit that was reached, in milliseconds.
+/// Minimum time between two log lines of a host or a coordinator about a limit that was reached, in
+/// milliseconds.
 pub const LIMIT_LOG_INTERVAL_MS: u64 = 10_000;
 
 /// Number of entries by which the stored commit index may lag before it is written without waiting for the
@@ -121,8 +124,8 @@ pub const PROMOTION_LAG_MAX: u64 = 256;
 /// Maximum number of new members on one node that catch up at the same time with the groups that one shard
 /// leads. The others wait.
 pub const NEW_MEMBERS_PER_NODE_MAX: usize = 8;
-/// Maximum number of new members that catch up at the same time with the groups that one shard leads, across
-/// all nodes that are not known to be down.
+/// Maximum number of new members that catch up at the same time with the groups that one shard leads. Members
+/// on nodes that are down or unresponsive do not count.
 pub const NEW_MEMBERS_MAX: usize = 4 * NEW_MEMBERS_PER_NODE_MAX;
 /// How long a reassignment waits for an unresponsive member before it logs a warning, in milliseconds.
 pub const REASSIGNMENT_LOG_DELAY_MS: u64 = 10_000;
@@ -156,8 +159,8 @@ const _: () = {
 /// bytes.
 pub const MESSAGE_CONTEXT_BYTES_MAX: usize = 64;
 
-/// Maximum number of hibernating groups per shard that are notified in one tick that a node went down or came
-/// back.
+/// Maximum number of hibernating groups per shard that are notified in one batch that a node went down or
+/// came back, or that the disk space changed. One batch is delivered when the event occurs, and one per tick.
 pub const PEER_EVENTS_PER_TICK_MAX: usize = 64;
 /// Number of periodic checks at which a stopped replica wakes the other members of its group again.
 pub const STOP_NOTICES_MAX: u8 = 3;
@@ -167,12 +170,13 @@ pub const CAMPAIGN_TRIES_MAX: u8 = 4;
 
 /// Default free disk space below which produce requests are rejected, in bytes.
 pub const DISK_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
-/// Metadata and coordinator partitions may write until the free space falls to the disk reserve divided by
-/// this number. After that, they can only use the preallocated reserve.
+/// The leader of a metadata or coordinator partition may append until the free space falls to the disk
+/// reserve divided by this number. After that, it can only use the preallocated reserve.
 pub const DISK_RESERVE_DIVISOR: u64 = 16;
 
-/// Space that a server preallocates on its volume, in bytes. It is released to the metadata and coordinator
-/// partitions if the rest of the volume fills up.
+/// Space that a server preallocates on its volume, in bytes. If the rest of the volume fills up, it is
+/// released for essential writes, mainly those of the metadata and coordinator partitions (see
+/// `replica/disk_budget`).
 pub const PREALLOCATED_RESERVE_BYTES: u64 = 16 << 20;
 
 /// Bytes released from the preallocated reserve in addition to the size of the entries to be written. They
@@ -221,8 +225,8 @@ pub const RECENT_CHECKSUMS_MAX: usize = 512;
 /// Maximum number of checkpoints that wait for a follower to apply their entries. At the limit, a new one
 /// replaces the newest.
 pub const PENDING_CHECKPOINTS_MAX: usize = 8;
-/// Maximum number of messages that a restarted host holds until their senders have confirmed its disk.
-/// Further ones are dropped.
+/// Maximum number of messages that a restarted host buffers until their senders have checked its disk for a
+/// rollback. Further ones are dropped.
 pub const HELD_MESSAGES_MAX: usize = EARLY_MESSAGES_MAX;
-/// Maximum total size of the held messages, in bytes.
+/// Maximum total size of the messages that [`HELD_MESSAGES_MAX`] counts, in bytes.
 pub const HELD_BYTES_MAX: usize = EARLY_BYTES_MAX;

@@ -90,8 +90,8 @@ pub fn get_listener_override<'a>(
 pub struct SaslSettings {
     /// The mechanisms in `sasl.enabled.mechanisms`.
     pub mechanisms: Vec<Mechanism>,
-    /// The PLAIN users from `sasl.jaas.config`. PLAIN also accepts users that have SCRAM credentials in the
-    /// cluster.
+    /// The PLAIN users from `listener.name.LISTENER.plain.sasl.jaas.config`. PLAIN also accepts users that
+    /// have SCRAM credentials in the cluster.
     pub plain_users: BTreeMap<String, Secret>,
     /// The rules for validating OAUTHBEARER tokens; `None` if that mechanism is not enabled.
     pub token_rules: Option<TokenRules>,

@@ -1,6 +1,6 @@
 //! The environment variables that configure `chronik-server`. Obsolete variables are listed in `compat`.
 //!
-//! `--help` prints this table, the resolver looks names up in it, and an unknown `CHRONIK_` variable causes a warning.
+//! `--help` prints this table, and `settings` reports every `CHRONIK_` variable that it does not recognize.
 
 use crate::compat;
 

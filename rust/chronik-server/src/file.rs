@@ -76,8 +76,8 @@ pub(crate) struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// Parses `text`. `name` is the file name to use in messages. Syntax errors and duplicate keys are
-    /// recorded as errors, and unknown keys as warnings.
+    /// Parses `text`. `name` is the file name to use in messages. Syntax errors, duplicate keys and misplaced
+    /// security settings are recorded as errors, and other unknown keys as warnings.
     pub(crate) fn parse(name: &str, text: &str, findings: &mut Findings) -> ConfigFile {
         let (table, errors) = DeTable::parse_recoverable(text);
         let reader = TomlReader { name, text };
@@ -162,7 +162,7 @@ impl TomlReader<'_> {
         }
     }
 
-    /// Rejects security settings anywhere outside `[config]`, where they would leave a protection off.
+    /// Rejects security settings outside `[config]`, because ignoring them would leave a protection disabled.
     fn reject_misplaced_security_settings(&self, prefix: &str, table: &DeTable<'_>, findings: &mut Findings) {
         for (key, value) in table {
             let (path, value) = (format!("{prefix}{}", key.get_ref()), value.get_ref());

@@ -23,7 +23,7 @@ pub enum Source {
     File(String),
     /// The setting was not specified.
     Default,
-    /// The value is derived from another setting. The text explains how.
+    /// The value is derived from another setting or from the machine. The text explains how.
     Derived(String),
 }
 
@@ -51,7 +51,7 @@ impl<T> Sourced<T> {
         Sourced { value, source: Source::Default }
     }
 
-    /// Wraps a value that is derived from the setting that `from` describes.
+    /// Wraps a derived value. `from` explains how it was derived.
     pub(crate) fn derived(value: T, from: impl Into<String>) -> Sourced<T> {
         Sourced { value, source: Source::Derived(from.into()) }
     }
@@ -139,7 +139,6 @@ pub(crate) fn integer_parser(min: u64, max: u64) -> impl FnOnce(&str) -> Result<
     }
 }
 
-/// Parses a port.
 pub(crate) fn parse_port(text: &str) -> Result<u16, String> {
     text.parse().map_err(|_| format!("\"{text}\" is not a valid port; expected a number from 0 to 65535"))
 }

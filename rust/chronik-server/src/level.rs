@@ -21,7 +21,7 @@ use crate::{output, serve, table};
 const API_VERSIONS_VERSION: i16 = 3;
 const UPDATE_FEATURES_VERSION: i16 = 1;
 
-/// Raises the level if `raise` is set, then prints the state of the cluster.
+/// Raises the cluster level if `raise` is set, then prints the state of the cluster.
 pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>> {
     let options = serve::node_options(settings);
     let mut addresses: Vec<HostPort> = options.join.iter().chain(options.peers.values()).cloned().collect();

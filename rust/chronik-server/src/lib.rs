@@ -51,13 +51,13 @@ use settings::{ConfigInputs, Settings};
 const EXIT_OK: i32 = 0;
 /// The command failed, or the node could not start or shut down cleanly.
 const EXIT_FAILED: i32 = 1;
-/// The command line or the configuration is invalid. No port was bound.
+/// The command line or the configuration is invalid, or `dump` cannot find its input. No port was bound.
 const EXIT_USAGE: i32 = 2;
 
 /// Runs the server with the given arguments, of which the first is the program name.
 ///
-/// Returns the exit code: 0 on success or after a clean shutdown, 1 if the node failed or is not healthy, and
-/// 2 if the command line or the configuration is invalid.
+/// Returns the exit code: 0 on success or after a clean shutdown, 1 if the command or the node failed, and 2
+/// if the command line or the configuration is invalid. `health` returns 1 for an invalid configuration.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     let invocation = match cli::parse(args) {
         Ok(invocation) => invocation,

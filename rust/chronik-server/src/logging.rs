@@ -1,4 +1,5 @@
-//! Writes the server's log to standard error, filtered by `RUST_LOG`.
+//! Writes the server's log to standard error, with the filter from `--log`, `RUST_LOG` or the configuration
+//! file.
 //!
 //! The filter accepts a level (`info`) and `target=level` pairs, which is the subset of the usual syntax that
 //! needs no regular expressions. The targets `chronik_server::fetch_handler` and `chronik_raft::read_index`
@@ -22,7 +23,6 @@ pub(crate) const DEFAULT_FILTER: &str = "info";
 )]
 pub(crate) struct FilterError(String);
 
-/// Parses a filter.
 pub(crate) fn parse_filter(text: &str) -> Result<Targets, FilterError> {
     // Span filters are not supported. Reject them, because they would parse as targets and silently match
     // nothing.

@@ -16,7 +16,8 @@ use crate::settings::Settings;
 use crate::settings::replication::{KAFKA_MIN_INSYNC_REPLICAS, KAFKA_REPLICATION_FACTOR};
 use crate::settings::storage::KAFKA_SEGMENT_BYTES;
 
-/// How often a starting node logs that it is not ready yet.
+/// How often a starting node logs that it is not ready yet, and checks for members that it has no way to
+/// reach.
 const NOT_READY_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why the server exits with a failure.
@@ -37,8 +38,8 @@ pub(crate) enum ServeError {
         /// The flag that selects another port.
         flag: &'static str,
     },
-    /// Data that the node needs in order to start, such as its identity, is corrupt. Without it, the node
-    /// cannot recover from its peers.
+    /// Data that the node needs in order to start, such as its identity, is corrupt. Peers cannot repair it,
+    /// because they restore data only to a running node.
     #[error("the node did not start: {corruption}; {remedy}")]
     Corrupt {
         /// A description of the corrupt data.
@@ -197,7 +198,7 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
 /// can restore a partition only to a running node.
 const PARTITION_REMEDY_SUFFIX: &str = "; restore the partition from another replica";
 
-/// Returns the node's listeners, each with the flag that changes its port.
+/// Returns the node's listeners except the metrics port, each with the flag that changes its port.
 fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
     let kafka = listen_address(&settings.kafka.value);
     let pinned = settings.pinned_port.as_ref().map(|port| HostPort { port: port.value, ..kafka.clone() });

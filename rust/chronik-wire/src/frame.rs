@@ -32,7 +32,7 @@ impl FrameLimits {
     /// The limits for a connection that is authenticated or needs no authentication.
     pub const DEFAULT: FrameLimits = FrameLimits { max_frame_bytes: MAX_FRAME_BYTES };
 
-    /// The limits for the small frames that are exchanged without authentication.
+    /// The limits for the responses that the health check reads.
     pub const HEALTH_CHECK: FrameLimits = FrameLimits { max_frame_bytes: MAX_HEALTH_CHECK_FRAME_BYTES };
 }
 

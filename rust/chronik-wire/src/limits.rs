@@ -1,6 +1,6 @@
 //! The size and count limits of this crate.
 
-/// Largest request frame an authenticated connection may send, in bytes.
+/// Largest request frame on a connection that is authenticated or needs no authentication, in bytes.
 pub const MAX_FRAME_BYTES: usize = 100 * 1024 * 1024;
 
 /// Largest replicated state of one partition that is stored and read back, in bytes. The limits of every crate that
@@ -11,7 +11,7 @@ pub const MAX_STORED_STATE_BYTES: usize = 1 << 30;
 /// distance to [`MAX_STORED_STATE_BYTES`] is for growth that cannot be rejected, and for state that release 0.1 wrote.
 pub const MAX_STATE_BYTES: usize = MAX_STORED_STATE_BYTES / 8;
 
-/// Largest frame that the health check accepts on its unauthenticated connection, in bytes.
+/// Largest response frame that the health check accepts, in bytes.
 pub const MAX_HEALTH_CHECK_FRAME_BYTES: usize = 64 * 1024;
 
 /// Largest request frame that a client may send before authentication, in bytes. It must hold a SASL token.
@@ -36,12 +36,13 @@ pub const ZERO_COPY_MIN_BYTES: usize = 512;
 /// Default of `max.message.bytes`: largest batch a producer may send, in bytes.
 pub const MAX_BATCH_BYTES: usize = 1_048_588;
 
-/// Maximum decompressed size of a batch that is held in memory, as compaction requires.
+/// Maximum decompressed size of a batch that is decompressed in memory, as in compaction. It is therefore
+/// also the limit for a compressed batch that is produced to a compacted topic.
 pub const MAX_DECOMPRESSED_BYTES: usize = 64 * 1024 * 1024;
 
-/// Maximum decompressed size of a produced batch. Validation streams the records, so this bounds CPU time
-/// rather than memory. Real batches are smaller: 1 MiB of compressed identical records expands to a few
-/// hundred MiB.
+/// Maximum decompressed size of a batch whose records are streamed, as in produce validation and timestamp
+/// search. It bounds CPU time rather than memory. Real batches are smaller: 1 MiB of compressed identical
+/// records expands to a few hundred MiB.
 pub const MAX_STREAMED_BYTES: usize = 512 * 1024 * 1024;
 
 /// Maximum ratio of uncompressed to compressed size that a Snappy block may declare. No valid block reaches

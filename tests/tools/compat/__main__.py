@@ -1,8 +1,8 @@
 """`python -m tests.tools.compat`: runs all compatibility tests and writes the result to `target/compat.md`.
 
-The exit status is 0 if all tests passed, apart from the listed exceptions, and the result equals `render_table.md`,
+The exit status is 0 if all tests passed, apart from the listed exceptions, and the result equals `table.md`,
 which `docs/clients.md` also shows. `--only` selects upstream suites, or `clients` for the scenarios, and skips
-that comparison. `--accept` writes the new result to `render_table.md` and `docs/clients.md`.
+that comparison. `--accept` writes the new result to `table.md` and `docs/clients.md`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""An idempotent producer for one topic, which writes each record once and in order, even across leader changes."""
+"""A producer for one topic, which writes each record once and in order, even across leader changes.
+
+With ``enable.idempotence=false``, a retry may write a batch twice.
+"""
 
 from __future__ import annotations
 

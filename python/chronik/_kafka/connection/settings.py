@@ -1,6 +1,6 @@
 """The addresses and security settings of a client, from properties named as in Kafka's Java client or librdkafka.
 
-Error messages never include a property value, because it may contain a password.
+Apart from file paths, error messages never quote an invalid property value, because it may contain a password.
 """
 
 from __future__ import annotations

@@ -89,7 +89,10 @@ class FetchResult:
 
     @property
     def records(self) -> list[Record]:
-        """The decoded records, without transaction markers."""
+        """The records of the returned batches, without transaction markers.
+
+        Unlike a consumer, this keeps aborted records, and those of the first batch that precede the fetch offset.
+        """
         return [record for record in decode_records(self.data, self.topic, self.partition) if not record.is_control]
 
     @property

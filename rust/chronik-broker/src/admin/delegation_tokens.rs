@@ -85,10 +85,11 @@ impl<'a> DelegationTokens<'a> {
         Ok((id, token))
     }
 
-    /// Keeps one user from filling the cluster's token table.
+    /// Fails with POLICY_VIOLATION if `owner` has reached its token limit, which keeps one user from filling
+    /// the cluster's token table.
     ///
-    /// The controller cannot enforce this limit, because it must apply a command as release 0.1 does. Requests that
-    /// race on different nodes can therefore exceed it by one token per node.
+    /// The controller cannot enforce this limit, because it must apply a command as release 0.1 does.
+    /// Requests that race on different nodes can therefore exceed it by one token per node.
     fn check_per_user_limit(&self, owner: &str) -> Result<(), ErrorCode> {
         const LIMIT: &str = "chronik.delegation.token.max.per.user";
         let (limit, forget_before_ms) = (self.setting(LIMIT), self.forget_before_ms());
@@ -106,14 +107,15 @@ impl<'a> DelegationTokens<'a> {
         Err(ErrorCode::POLICY_VIOLATION)
     }
 
-    /// Renews a token for `period_ms` from now, and returns its new expiry time. A period that is not
-    /// positive selects `delegation.token.expiry.time.ms`, which is also the maximum.
+    /// Renews a token for `period_ms` from now, but not beyond its maximum lifetime, and returns its new
+    /// expiry time. A period that is not positive selects `delegation.token.expiry.time.ms`, which is also
+    /// the longest period.
     pub(crate) async fn renew(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
         self.expire_at(hmac, Some(self.renewed_until_ms(period_ms))).await
     }
 
-    /// Makes a token expire `period_ms` from now, or removes it immediately if the period is negative.
-    /// Returns the expiry time.
+    /// Makes a token expire `period_ms` from now, but not beyond its maximum lifetime, or removes it
+    /// immediately if the period is negative. Returns the expiry time.
     pub(crate) async fn expire(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
         self.expire_at(hmac, (period_ms >= 0).then(|| self.now_ms.saturating_add(period_ms))).await
     }

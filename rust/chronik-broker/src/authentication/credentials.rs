@@ -17,7 +17,8 @@ pub(crate) struct CredentialStore {
     metadata: Arc<MetadataState>,
     /// A cache of verified passwords, for clients that reconnect.
     password_cache: Arc<PasswordCache>,
-    /// Held while a delegation token is created, so that concurrent requests cannot exceed the limit per user.
+    /// Locked while a delegation token is created, so that concurrent requests to this node cannot exceed the
+    /// token limit per user.
     pub(crate) token_creation: tokio::sync::Mutex<()>,
 }
 

@@ -85,7 +85,8 @@ impl AuthenticationState {
         self.legacy().filter(|legacy| legacy.grants).map(|legacy| legacy.name.as_str())
     }
 
-    /// Whether this is the first call on this connection. Every later call returns false.
+    /// Returns true only on the first call, so that the configuration is searched for the legacy principal
+    /// once per connection.
     pub(crate) fn try_claim_legacy_check(&self) -> bool {
         !self.is_legacy_checked.swap(true, Ordering::Relaxed)
     }

@@ -52,7 +52,8 @@ pub(crate) struct DeniedItems<R> {
     pub(super) is_whole_request: bool,
 }
 
-/// Authorizes a request, passes the allowed part to `handler`, and returns the combined response.
+/// Authorizes a request, passes the allowed part to `handler`, and returns the combined response. An API that
+/// the presented Kafka release disables gets UNSUPPORTED_VERSION instead.
 pub(crate) async fn authorize_and_handle<Q, F>(
     context: Context,
     mut request: Q,

@@ -127,9 +127,9 @@ impl Permissions {
         self.authorize_resource(ResourceType::Topic, name)
     }
 
-    /// Like `authorize_topic`, for a topic given by name or by id. An id that this node does not know fails
-    /// with UNKNOWN_TOPIC_ID instead of reaching the handler, because it may belong to a new topic that the
-    /// client may not access.
+    /// Like `authorize_topic`, for a topic given by name or by id. For a restricted client, an id that this
+    /// node does not know fails with UNKNOWN_TOPIC_ID, because it may belong to a new topic that the client
+    /// may not access.
     pub(crate) fn authorize_topic_name_or_id(&self, topic: &TopicNameOrId) -> AuthorizationResult {
         let Some(client) = &self.0 else { return Ok(()) };
         match topic {
@@ -175,8 +175,8 @@ impl Permissions {
         }
     }
 
-    /// Authorizes Describe on a topic. Unlike `can_describe_topic`, it logs a denial, which fails the
-    /// request.
+    /// Authorizes Describe on a topic. Unlike `can_describe_topic`, it logs a denial and returns its error
+    /// code.
     pub(crate) fn authorize_describe_topic(&self, name: &str) -> AuthorizationResult {
         self.authorize(Operation::Describe, ResourceType::Topic, name)
     }

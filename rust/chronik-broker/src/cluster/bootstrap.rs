@@ -97,7 +97,7 @@ pub(crate) struct Bootstrap {
     max_levels: BTreeMap<NodeId, Level>,
     /// The highest level that this node supports.
     max_level: Level,
-    /// The peers that have confirmed storing the list. Used only by the node that created it.
+    /// The peers that have reported storing the list. Used only by the node that created it.
     peers_with_list: BTreeSet<NodeId>,
 }
 
@@ -145,8 +145,8 @@ impl Bootstrap {
         Ok(())
     }
 
-    /// Whether this node votes as an initial member: its disk is in the list, and it is not waiting for
-    /// confirmations.
+    /// Whether this node votes as an initial member: its disk is in the list and, if it has just created the
+    /// list, a majority has stored it.
     pub(crate) fn is_initial_member(&self) -> bool {
         self.stage == BootstrapStage::Member
     }

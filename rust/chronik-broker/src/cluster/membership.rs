@@ -1,7 +1,7 @@
 //! Exchanges the messages of the bootstrap protocol, and lets this node's replicas vote once its disk is
 //! known to be an initial member. `bootstrap` explains the protocol and why it is safe.
 //!
-//! The exchange runs on shard 0 and does not block startup: until it is decided, the node opens its replicas
+//! The exchange runs on shard 0 and does not block startup: until it is complete, the node opens its replicas
 //! as non-voting followers.
 
 use std::rc::Rc;
@@ -57,8 +57,8 @@ pub(crate) fn start_as_learner_unless_member(membership: &NodeMembership, host: 
 }
 
 impl Cluster {
-    /// Sends a `VoterStatusRequest` to each node that the bootstrap still has to query. Does nothing once it
-    /// is decided.
+    /// Sends a `VoterStatusRequest` to each node that the bootstrap still has to query. Does nothing once the
+    /// bootstrap is complete.
     pub(crate) fn request_voter_status(&self) {
         let others = self.membership.other_nodes(&self.metadata.image());
         for peer in self.membership.with_bootstrap(|bootstrap| bootstrap.nodes_to_query(others)) {
@@ -122,7 +122,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until the bootstrap is decided, and returns this node's disk id and whether that disk is an
+    /// Waits until the bootstrap is complete, and returns this node's disk id and whether that disk is an
     /// initial member. Returns `None` if `deadline_ms` passes first.
     pub(crate) async fn await_voter_status(&self, deadline_ms: u64) -> Option<(DirectoryId, bool)> {
         let mut view_changes = self.view.subscribe();

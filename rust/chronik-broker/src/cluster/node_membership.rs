@@ -69,7 +69,8 @@ impl NodeMembership {
         self.with_bootstrap(|bootstrap| bootstrap.initial_members())
     }
 
-    /// Whether the cluster was bootstrapped with this node's disk. A node with a wiped or new disk starts as a learner.
+    /// Whether the cluster was bootstrapped with this node's disk. False until the bootstrap is complete for
+    /// this node.
     pub fn is_initial_member(&self) -> bool {
         self.with_bootstrap(|bootstrap| bootstrap.is_initial_member())
     }

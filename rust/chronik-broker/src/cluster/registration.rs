@@ -80,8 +80,8 @@ impl Registration {
         if self.membership.startup.await_registration().await.is_none() {
             return;
         }
-        // The registration has already recorded the level that the node had at that time. Wait until the
-        // image reflects it.
+        // `register` has already recorded the level that the node had at that time. Wait until the image
+        // reflects it.
         let mut images = self.metadata.subscribe();
         if images.wait_for(|image| self.membership.startup.is_registered_as_of(image.offset)).await.is_err() {
             return;

@@ -1,5 +1,5 @@
-//! Reinstates the replicas that were suspended after a disk rollback (see `rollback`), so that they vote
-//! again.
+//! Reinstates the replicas that were suspended after a disk rollback (see `rollback`), which means that they
+//! vote again.
 //!
 //! All voters of the partition must be live, because an unreachable voter may be a candidate that still
 //! counts a vote which this disk has forgotten. The other condition depends on the number of voters:
@@ -9,6 +9,9 @@
 //! - With two, the replica is reinstated immediately. Every decision needs the other voter, which has
 //!   forgotten nothing.
 //! - With one, the replica is reinstated immediately, because no better copy exists.
+//!
+//! The replica's list of voters may be as old as the restored copy. If the list lacks a node that now belongs
+//! to the group, the replica must pass the read gate in any case.
 //!
 //! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
 
@@ -23,14 +26,14 @@ use futures_util::{StreamExt, stream};
 use super::Cluster;
 use crate::limits;
 
-/// A replica that the metadata assigns to this node, with the cluster state needed to decide whether to
-/// reinstate it.
+/// A replica that the metadata assigns to this node, with the cluster state needed to decide whether it may
+/// vote again.
 struct ExpectedReplica {
     key: PartitionKey,
     /// The assigned generation, or `None` for the metadata partition, whose directory is never replaced.
     generation: Option<u32>,
-    /// The nodes that currently belong to the group. The replica's own member list may be as old as the
-    /// restored copy.
+    /// The nodes that the metadata assigns to the partition, or the live nodes for the metadata partition.
+    /// The replica's own member list may be as old as the restored copy.
     nodes: Vec<NodeId>,
     /// The announced leader, if it is another node.
     leader: Option<NodeId>,
@@ -95,7 +98,7 @@ impl Cluster {
         self.is_recovery_running.set(false);
     }
 
-    /// Tries once to reinstate each replica. Returns true if no replica is suspended any more.
+    /// Tries once to let each suspended replica vote again. Returns true if no replica is suspended any more.
     async fn reinstate_all(&self) -> bool {
         let image = self.metadata.image();
         // An image from before this node's registration may not list all the replicas that this disk has had.
@@ -131,7 +134,8 @@ impl Cluster {
         })
     }
 
-    /// Reinstates one replica if that is safe. Returns true if the replica is not suspended afterwards.
+    /// Lets one suspended replica vote again if that is safe. Returns true if the replica is not suspended
+    /// afterwards.
     async fn reinstate(&self, expected: ExpectedReplica) -> bool {
         let key = expected.key;
         match self.hosts.with(key, move |host| expected.next_step(host)).await {

@@ -28,8 +28,8 @@ impl StartupState {
         self.registered_at.borrow().is_some()
     }
 
-    /// Whether the metadata up to `offset` contains the registration. If so, it also contains every change
-    /// that was committed before the node started.
+    /// Whether the metadata up to `offset` contains this incarnation's registration. If so, it also contains
+    /// every change that was committed before the node started.
     pub(crate) fn is_registered_as_of(&self, offset: Offset) -> bool {
         self.registered_at.borrow().is_some_and(|at| at <= offset)
     }
@@ -40,7 +40,8 @@ impl StartupState {
         registered.wait_for(|at| at.is_some_and(|at| at <= offset)).await.is_ok()
     }
 
-    /// Waits for the registration and returns its offset, or `None` if the node shuts down first.
+    /// Waits until this incarnation is registered, and returns the offset of its registration, or `None` if
+    /// the node shuts down first.
     pub(crate) async fn await_registration(&self) -> Option<Offset> {
         let mut registered = self.registered_at.subscribe();
         registered.wait_for(Option::is_some).await.ok().and_then(|at| *at)

@@ -24,7 +24,7 @@ use crate::limits;
 pub struct Leadership {
     /// The leader, or `None` if the last known leader has stepped down or restarted.
     pub leader: Option<NodeId>,
-    /// The leader epoch, which a quorum has confirmed.
+    /// The leader epoch, which is the term of the last entry that the announcing replica has applied.
     pub epoch: LeaderEpoch,
     /// The in-sync replicas, including the leader.
     pub isr: Vec<NodeId>,

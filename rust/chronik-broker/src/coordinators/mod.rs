@@ -13,9 +13,9 @@
 //! 4. The records are committed. The runner sends the reply, and every replica applies them to its hard
 //!    state.
 //!
-//! A coordinator becomes active once its node's leadership is confirmed and it has passed the read gate. It
-//! stops when leadership is lost or an append fails. Its uncommitted changes may then be lost, but no client
-//! has seen them.
+//! A coordinator becomes active once the leader has applied an entry of its own term and passed the read
+//! gate. It stops when leadership is lost or an append fails. Its uncommitted changes may then be lost, but
+//! no client has seen them.
 
 mod active;
 mod finder;

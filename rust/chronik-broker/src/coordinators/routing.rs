@@ -64,8 +64,8 @@ impl Context {
         self.arrived_ms + limits::COORDINATOR_START_MS
     }
 
-    /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this
-    /// node.
+    /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this node
+    /// or drops the request.
     pub(crate) async fn call_group_coordinator(&self, group: &str, call: GroupCall) -> GroupReply {
         self.call_coordinator::<Groups>(group, GroupRequest { call, caller: self.caller() }).await
     }
@@ -81,8 +81,8 @@ impl Context {
         self.call_coordinator_verified::<Groups>(group, request, verified).await
     }
 
-    /// Calls the coordinator for `name`. Returns an error reply if the coordinator is not active on this
-    /// node.
+    /// Calls the coordinator for `name`. Returns an error reply if the coordinator is not active on this node
+    /// or drops the request.
     pub(crate) async fn call_coordinator<K: CoordinatorKind>(
         &self,
         name: &str,
@@ -113,7 +113,8 @@ impl Context {
     /// Sends one request to the coordinator of each partition of kind `K` that this node leads.
     ///
     /// # Errors
-    /// COORDINATOR_LOAD_IN_PROGRESS if one of these coordinators is not active yet.
+    /// COORDINATOR_LOAD_IN_PROGRESS if one of these coordinators does not reply, or if a partition has no
+    /// known leader while this node is still opening its logs.
     pub(crate) async fn call_all_local_coordinators<K: CoordinatorKind>(
         &self,
         request: impl Fn() -> K::Request,

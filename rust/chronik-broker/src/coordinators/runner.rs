@@ -112,7 +112,7 @@ async fn run_coordinator<K: CoordinatorKind>(
     partition.is_running.set(false);
 }
 
-/// Output of the state machine that is held back until it is confirmed.
+/// Output of the state machine that is held back until its [`Confirmation`] arrives.
 struct PendingOutput<R> {
     confirmation: Confirmation,
     replies: Vec<(RequestId, R)>,
@@ -221,8 +221,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             next = self.step().await;
         }
         K::active(&self.shard.active).unregister(self.key);
-        // Drop the waiting requests, because their replies are unconfirmed. The clients retry at the next
-        // coordinator.
+        // Drop the waiting requests, because their replies may depend on uncommitted state. The clients retry
+        // at the next coordinator.
         self.waiting.clear();
         self.deferred = None;
         self.inbox.close();
@@ -326,8 +326,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
     }
 
-    /// Appends the state machine's batches, and holds back its replies and marker requests until they are
-    /// confirmed.
+    /// Appends the state machine's batches, and holds back its replies and marker requests until all appends
+    /// in flight are committed or, if there are none, the read gate is passed.
     fn process_output(&mut self, output: Output<K::Reply>) -> NextStep {
         let has_appends = !output.batches.is_empty();
         for batch in output.batches {

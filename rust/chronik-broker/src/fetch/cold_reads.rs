@@ -27,8 +27,9 @@ impl LogReader {
         LogReader { counters, hosts, runtime }
     }
 
-    /// Runs `read` on the host of `key`, and retries it until all the data that it needs is cached. Each
-    /// retry doubles the read-ahead. `read` must have no side effects, because it can run several times.
+    /// Runs `read` on the host of `key`. If it needs uncached data, prefetches that data and retries,
+    /// doubling the read-ahead each time. After `COLD_READ_TRIES_MAX` attempts, the read blocks the shard.
+    /// `read` must have no side effects, because it can run several times.
     pub(crate) async fn read<R, F>(&self, key: PartitionKey, read: F) -> Result<R, ShardGone>
     where
         R: Send + 'static,
@@ -42,8 +43,8 @@ impl LogReader {
             let read_ahead_bytes = limits::COLD_READ_BYTES << attempt;
             self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
         }
-        // The prefetched pages are evicted before they can be used. Fall back to a blocking read, so that the
-        // request completes.
+        // Every attempt missed the cache, for example because the prefetched pages were evicted. Fall back to
+        // a blocking read, so that the request completes.
         self.hosts.with(key, read).await
     }
 }

@@ -9,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::cluster::shared_view::SharedView;
 
-/// Returns the id and epoch of the partition's live, confirmed leader, or -1 for both if there is none.
+/// Returns the id and epoch of the partition's leader, or -1 for both if this node knows no live leader.
 pub(crate) fn current_leader_hint(view: &SharedView, key: PartitionKey) -> LeaderIdAndEpoch {
     match view.with(|view| view.leader(key)) {
         Some((leader, epoch)) => LeaderIdAndEpoch { leader_id: leader.0, leader_epoch: epoch.0 },

@@ -269,7 +269,7 @@ pub(crate) fn serve(
     PartitionReadResult { data, is_final: false }
 }
 
-/// Builds an error result. Its watermarks are -1, because clients would treat real values as the confirmed
+/// Builds an error result. Its watermarks are -1, because clients would treat any other value as the current
 /// end of the log.
 pub(crate) fn error_data(partition: i32, code: ErrorCode) -> PartitionData {
     PartitionData { partition_index: partition, error_code: code, ..PartitionData::default() }

@@ -9,8 +9,8 @@ use chronik_wire::types::NodeId;
 /// Returns the most caught-up qualifying follower in `rack`, or `None` if this node should serve the consumer
 /// itself.
 ///
-/// Only a confirmed leader in another rack redirects consumers. `rack_of` must return `None` for nodes that
-/// are not alive.
+/// This node redirects consumers only if it is in another rack and is an established leader, that is, it has
+/// applied an entry of its own term. `rack_of` must return `None` for nodes that are not alive.
 pub(crate) fn select_preferred_replica(
     view: &ReadView,
     rack: &str,

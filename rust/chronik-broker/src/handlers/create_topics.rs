@@ -66,7 +66,7 @@ pub(crate) async fn handle(
 
 /// Runs the checks that precede the call to the controller: the topic must not be internal, its name must not
 /// collide with another topic's, and its settings must be valid. Then charges its partitions to the client's
-/// quota.
+/// quota. An existing topic skips both steps.
 fn admit_topic(
     context: &Context,
     topic: &NewTopic,

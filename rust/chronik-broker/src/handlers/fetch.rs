@@ -366,7 +366,8 @@ impl ActiveFetch {
         }
     }
 
-    /// Reads the `Served` partitions again whenever they change, until the response is complete or the deadline passes.
+    /// Reads the `Served` partitions again whenever they change, until the response can be sent or
+    /// `max_wait_ms` has passed.
     async fn long_poll(&mut self) {
         let broker = Rc::clone(&self.context.broker);
         let keys: Vec<PartitionKey> =
@@ -401,7 +402,7 @@ impl ActiveFetch {
         self.partitions.iter().any(PartitionFetch::is_gated)
     }
 
-    /// Whether the response can be sent without a long poll.
+    /// Whether the response can be sent without waiting for more records.
     fn can_respond(&self) -> bool {
         self.has_result() || self.min_bytes == 0 || self.partitions.is_empty()
     }
@@ -467,8 +468,8 @@ impl ActiveFetch {
 
 /// Test support: interceptions, timelines and a mutant.
 impl ActiveFetch {
-    /// Applies the errors of interceptions. Rejections are applied before the partitions are read, and errors
-    /// that replace a served result are applied with `after_serving`.
+    /// Applies the errors that interceptions inject. `after_serving` selects those that replace a served
+    /// result; otherwise it applies those that reject a partition before it is read.
     fn inject_errors(&mut self, faults: &Faults, after_serving: bool) {
         if !faults.has_errors() {
             return;

@@ -9,8 +9,8 @@
 //! - -1: the high watermark, or the last stable offset for `read_committed`.
 //! - -2: the log start offset.
 //! - -3: the record with the largest timestamp (from version 7).
-//! - -4: the local log start offset, which always equals -2 (from version 8).
-//! - -5 and -6: offsets in tiered storage, for which the result is always -1 (from versions 9 and 11).
+//! - -4: the local log start offset, which always equals the log start offset (from version 8).
+//! - -5 and -6: offsets in tiered storage, for which the result is always offset -1 (from versions 9 and 11).
 //!
 //! Other versions:
 //!

@@ -191,7 +191,7 @@ fn interception_topics(requested: Option<&[RequestedTopic]>) -> RequestedTopics 
 }
 
 /// Creates the topics that are requested by name and do not exist, if the request, the configuration and the
-/// ACLs allow it. Returns the errors of those that could not be created.
+/// ACLs allow it, and then refreshes `metadata.image`. Returns the errors of those that could not be created.
 async fn auto_create_topics(
     context: &Context,
     request: &MetadataRequest,

@@ -115,8 +115,8 @@ fn take_acknowledgements(request: &mut ShareFetchRequest) -> Vec<PartitionAcknow
 /// One partition of a ShareFetch request, and its result so far.
 struct SharePartitionFetch {
     partition: SharePartitionId,
-    /// The partition's key and the handle of its share-partition leader. `None` if this node is not the
-    /// confirmed leader or the client is not authorized.
+    /// The partition's key and the handle of its share-partition leader. `None` if the read gate did not
+    /// confirm that this node leads the partition, or if the client is not authorized.
     leader: Option<(PartitionKey, ShareHandle)>,
     error: ErrorCode,
     acquired: AcquiredBatches,
@@ -221,15 +221,15 @@ impl ActiveShareFetch {
                     part.acquired = acquired;
                 }
                 Some(Err(code)) => part.error = code,
-                // The leader did not respond in time, typically because it is still loading the
-                // share-partition state.
+                // The share-partition leader did not respond in time, typically because it is still loading
+                // its state.
                 None => part.error = ErrorCode::OFFSET_NOT_AVAILABLE,
             }
         }
     }
 
-    /// Waits until records can be acquired, an error occurs or the deadline passes. Records become available
-    /// when they are appended or released.
+    /// Waits until records have been acquired, an error occurs or `max_wait_ms` has passed. Records become
+    /// available when they are appended or released.
     async fn long_poll(&self, parts: &mut [SharePartitionFetch]) {
         let broker = &self.context.broker;
         let keys: Vec<PartitionKey> =
@@ -272,8 +272,8 @@ async fn wait_for_any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
     .await;
 }
 
-/// Whether the response should be sent now: a partition has an error, or has acquired records, whose locks
-/// are already running.
+/// Whether the response should be sent now: a partition has an error or has acquired records. Waiting longer
+/// would use up the lock duration of those records.
 fn has_result(parts: &[SharePartitionFetch]) -> bool {
     parts.iter().any(|part| part.error != ErrorCode::NONE || !part.acquired.ranges.is_empty())
 }

@@ -62,8 +62,8 @@ async fn submit_heartbeat(
     }
 }
 
-/// Creates the internal topics of a Streams application. Returns the error messages of the topics that
-/// failed, or an empty string.
+/// Creates the missing internal topics of a Streams application, or none of them if the client may not create
+/// them all. Returns the error messages, or an empty string.
 ///
 /// Members repeat this on every heartbeat. The topics are therefore validated first, so that commands that
 /// the controller would reject are not appended to the metadata log.

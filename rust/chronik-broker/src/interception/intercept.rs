@@ -63,7 +63,8 @@ pub(crate) fn finish(context: &Context, faults: &Faults) -> Result<(), CloseReas
     if faults.closes_connection { Err(CloseReason::ResponseDropped) } else { Ok(()) }
 }
 
-/// Intercepts a request that can only fail as a whole. It is created only while there are rules.
+/// Intercepts a request that can only fail as a whole. It is created only for a client's request, and only
+/// while there are rules.
 pub(crate) struct Interceptor {
     /// A copy, because the handler consumes the original.
     context: Context,

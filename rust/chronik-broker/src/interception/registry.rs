@@ -176,7 +176,8 @@ impl Interceptions {
         !self.has_rules.load(Ordering::Acquire)
     }
 
-    /// Whether a rule closes the connection of this request before the request is decoded.
+    /// Applies the `Close` rules to a request that is not decoded yet, and returns whether one of them closes
+    /// the connection.
     pub(super) fn should_close(&self, envelope: &Envelope<'_>) -> bool {
         self.apply_rules_by_action(envelope, &Subject::default(), |action| {
             action == InterceptionAction::Close
@@ -184,7 +185,7 @@ impl Interceptions {
         .closes_connection
     }
 
-    /// Applies the rules to a decoded request and returns the resulting faults.
+    /// Applies all rules except the `Close` rules to a decoded request, and returns the resulting faults.
     pub(super) fn apply_rules(&self, envelope: &Envelope<'_>, subject: &Subject) -> Faults {
         self.apply_rules_by_action(envelope, subject, |action| action != InterceptionAction::Close)
     }

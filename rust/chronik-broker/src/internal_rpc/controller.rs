@@ -249,7 +249,8 @@ impl ControllerClient {
         Ok(response.and_then(Result::ok))
     }
 
-    /// Handles a command that another node sent to this node as the controller, and sends the reply.
+    /// Handles a command that another node sent, and sends the reply. If this node cannot apply the command
+    /// of a node that has yet to register, it relays the command to the controller.
     pub(crate) async fn handle_call(self: Rc<Self>, from: NodeId, call_id: u64, command: Bytes) {
         let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
         let reply = match Command::decode(&command) {

@@ -233,8 +233,8 @@ impl PeerMessage {
         }
     }
 
-    /// Whether the message may overtake records that are queued for sending. Urgent messages, such as those
-    /// about liveness, leadership and acknowledgements, are small, and delaying them would cause elections.
+    /// Whether the message may overtake records that are queued for sending, because delaying it could cause
+    /// elections. All node messages are urgent, except forwarded requests and their responses.
     pub fn is_urgent(&self) -> bool {
         match self {
             PeerMessage::Replica(_, message) => message.is_urgent(),

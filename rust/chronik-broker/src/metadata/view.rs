@@ -67,8 +67,9 @@ impl MetadataView {
         }
     }
 
-    /// Returns the live brokers, sorted by id. With `include_down`, it also returns the brokers that are
-    /// down.
+    /// Returns the brokers to list, sorted by id: the live ones, and with `include_down` also those that are
+    /// down. On the pinned address, it returns only this node. If the read gate was not passed, it returns
+    /// all other brokers as live, or this node if it is the only one.
     pub(crate) fn brokers(&self, view: &SharedView, include_down: bool) -> Vec<ListedBroker> {
         let own = self.node;
         if self.pinned {
@@ -107,7 +108,8 @@ impl MetadataView {
             .collect()
     }
 
-    /// Returns the node id of the controller, or -1 if it is unknown.
+    /// Returns the node id of the controller, or -1 if the controller is unknown or down, or the read gate
+    /// was not passed. On the pinned address, it always returns this node's id.
     pub(crate) async fn controller_id(&self, controller: &ControllerClient, view: &SharedView) -> i32 {
         if self.pinned {
             return self.node.0;

@@ -176,8 +176,10 @@ impl CorruptReplicas {
             .is_some_and(|member| member.generation == generation && Some(member.directory) == own_directory)
     }
 
-    /// Returns the corrupt replicas whose partitions have had a stable leader on another node for long
-    /// enough, up to the limit for one command.
+    /// Updates `leader_since` of each corrupt replica, and returns those that can be replaced, up to the
+    /// limit for one command: their partitions have at least [`REPLICAS_MIN`] replicas, and have had the same
+    /// leader on another node for long enough. Returns nothing until `image` contains this node's
+    /// registration.
     fn find_replaceable(&self, image: &MetaImage) -> Vec<DamagedReplica> {
         let own_id = self.config.node;
         if !self.membership.startup.is_registered_as_of(image.offset) {

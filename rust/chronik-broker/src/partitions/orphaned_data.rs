@@ -53,9 +53,9 @@ impl Partitions {
         blocking::run(&*self.runtime, remove).await
     }
 
-    /// Deletes the orphaned directories that belong to this shard. `image` must contain this node's
-    /// registration. A directory whose log is being recovered is skipped, and is checked when the recovery
-    /// has finished.
+    /// Deletes the orphaned directories that belong to this shard, unless the metadata log was empty at
+    /// startup. `image` must contain this node's registration. A directory whose log is being recovered is
+    /// skipped, and is checked when the recovery has finished.
     pub(super) async fn remove_orphaned_data(&self, image: &MetaImage, open_queue: &LogOpenQueue) {
         let node = self.config.node;
         let unused = self.hosts.own().borrow().unused_directories();

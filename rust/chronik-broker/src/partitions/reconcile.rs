@@ -85,8 +85,8 @@ impl Partitions {
                 let (new_replica, log) = tokio::select! {
                     biased;
                     changed = images.changed() => if changed.is_ok() { break } else { return },
-                    // The registration may be recorded on another thread after the check above, without a new
-                    // image.
+                    // This node's registration may be recorded on another thread after `state.is_current` was
+                    // evaluated, without a new image.
                     registered = self.membership.startup.await_registered_as_of(image.offset), if !state.is_current => {
                         if registered { break } else { return }
                     }
@@ -143,11 +143,11 @@ impl Partitions {
         directories.unwrap_or_default().into_iter().collect()
     }
 
-    /// Registers replicas, and then creates them or queues their logs to be read.
+    /// Adds replicas to the replica registry, and then creates them or queues their logs to be read.
     async fn start_replicas(&self, replicas: Vec<NewReplica>, state: &mut ReconcileState) {
         let (registered, failed) = self.register(replicas, &state.startup_directories).await;
         state.failed_to_open.extend(failed.iter().map(|new_replica| new_replica.topic.id));
-        // Registration waits for the disk, and a topic may have been deleted meanwhile.
+        // Writing the registry waits for the disk, and a topic may have been deleted meanwhile.
         let image = self.metadata.image();
         for new_replica in registered {
             let topic = new_replica.topic.id;

@@ -75,8 +75,9 @@ impl BatchToForward {
 }
 
 impl ForwardedProduce {
-    /// Waits for the leader's result. Without a response, the error is REQUEST_TIMED_OUT, because the batch
-    /// may or may not have been appended.
+    /// Waits for the leader's result. If none arrives in time, the error is REQUEST_TIMED_OUT, because the
+    /// batch may or may not have been appended. With `acks=0`, the leader replies without a response frame,
+    /// which counts as success.
     pub(crate) async fn wait_for_result(
         self,
         peers: &PeerRequests,

@@ -44,8 +44,8 @@ pub(crate) struct PendingVerification {
     pub(super) guard: VerificationGuard,
 }
 
-/// Appends a transactional batch if its transaction is already open in the partition. Otherwise returns the
-/// batch with a verification guard.
+/// Submits a transactional batch if its transaction is already open in the partition, or if the replica is
+/// not the leader and will reject it. Otherwise returns the batch with a verification guard.
 pub(crate) fn start_transactional_append(
     host: &mut Host,
     key: PartitionKey,

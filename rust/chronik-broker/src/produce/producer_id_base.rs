@@ -3,10 +3,10 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// An offset that is added to every block of producer ids. All nodes of a cluster share one instance.
+/// A number that is added to the producer ids of every block. All nodes of a cluster share one instance.
 ///
 /// After a test has restored an earlier state, the controller reserves the same blocks again, while clients
-/// may still use ids from them. The offset moves the new blocks above those ids.
+/// may still use ids from them. The base moves the new blocks above those ids.
 #[derive(Debug, Default)]
 pub struct ProducerIdBase {
     base: AtomicI64,

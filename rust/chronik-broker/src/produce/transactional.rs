@@ -29,7 +29,7 @@ struct UnverifiedBatch {
     unverified: PendingVerification,
 }
 
-/// Verifies all batches that would open a transaction with one request to the transaction coordinator.
+/// Sends one request to the transaction coordinator to verify all batches that would open a transaction.
 /// Appends the batches that pass, and rejects the others.
 pub(crate) async fn verify_and_append(
     transaction: &ProduceTransaction,

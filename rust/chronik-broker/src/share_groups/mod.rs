@@ -12,7 +12,8 @@
 //!
 //! The delivery rules themselves are in `chronik-coordinator`.
 //!
-//! A leader's task stops when it loses leadership, when its state is deleted or reinitialized, or when the
+//! A leader's task stops when a task for a newer leader epoch replaces it, when the share coordinator rejects
+//! one of its writes (after a leader change, or after its state was deleted or reinitialized), or when the
 //! group's last session on this node closes. Acquisitions are not persisted, so the next leader delivers
 //! unacknowledged records again.
 

@@ -33,7 +33,7 @@ pub(crate) trait StateRequest: ShareStateRequest {
     fn to_reply(result: Self::Result) -> ShareReply;
 }
 
-/// Implements `result` and `reply` for requests whose partition results carry only an error code.
+/// Implements `to_result` and `to_reply` for requests whose partition results carry only an error code.
 macro_rules! error_only_result {
     ($module:ident) => {
         fn to_result(partition: i32, reply: ShareReply) -> $module::PartitionResult {

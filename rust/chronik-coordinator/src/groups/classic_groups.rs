@@ -1,4 +1,4 @@
-//! The leader's in-memory state of all classic groups on one coordinator partition.
+//! The active coordinator's in-memory state of all classic groups on its partition.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -39,7 +39,7 @@ impl CleanupSchedule {
         }
     }
 
-    /// Takes the earlier image if the check for deleted topics is due.
+    /// If the check for deleted topics is due, takes the image from before the topics changed.
     pub(crate) fn take_topics_before_if_due(&mut self, now_ms: i64) -> Option<Arc<MetaImage>> {
         self.topics_before.take_if(|(_, due_ms)| *due_ms <= now_ms).map(|(before, _)| before)
     }
@@ -73,11 +73,12 @@ pub(crate) fn purge_deleted_topics(ctx: &mut Context<'_>, before: &MetaImage) {
 pub(crate) enum ExpiryScope {
     /// The periodic check, which also deletes empty groups that have no offsets.
     AllGroups,
-    /// An extra check, which leaves those groups until the next periodic one.
+    /// A check on request, which leaves groups without offsets until the next periodic one.
     GroupsWithOffsets,
 }
 
-/// Deletes expired offsets, and groups that have neither members nor offsets left.
+/// Deletes the expired offsets of the groups in `scope`, and those of the groups that then have neither
+/// members nor offsets. Share groups never expire.
 pub(crate) fn expire_offsets(ctx: &mut Context<'_>, classics: &mut ClassicGroups, scope: ExpiryScope) {
     let (mut records, mut changed) = (Vec::new(), Vec::new());
     for (name, group) in ctx.state.groups() {

@@ -72,8 +72,8 @@ pub struct ShareConfig {
     pub heartbeat_interval_ms: BoundedGroupSetting,
     /// `group.share.max.size`.
     pub members_max: usize,
-    /// `group.share.initialize.retry.interval.ms`: how long to wait before an unconfirmed initialization of
-    /// share-partition state is requested again.
+    /// `group.share.initialize.retry.interval.ms`: how long to wait for the result of initializing
+    /// share-partition state before requesting it again.
     pub initialize_retry_ms: i64,
 }
 
@@ -135,7 +135,7 @@ impl MigrationPolicy {
 }
 
 impl GroupsConfig {
-    /// Returns the effective configuration of `node`, whose static configuration is `statics`.
+    /// Resolves the configuration of `node` from the metadata image and the node's static configuration.
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,

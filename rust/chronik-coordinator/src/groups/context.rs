@@ -28,7 +28,7 @@ pub(crate) struct Context<'a> {
     /// were last checked.
     pub(crate) checked_image_offsets: &'a mut BTreeMap<Arc<str>, Offset>,
     pub(crate) pattern_filters: &'a mut PatternFilters,
-    /// For each share group with an unconfirmed initialization of share-partition state, when it was last
+    /// For each share group that is waiting for share-partition state to be initialized, when that was last
     /// requested, on the broker clock.
     pub(crate) initializing_since_ms: &'a mut BTreeMap<Arc<str>, i64>,
     /// The soft state of streams groups that have members.

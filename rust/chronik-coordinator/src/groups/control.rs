@@ -34,8 +34,8 @@ pub(super) fn rebalance(
     Ok(())
 }
 
-/// Returns the ids of the members that have `client_id`, or of all members if it is `None`. The list is never
-/// empty.
+/// Returns the ids of the members that have `client_id`, or of all members if it is `None`. Fails if there
+/// are none.
 pub(super) fn select_members(
     state: &GroupsState,
     classics: &ClassicGroups,

@@ -23,7 +23,8 @@ impl ExpiredGroups {
         self.0.push_back(name);
     }
 
-    /// Whether the call is a heartbeat from a former member of one of these groups, which has not been created again.
+    /// Whether the call is a consumer or streams group heartbeat, other than a join, for a recently expired
+    /// group that has not been created again.
     pub(crate) fn is_from_former_member(&self, call: &GroupCall, state: &GroupsState) -> bool {
         let (group_id, epoch) = match call {
             GroupCall::ConsumerHeartbeat(request) => (&request.group_id, request.member_epoch),

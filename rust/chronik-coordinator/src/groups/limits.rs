@@ -3,10 +3,11 @@
 
 /// Maximum number of groups on one coordinator partition, including groups that have only offsets.
 pub const GROUPS_MAX: usize = 100_000;
-/// Maximum length of a group id, member id or protocol type, in bytes.
+/// Maximum length of a group id, member id, protocol type, or topic name in an offset commit, in bytes.
 pub const NAME_BYTES_MAX: usize = chronik_metadata::limits::GROUP_ID_BYTES_MAX;
-/// Maximum length of a client id, client host, instance id or rack, in bytes. It is below [`NAME_BYTES_MAX`]
-/// because a generated member id is a client id or instance id plus a UUID.
+/// Maximum length of a client id, client host, instance id or rack, and of a streams member's process id,
+/// endpoint host or client tags, in bytes. It is below [`NAME_BYTES_MAX`] because a generated member id is a
+/// client id or instance id plus a UUID.
 pub const CLIENT_BYTES_MAX: usize = 2_048;
 /// Maximum total size of the protocol metadata of a classic group's members, in bytes. The group leader
 /// receives the metadata in a single JoinGroup response.

@@ -108,7 +108,8 @@ pub(crate) fn check_group_limit(
 }
 
 /// Converts the members of a classic group to consumer group members. Returns `None` if they are not
-/// consumers, or if an assignment has user data from a custom assignor, which the conversion would lose.
+/// consumers, if a subscription or assignment does not decode, or if an assignment has user data from a
+/// custom assignor, which the conversion would lose.
 fn convert_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc<str>, Member)>> {
     if !classic.uses_consumer_protocol() {
         return None;
@@ -216,7 +217,8 @@ fn write_upgraded_group(
     }
 }
 
-/// Whether the consumer group should be downgraded to a classic group once the `leaving` members are removed.
+/// Whether to downgrade the consumer group once the `leaving` members are removed: some members remain, all
+/// of them are classic members, and the migration policy and `group.max.size` allow it.
 pub(crate) fn should_downgrade_without(ctx: &Context<'_>, group: &Arc<str>, leaving: &[Arc<str>]) -> bool {
     let Some(consumer) = ctx.state.consumer(group) else { return false };
     let mut remaining = consumer.members.iter().filter(|(id, _)| !leaving.contains(id)).peekable();

@@ -144,7 +144,8 @@ pub enum GroupCall {
         /// The topics whose state to delete; `None` for all.
         topics: Option<Vec<TopicId>>,
     },
-    /// Report that the share coordinators have deleted the state.
+    /// Report that the share coordinators have deleted the state that [`GroupCall::ShareDeleteStates`]
+    /// listed.
     ShareStatesDeleted {
         /// The share group's id.
         group_id: String,
@@ -158,7 +159,8 @@ pub enum GroupCall {
 /// What a test can make a group coordinator do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GroupControl {
-    /// Make the members of a consumer group give up their partitions and receive them again.
+    /// Start a rebalance of a classic or KIP-848 group. KIP-848 members revoke their partitions and receive
+    /// them again.
     Rebalance {
         /// The group to rebalance.
         group_id: String,

@@ -19,7 +19,7 @@ pub(crate) struct StateSize {
     measured_bytes: usize,
     /// The groups that have changed since they were last measured.
     changed: BTreeSet<Arc<str>>,
-    /// An upper bound on how much those groups have grown, in bytes.
+    /// An upper bound on how much the `changed` groups have grown, in bytes.
     written_bytes: usize,
 }
 
@@ -37,7 +37,7 @@ impl StateSize {
         self.written_bytes += bytes + RECORD_OVERHEAD_BYTES;
     }
 
-    /// Marks a group as changed without raising the upper bound.
+    /// Marks a group as changed without raising `written_bytes`.
     pub(crate) fn on_change(&mut self, group: &Arc<str>) {
         if !self.changed.contains(group) {
             self.changed.insert(group.clone());

@@ -38,8 +38,7 @@ pub struct ShareConfig {
 }
 
 impl ShareConfig {
-    /// Resolves the configuration of `node` from the metadata image and the node's static configuration,
-    /// `static_config`.
+    /// Resolves the configuration of `node` from the metadata image and the node's static configuration.
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,

@@ -39,8 +39,7 @@ impl Default for TransactionsConfig {
 }
 
 impl TransactionsConfig {
-    /// Resolves the configuration of `node` from the metadata image and the node's static configuration,
-    /// `statics`.
+    /// Resolves the configuration of `node` from the metadata image and the node's static configuration.
     pub fn from_image(
         image: &Arc<MetaImage>,
         node: NodeId,

@@ -1,6 +1,7 @@
-//! The limits of the transaction coordinator. Each applies to one partition of `__transaction_state`.
+//! The limits of the transaction coordinator.
 
-/// The maximum number of transactional IDs. New ones are rejected until an idle one expires.
+/// The maximum number of transactional IDs on one partition of `__transaction_state`. New ones are rejected
+/// until an idle one expires.
 pub const TRANSACTIONAL_IDS_MAX: usize = 100_000;
 /// The maximum length of a transactional ID, in bytes.
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 4 * 1_024;

@@ -140,7 +140,8 @@ impl TransactionCoordinator {
         self.complete_transaction(&id, &transaction, waiter, inputs)
     }
 
-    /// Handles the deadline of a transactional ID. Returns whether the ID has expired, in which case the
+    /// Handles the deadline of a transactional ID: aborts an open transaction, fails an EndTxn that is
+    /// waiting for markers, or removes an idle ID. Returns whether the ID was removed, in which case the
     /// caller must write its tombstone.
     fn on_deadline(&mut self, id: &Arc<str>, inputs: Inputs, output: &mut TransactionOutput) -> bool {
         let Some(transaction) = self.state.get(id) else { return false };

@@ -1,5 +1,5 @@
-//! Tracks the markers of prepared transactions: those that the broker must write, those that it has not
-//! confirmed yet, and the EndTxn requests that wait for them.
+//! Tracks the markers of prepared transactions: those that the broker must write, those that it has not yet
+//! reported as written, and the EndTxn requests that wait for them.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -10,7 +10,7 @@ use chronik_wire::types::PartitionIndex;
 use super::transaction::{Partitions, Transaction, TransactionStatus};
 use crate::coordinator::{MarkerRequest, RequestId};
 
-/// The markers that have been requested and not yet confirmed.
+/// The markers that have been requested and not yet reported as written.
 #[derive(Debug, Default)]
 pub(crate) struct PendingMarkers {
     /// The prepared transactions, by transactional ID.
@@ -21,7 +21,7 @@ pub(crate) struct PendingMarkers {
 /// A prepared transaction whose markers are being written.
 #[derive(Debug)]
 struct PreparedTransaction {
-    /// The partitions whose marker has not been confirmed yet.
+    /// The partitions whose marker has not yet been reported as written.
     unwritten: Partitions,
     /// The EndTxn request that waits for the markers, if any.
     waiter: Option<RequestId>,
@@ -48,7 +48,7 @@ impl PendingMarkers {
         self.transactions.insert(id.clone(), PreparedTransaction { unwritten, waiter });
     }
 
-    /// Returns the marker orders created since the last call.
+    /// Takes the marker requests created since the last call.
     pub(crate) fn take_requests(&mut self) -> Vec<MarkerRequest> {
         mem::take(&mut self.requests)
     }

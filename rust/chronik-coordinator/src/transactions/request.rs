@@ -62,9 +62,9 @@ pub enum TransactionRequest {
     /// transaction is ignored.
     MarkersWritten {
         transactional_id: String,
-        /// The producer ID from the marker order.
+        /// The producer ID from the marker request.
         producer_id: i64,
-        /// The producer epoch from the marker order.
+        /// The producer epoch from the marker request.
         producer_epoch: i16,
         /// Topic names and partition indexes.
         partitions: Vec<(String, PartitionIndex)>,

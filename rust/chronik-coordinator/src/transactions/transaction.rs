@@ -152,7 +152,8 @@ impl Transaction {
         self.partitions.iter()
     }
 
-    /// Whether the producer ID has no usable epoch left.
+    /// Whether the epoch cannot be bumped to another usable one, so that the producer needs a new producer
+    /// ID.
     pub(crate) fn is_epoch_exhausted(&self) -> bool {
         self.producer_epoch >= LAST_USABLE_EPOCH
     }

@@ -192,7 +192,8 @@ fn report_skipped_record(
 }
 
 /// Checks that every record acknowledged before the final phase was read by some client by the end of the
-/// history.
+/// history. Records are exempt if their topic is compacted or deleted, if they are below the log start
+/// offset, or if their transaction is not known to have committed.
 fn check_final_phase(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,

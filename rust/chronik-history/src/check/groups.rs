@@ -148,8 +148,8 @@ fn check_generations(
     }
 }
 
-/// The commits of each offset, ordered by invocation time. Each is paired with the maximum `latest_effect_ns` of
-/// that commit and the ones before it.
+/// The commits of each offset, ordered by invocation time. Each is paired with the maximum `latest_effect_ns`
+/// of that commit and the ones before it.
 type CommitsByOffset = BTreeMap<i64, Vec<(Commit, u64)>>;
 
 fn check_offset_fetches(

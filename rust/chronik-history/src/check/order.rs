@@ -56,7 +56,7 @@ fn check_real_time_order(
 }
 
 /// Returns the value with this text if its offset is unambiguous: the offset is known, no other value was
-/// seen there, and the value neither may be nor was stored twice.
+/// seen there, the value was not seen at a second offset, and no retry can have duplicated it.
 fn value_with_unique_offset<'v, 'a>(values: &'v Values<'a>, text: &str) -> Option<&'v Value<'a>> {
     let value = values.get(values.find(text)?);
     let has_conflict = values.slot_at(value.offset).is_none_or(|slot| slot.has_conflict);

@@ -1,7 +1,7 @@
 //! Compares the replicas of a partition with each other (rule `replica-divergence`).
 //!
-//! Log dumps must be equal wherever their offset ranges overlap, and state hashes must be equal at the same
-//! applied index. Each dump is also compared with the records that clients saw.
+//! Unless the topic is compacted, log dumps must be equal wherever their offset ranges overlap. State hashes
+//! must be equal at the same applied index. Each dump is also compared with the records that clients saw.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Checks the topics that Metadata responses list (rule `meta-regress`).
 //!
 //! A topic id is created once and deleted at most once. After its creation was acknowledged or a client saw
-//! the topic, every later response must list it until its deletion is requested. After the topic is known to
-//! be deleted, no later response may list it.
+//! the topic, every later request that covers the topic must list it, until its deletion is requested. After
+//! the topic is known to be deleted, no later response may list it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -147,7 +147,7 @@ impl Transactions {
     }
 
     /// Checks a transactional record that a `read_committed` fetch returned. Reports an anomaly if the
-    /// transaction was aborted or still open, and otherwise marks the transaction as visible.
+    /// transaction was aborted or still open, and otherwise takes the read as proof that it committed.
     pub(super) fn check_read_committed_record(
         &mut self,
         findings: &mut Findings<'_, '_>,

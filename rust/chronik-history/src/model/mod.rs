@@ -161,7 +161,7 @@ impl World {
         self.history.push(event);
     }
 
-    /// Records a `record_fault` event. It has no effect on the model.
+    /// Records a `fault` event. It has no effect on the model.
     fn record_fault(&mut self, client: &mut Client) {
         let args = FaultArgs { text: "isolate the leader".into(), ..FaultArgs::default() };
         self.record_event(client, &Text::default(), Operation::Fault(Call::new(args)), Status::Ok, 0);

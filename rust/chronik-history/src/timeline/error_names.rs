@@ -1,6 +1,6 @@
-//! Maps the error codes that the checker allows to their Kafka names. A history stores only the codes.
+//! Maps the error codes that histories usually contain to their Kafka names. A history stores only the codes.
 
-/// Returns the Kafka name of an error code, or `error N` for a code that no correct response contains.
+/// Returns the Kafka name of an error code, or `error N` for a code that is not listed here.
 pub(super) fn error_name(code: i16) -> String {
     let name = match code {
         -1 => "UNKNOWN_SERVER_ERROR",

@@ -1,4 +1,4 @@
-//! Converts an operation of a history into a `convert_request` event of a timeline.
+//! Converts an operation of a history into a `request` event of a timeline.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use crate::check::{describe_request, describe_response};
 use crate::event::{Event, History, Status};
 use crate::operation::{Call, Operation};
 
-/// A timeline event of the kind `convert_request`. `page/types.d.ts` describes its fields.
+/// A timeline event of the kind `request`. `page/types.d.ts` describes its fields.
 #[derive(Debug, Serialize)]
 pub(super) struct Request<'a> {
     number: u64,

@@ -69,7 +69,7 @@ impl<'a> LogReader<'a> {
     }
 
     /// Returns the first offset whose timestamp is at least `timestamp`, or a negative value if there is
-    /// none.
+    /// none. [`EARLIEST`] and [`LATEST`] select the log start offset and the high watermark.
     pub(super) async fn offset_at(&self, timestamp: i64) -> Result<i64, HttpError> {
         let mut results =
             list_offsets(self.context, self.leader, self.topic, &[self.partition], timestamp).await?;

@@ -11,8 +11,8 @@ use crate::segment::Segment;
 pub struct CompactionRules {
     /// Records younger than this are not compacted (`min.compaction.lag.ms`).
     pub min_lag_ms: u64,
-    /// Records older than this trigger a compaction regardless of the dirty ratio (`max.compaction.lag.ms`).
-    /// `None` means no limit.
+    /// An uncompacted record older than this triggers a compaction regardless of the dirty ratio
+    /// (`max.compaction.lag.ms`). `None` means no limit.
     pub max_lag_ms: Option<u64>,
     /// The log is compacted when its dirty (not yet compacted) fraction exceeds this value, in millionths
     /// (`min.cleanable.dirty.ratio`).

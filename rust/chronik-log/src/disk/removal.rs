@@ -25,8 +25,10 @@ use super::sharing::is_open_elsewhere;
 const INLINE_REMOVAL_BYTES_MAX: u64 = 16 << 20;
 /// The maximum number of directories that one call removes on the calling thread.
 const INLINE_REMOVAL_DIRS_MAX: usize = 16;
-/// The number of bytes truncated in one step, and the pause after each step.
+/// The number of bytes truncated in one step.
 const TRUNCATE_STEP_BYTES: u64 = 2 << 20;
+/// The pause after each truncation step, and the polling interval while waiting for a file's handles to
+/// close.
 const TRUNCATE_STEP_PAUSE: Duration = Duration::from_millis(2);
 /// In a removed directory, files up to this size are deleted without steps or pauses.
 const UNTHROTTLED_BYTES_MAX: u64 = 256 << 10;

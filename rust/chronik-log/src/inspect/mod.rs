@@ -129,8 +129,7 @@ impl LogFiles {
         self.newest.as_ref().map_or(self.first_offset, |segment| segment.end_offset)
     }
 
-    /// Returns the term of the last entry, which is the leader epoch, or `None` if the newest segment has no
-    /// entry.
+    /// Returns the Raft term of the last entry, or `None` if the newest segment has no entry.
     pub fn last_term(&self) -> Option<Term> {
         self.newest.as_ref()?.last_entry.map(|(_, term)| term)
     }
@@ -153,7 +152,8 @@ impl LogFiles {
         snapshot::load(&*self.disk, &self.dir, index)
     }
 
-    /// Returns the total size of all files in the directory.
+    /// Returns the total size of all files in the directory, or the size of the file given to
+    /// [`open_file`](Self::open_file).
     pub fn size_bytes(&self) -> u64 {
         self.size_bytes
     }

@@ -48,7 +48,7 @@ pub struct StoredSegment {
 /// How a segment's index file compares with the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexCheck {
-    /// There is no index file.
+    /// There is no index file, or it was not examined, as for a file of the compacted prefix.
     None,
     /// The index file describes the whole segment.
     Matches,

@@ -16,8 +16,9 @@ impl PartitionLog {
     /// before that entry.
     ///
     /// # Errors
-    /// After [`LogError::InvalidEntry`] or a [transient](LogError::is_transient) error, such as a full disk,
-    /// nothing was appended. Any other write error poisons the log.
+    /// After [`LogError::InvalidEntry`], the log is unchanged. After a [transient](LogError::is_transient)
+    /// error, such as a full disk, nothing was appended, but the conflicting suffix may be gone. Any other
+    /// write error poisons the log.
     ///
     /// # Panics
     /// If the entries leave a gap, are not contiguous, have decreasing terms, or replace committed entries.

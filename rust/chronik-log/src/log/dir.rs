@@ -64,9 +64,9 @@ impl LogDir {
         })
     }
 
-    /// Like [`poison_unless_disk_full`](Self::poison_unless_disk_full), but tolerates every transient error, including a lack
-    /// of file descriptors. Use it only where nothing has been changed yet, so that the operation can be
-    /// retried.
+    /// Like [`poison_unless_disk_full`](Self::poison_unless_disk_full), but tolerates every transient error,
+    /// including a lack of file descriptors. Use it only where nothing has been changed yet, so that the
+    /// operation can be retried.
     pub(super) fn poison_unless_transient<T>(
         &mut self,
         result: Result<T, impl Into<LogError>>,
@@ -93,7 +93,7 @@ impl LogDir {
         self.needs_sync = false;
     }
 
-    /// Builds a sync batch from `files` and, if it is dirty, the directory. Clears the dirty flag.
+    /// Builds a sync batch from `files` and, if it needs a sync, the directory. Clears `needs_sync`.
     pub(super) fn take_sync(&mut self, files: Vec<Arc<dyn DiskFile>>, done: SyncDone) -> SyncBatch {
         SyncBatch {
             disk: Arc::clone(&self.disk),

@@ -11,7 +11,8 @@ use parking_lot::RwLock;
 #[derive(Debug)]
 pub(super) struct Leftovers {
     names: VecDeque<String>,
-    /// A job holds the read lock while it removes a file, and removes nothing after the flag is cleared.
+    /// Cleared when the log is dropped. A snapshot job holds the read lock while it removes a file, and
+    /// removes nothing once this is false.
     log_is_open: Arc<RwLock<bool>>,
 }
 
@@ -28,7 +29,7 @@ impl Leftovers {
         self.names.extend(names);
     }
 
-    /// Takes all queued names, together with the flag that a job must check before each removal.
+    /// Takes all queued names, together with `log_is_open`, which the job must check before each removal.
     pub(super) fn take(&mut self) -> (VecDeque<String>, Arc<RwLock<bool>>) {
         (std::mem::take(&mut self.names), Arc::clone(&self.log_is_open))
     }

@@ -130,12 +130,13 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Whether the log must be synced before the replica sends this turn's votes and acknowledgements.
+    /// Whether the log must be synced before the replica sends this turn's votes and acknowledgements. Always
+    /// false without fsync.
     pub fn needs_sync(&self) -> bool {
         self.config.fsync && (self.state.needs_sync() || self.dir.needs_sync() || self.segments.needs_sync())
     }
 
-    /// Returns everything that must be synced, or `None` if the log is not dirty. Later writes belong to the
+    /// Returns everything that must be synced, or `None` if the log needs no sync. Later writes belong to the
     /// next batch. Several batches may be in flight.
     pub fn take_sync(&mut self) -> Option<SyncBatch> {
         if !self.needs_sync() {

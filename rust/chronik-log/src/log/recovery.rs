@@ -88,12 +88,12 @@ impl PartitionLog {
     /// Opens and recovers the log in `dir`. If there is none, returns an empty log, which creates its files
     /// at the first write. A torn write at the end of the log is truncated.
     ///
-    /// The log may be [dirty](Self::is_dirty) afterwards, because the recovered vote may not be durable yet.
-    /// The caller must sync before it acts on that vote.
+    /// The log may [need a sync](Self::needs_sync) afterwards, because the recovered vote may not be durable
+    /// yet. The caller must sync before it acts on that vote.
     ///
     /// # Errors
-    /// [`LogError::Corrupt`] if synced data is corrupt or missing. The replica must then be restored from its
-    /// peers.
+    /// [`LogError::Corrupt`] if synced data is corrupt or missing, or the log is [marked as
+    /// diverged](crate::mark_diverged). The replica must then be restored from its peers.
     pub fn open(disk: Arc<dyn Disk>, dir: &str, config: Arc<LogConfig>) -> Result<PartitionLog, LogError> {
         recover(disk, dir, config, false)
     }
@@ -143,7 +143,7 @@ fn recover(
         return Err(LogError::corrupt(dir, 0, "this node created the replica, but its files are missing"));
     }
     let last_segment = LastSegment::read(state_file.file().map(Arc::as_ref), &state_path)?;
-    // Registration has already synced the directory of a log that was never written.
+    // A log that was never written needs no sync, because `ReplicaRegistry::add` has synced its directory.
     let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
     let mut recovery = Recovery::new(disk, dir, config, state)?;
     recovery.load_prefix(&names)?;

@@ -26,8 +26,8 @@ impl PartitionLog {
 
     /// Returns a new log start offset to propose, or `None` if nothing can be deleted. It is the end of the
     /// longest run of oldest segments that end at or below `up_to` and can be deleted. A segment can be
-    /// deleted if all its batches are older than `retention_ms`, or if the log still has `retention_bytes`
-    /// without it.
+    /// deleted if it has no batches, if its largest timestamp is older than `retention_ms`, or if the log
+    /// still has `retention_bytes` without it.
     ///
     /// The active segment can expire too, so an idle partition eventually becomes empty.
     pub fn retention_candidate(

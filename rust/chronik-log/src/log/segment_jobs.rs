@@ -167,8 +167,9 @@ impl PartitionLog {
     /// flushed them. The caller advances `index` as time passes.
     ///
     /// Without fsync, indexing a segment is postponed until it has settled, because the job must sync it, and
-    /// syncing fresh data stalls other writers on the same file system. With fsync, settling only lets the
-    /// active segment be re-indexed after less growth.
+    /// syncing fresh data stalls other writers on the same file system. At most `UNSETTLED_BYTES_MAX` of
+    /// closed segments are postponed. With fsync, settling only lets the active segment be re-indexed after
+    /// less growth.
     pub fn set_settled_through(&mut self, index: Index) {
         self.settled_through = index;
     }

@@ -49,8 +49,9 @@ impl PartitionLog {
         !is_done && !self.dir.is_poisoned()
     }
 
-    /// Returns a job that removes leftover files and writes the pending snapshots, or `None` if there is no
-    /// work. Only one such job may run at a time. The log stays usable while it runs.
+    /// Returns a job that makes a new compacted prefix durable, removes leftover files and writes the pending
+    /// snapshots, or `None` if there is no work. Only one such job may run at a time. The log stays usable
+    /// while it runs.
     pub fn begin_snapshot_job(&mut self) -> Option<SnapshotJob> {
         if !self.needs_snapshot_job() {
             return None;
@@ -106,7 +107,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Records a snapshot that a job has stored, and drops the snapshot that it supersedes.
+    /// Records a snapshot that a job has stored. If it or the previously newest snapshot is now superseded,
+    /// that one is queued for removal.
     pub(super) fn on_snapshot_stored(&mut self, stored: SnapshotMetadata) {
         let newest = self.snapshots.newest_stored();
         if self.snapshots.mark_stored(stored) {

@@ -53,12 +53,12 @@ impl StateStore {
         self.commit_marked_for_sync
     }
 
-    /// Returns the file for syncing if it is dirty, and marks it clean.
+    /// Returns the file if it needs a sync, and clears `needs_sync`.
     pub(super) fn take_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
         if std::mem::take(&mut self.needs_sync) { self.file.prepare_sync() } else { None }
     }
 
-    /// Returns the file for a sync outside the Raft write path. The dirty flag is unchanged.
+    /// Returns the file for a sync outside the Raft write path. `needs_sync` is unchanged.
     pub(super) fn prepare_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
         self.file.prepare_sync()
     }

@@ -30,7 +30,8 @@ pub(crate) fn set_cluster_id(state: &mut ControllerState, cluster_id: &str) -> R
     Ok(ReplyBody::ClusterId(cluster_id.to_owned()))
 }
 
-/// Adds a broker or replaces its registration.
+/// Adds a broker or replaces its registration. A new broker also joins the metadata group, and takes over the
+/// replicas that broker removals left vacant.
 ///
 /// A removed broker cannot register again with the same disk. Otherwise a registration that was in flight
 /// during the removal would add back a node that is no longer running, and the other nodes would wait for it.

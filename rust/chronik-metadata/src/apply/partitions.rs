@@ -54,8 +54,8 @@ fn add_partitions(
     let added = requested_count - current_count;
     // Replicas that an ongoing reassignment is adding do not count toward the replication factor.
     let factor = topic.partitions.first().map_or(1, Assignment::replication_factor);
-    // Until removed brokers are replaced, new partitions start with the same vacancies as the topic's first
-    // partition.
+    // A vacancy is a replica that was lost when its broker was removed. New partitions start with the same
+    // vacancies as the topic's first partition.
     let vacancies: Vec<NodeId> = topic.partitions.iter().take(1).flat_map(Assignment::vacancies).collect();
     let replicas = factor - vacancies.len();
     let mut partitions = match &request.assignments {

@@ -1,8 +1,9 @@
 //! Applies the commands that change where replicas are: starting, cancelling and completing reassignments,
 //! draining a broker, and replacing members whose disk was replaced or whose data is corrupt.
 //!
-//! These commands only edit the target in each partition's `Assignment`. The `assignment` module describes
-//! how a Raft group reaches that target, and the `removal` module describes the removal of a broker.
+//! These commands move no data; they only record the desired membership, called the target. The `assignment`
+//! module describes how a Raft group reaches its target, and the `removal` module describes the removal of a
+//! broker.
 
 use std::collections::BTreeMap;
 
@@ -90,8 +91,8 @@ fn check_target(image: &MetaImage, target: &[NodeId]) -> Result<(), ItemError> {
     Ok(())
 }
 
-/// Rejects replicas on a broker that is being removed, because the removal could then never finish. Level 1 accepts
-/// them.
+/// Rejects replicas on a broker that is being removed, because the removal could then never finish. The check
+/// is skipped at cluster level 1.
 pub(crate) fn check_not_draining(image: &MetaImage, replicas: &[NodeId]) -> Result<(), ItemError> {
     match replicas.iter().find(|node| image.level >= Level::V2 && image.is_draining(**node)) {
         Some(node) => Err(ItemError::new(
@@ -131,10 +132,10 @@ pub(crate) fn complete(state: &mut ControllerState, completed: &[ArrivedPartitio
 }
 
 /// Marks a broker as draining, which excludes it from new assignments, and reassigns its replicas to other
-/// brokers.
+/// brokers. Fails if all other brokers are draining, or there are none.
 ///
-/// If no other broker can take a replica, the partition keeps a vacancy; at level 1 its replication factor
-/// drops instead.
+/// If no other broker can take a replica, the partition keeps a vacancy for a broker that joins later. At
+/// cluster level 1 its replication factor drops instead.
 pub(crate) fn drain(state: &mut ControllerState, drain: &DrainBroker) -> Result<ReplyBody, ItemError> {
     let id = drain.id;
     if !state.image.brokers.contains_key(&id) {
@@ -176,8 +177,8 @@ pub(crate) fn drain(state: &mut ControllerState, drain: &DrainBroker) -> Result<
     Ok(ReplyBody::Done)
 }
 
-/// Cancels the removal of a broker. It returns to the metadata group and gets its replicas back, including those that
-/// have already moved.
+/// Cancels the removal of a broker. The broker returns to the metadata group and gets its replicas back.
+/// Replicas that have already moved come back too, unless the removal began at cluster level 1.
 pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&id) {
         return Err(not_registered_error(id));
@@ -189,7 +190,8 @@ pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<
     state.image.clear_draining(id);
     let before = state.image.clone();
     let is_unrecorded = |assignment: &Assignment| {
-        // A removal that began at level 1 recorded nothing, so only its unfinished moves can be undone.
+        // A removal that began at cluster level 1 left no displacement records, so only its unfinished moves
+        // can be undone.
         let original = assignment.original_replicas();
         assignment.removing.contains(&id)
             && original.contains(&id)
@@ -208,8 +210,8 @@ pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<
     Ok(ReplyBody::Done)
 }
 
-/// Assigns a broker a replica of every partition that has a vacancy, provided that its disk is admitted and
-/// it is not being removed.
+/// Gives broker `id` a replica of each partition that has a vacancy and no replica on that broker. Does
+/// nothing unless `MetaImage::has_vote` is true for the broker.
 pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
     if image.has_vote(id) {
         let brokers = image.brokers.clone();
@@ -221,7 +223,8 @@ pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
     }
 }
 
-/// Drops the records that were kept only to cancel a removal that has now finished.
+/// Drops the `DisplacedReplica` records that were kept only so that a broker removal could be cancelled, now
+/// that the removal has finished.
 pub(crate) fn prune_displaced_replicas(image: &mut MetaImage) {
     let draining = image.draining().clone();
     update_matching_assignments(
@@ -275,8 +278,8 @@ fn choose_replacement_broker(
     })
 }
 
-/// Admits the disk that a broker is now registered with. Each of the broker's Raft members that belongs to
-/// another disk is replaced by a new member on this one.
+/// Admits the disk that a broker is now registered with, so that its replicas may vote again. Each of the
+/// broker's Raft members that belongs to another disk is replaced by a new member on this one.
 pub(crate) fn readmit(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&id) {
         return Err(not_registered_error(id));
@@ -299,8 +302,8 @@ pub(crate) fn readmit(state: &mut ControllerState, id: NodeId) -> Result<ReplyBo
 
 /// Replaces each corrupt replica of a broker with a new Raft member on the same disk.
 ///
-/// A report with a stale generation is ignored. So is a replica on an unadmitted disk, because it has no vote
-/// and must not gain one this way.
+/// A report with a stale generation is ignored. So is a replica on a replaced disk that has not been
+/// admitted, because it has no vote and must not gain one this way.
 pub(crate) fn replace_corrupt_replicas(
     state: &mut ControllerState,
     broker: NodeId,

@@ -51,8 +51,7 @@ fn create_topic(
     };
     check_cluster_limits(state, partitions.len())?;
 
-    // A manual assignment also advances the cursor, so that automatic placement continues from a later
-    // position.
+    // A manual assignment also advances the round-robin cursor, which counts all created partitions.
     state.cursor = state.cursor.wrapping_add(partitions.len() as u64);
     let created = CreatedTopic {
         id: topic.id,
@@ -170,7 +169,8 @@ fn assign_replicas(
 pub(crate) fn build_placement<'a>(state: &'a ControllerState, live: &[NodeId]) -> Placement<'a> {
     let candidates = state.image.brokers.values().filter(|broker| !state.image.is_draining(broker.id));
     let racks = candidates.map(|broker| (broker.id, broker.rack.as_deref()));
-    // A broker on an unadmitted disk is treated as not live, so that it is not chosen as a leader.
+    // A broker on a replaced disk that has not been admitted cannot vote. Treat it as not live, so that it is
+    // not chosen as a leader.
     let has_vote = |id: &NodeId| state.image.has_vote(*id);
     let all_brokers = state.image.brokers.keys().copied();
     let live: Vec<NodeId> = if live.is_empty() {

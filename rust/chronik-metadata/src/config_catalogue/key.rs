@@ -69,7 +69,8 @@ pub enum ValueRule {
     OneOf(&'static [&'static str]),
     /// A list whose elements are all among these strings.
     ListOf(&'static [&'static str]),
-    /// Only `false`, because `true` would break chronik's consistency guarantees.
+    /// Only `false`. The key enables a feature that chronik does not support, such as unclean leader election
+    /// or tiered storage.
     OnlyFalse,
 }
 
@@ -89,7 +90,8 @@ pub struct ConfigKey {
     /// The first version of the rules under which the key can be changed at run time. It is not used for
     /// read-only keys.
     pub(crate) dynamic_since: ConfigRules,
-    /// Whether the controller knows the key. See [`super::controller_broker_keys`].
+    /// Whether an AlterConfigs command may name this broker key, which is true only for the keys of release
+    /// 0.1. See [`super::controller_broker_keys`].
     pub(super) is_known_to_controller: bool,
 }
 

@@ -54,7 +54,7 @@ fn controller_broker_keys() -> &'static [ConfigKey] {
     KNOWN.get_or_init(|| broker_keys().iter().filter(|key| key.is_known_to_controller).copied().collect())
 }
 
-/// Looks up a broker key among those that the controller knows.
+/// Looks up a broker key among [`controller_broker_keys`], which omits the keys added after release 0.1.
 pub(crate) fn controller_broker_key(name: &str) -> Option<&'static ConfigKey> {
     find(controller_broker_keys(), name)
 }

@@ -27,11 +27,12 @@ const DYNAMIC_MINIMUMS: [(&str, i64); 5] = [
     ("num.replica.fetchers", 1),
 ];
 
-/// Validates the topic configuration that a client provides. Omitted keys are taken to have their default
-/// values.
+/// Runs Kafka's additional checks on a topic's overrides, with omitted keys at their default values. The type
+/// and rule of each key are left to the controller.
 ///
 /// # Errors
-/// INVALID_CONFIG if Kafka would reject the configuration.
+/// INVALID_CONFIG if `cleanup.policy`, the gzip level or a list of throttled replicas is invalid, or the
+/// minimum compaction lag exceeds the maximum.
 pub fn check_additional_topic_rules(settings: &BTreeMap<&str, &str>) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
     let number = |name: &str| {

@@ -25,7 +25,8 @@ pub(crate) struct ListenerSecurity {
     pub(crate) tls: Option<ListenerTls>,
     /// `None` if the listener does not use SASL.
     pub(crate) sasl: Option<Arc<SaslSettings>>,
-    /// Whether the listener is a pinned address, whose clients see only this node.
+    /// Whether `chronik.pinned.listeners` makes the listener a pinned address, whose clients see only this
+    /// node.
     pub(crate) is_pinned: bool,
 }
 

@@ -55,7 +55,7 @@ impl NodeDisk {
         }
     }
 
-    /// Simulates the death of the node's process, which unsynced bytes survive.
+    /// Simulates the death of the node's process. Unsynced bytes are kept.
     pub(crate) fn kill(&self) {
         if let NodeDisk::Memory(disk) = self {
             disk.kill();

@@ -68,7 +68,7 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         *self.slot.outcome.lock() = Some(self.outcome.clone());
-        // Taking the lock orders this after the check of a thread that is about to wait.
+        // `wait_for_first` holds this lock from its check until it waits, so it cannot miss the notification.
         drop(self.slot.signal.lock.lock());
         self.slot.signal.completed.notify_all();
     }

@@ -141,7 +141,7 @@ impl Cluster {
         await_leader(&self.shards, &self.nodes, key, &describe_election(topic, partition))
     }
 
-    /// Returns the nodes that hold the partition's other replicas, in ascending order.
+    /// Returns the nodes that hold the partition's replicas, except the leader, in ascending order.
     pub fn followers(&self, topic: &str, partition: i32) -> Result<Vec<NodeId>, ClusterError> {
         let (_, mut replicas) = self.nodes.find_partition(topic, partition)?;
         let leader = self.leader(topic, partition)?;

@@ -30,6 +30,7 @@ enum CleanupPhase {
 /// What a replica reports after one step of the cleanup.
 struct ReplicaStatus {
     term: Term,
+    /// Whether the replica is the leader, has applied an entry of its own term, and has not stopped.
     is_established_leader: bool,
     is_stopped: bool,
     is_clean: bool,

@@ -83,7 +83,8 @@ pub(crate) struct ClusterContext {
     pub(crate) security: Arc<ClientSecurity>,
     /// The rules that count, delay or reject client requests.
     pub(crate) interceptions: Arc<Interceptions>,
-    /// The offset of new producer ids. It is not rewound when a snapshot is restored, so ids are not reused.
+    /// The base that is added to new producer ids. Restoring a snapshot raises it, so that ids are not
+    /// reused.
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
     /// The broker time at which the cluster was opened from a snapshot file. No data counts as older than
     /// that.

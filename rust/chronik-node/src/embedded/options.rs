@@ -46,7 +46,8 @@ pub struct ClusterOptions {
     pub first_node_id: i32,
     /// One rack per node; `None` for `rack-1`, `rack-2`, and so on.
     pub racks: Option<Vec<String>>,
-    /// One Kafka port per node; `None` lets the system choose.
+    /// One Kafka port per node. With `None`, the ports count up from a lone `advertised.listeners` address if
+    /// there is one, and otherwise the system chooses them.
     pub ports: Option<Vec<u16>>,
     /// The address to bind and to advertise.
     pub host: String,
@@ -152,7 +153,8 @@ pub(crate) fn with_in_process_defaults(mut config: BTreeMap<String, String>) -> 
 pub struct NewNode {
     /// `None` gives the node a rack of its own.
     pub rack: Option<String>,
-    /// The port of the default Kafka listener; `None` lets the system choose.
+    /// The port of the default Kafka listener. With `None`, the system chooses it, unless the cluster's ports
+    /// count up from `advertised.listeners`.
     pub port: Option<u16>,
 }
 

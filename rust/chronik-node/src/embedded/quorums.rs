@@ -45,7 +45,7 @@ impl Quorums {
     }
 
     /// Returns the replicas of a partition that can exchange messages with `node`, including the replica on
-    /// `node` itself.
+    /// `node` itself. Only live nodes that have a vote count, at both ends.
     pub(super) fn reachable_from(&self, node: NodeId, key: PartitionKey) -> Vec<NodeId> {
         let is_reachable = |other: &NodeId| {
             [node, *other].iter().all(|end| self.voters.contains_key(end))
@@ -63,7 +63,7 @@ impl Quorums {
         replicas.iter().copied().filter(has_quorum).collect()
     }
 
-    /// Whether a majority of the partition's replicas can reach each other. False for a deleted partition.
+    /// Whether some replica reaches a majority of the partition's replicas. False for a deleted partition.
     pub(super) fn has_quorum(&self, key: PartitionKey) -> bool {
         !self.possible_leaders(key).is_empty()
     }

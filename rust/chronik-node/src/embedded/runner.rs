@@ -264,7 +264,8 @@ impl NodeRunner {
             .map_err(|source| NodeError::System { what: "a listening socket", source }.into())
     }
 
-    /// Waits until all nodes have joined the cluster. Time spent loading logs does not count towards `limit`.
+    /// Waits until all running nodes have joined the cluster. Time spent loading logs does not count towards
+    /// `limit`.
     pub(super) fn await_joined(&self, limit: Duration) -> Result<(), ClusterError> {
         let mut remaining = limit;
         loop {

@@ -15,11 +15,13 @@ use crate::limits;
 
 impl Cluster {
     /// Advances the broker clock of all nodes by `by_ms`. Returns when expired sessions have ended, timed-out
-    /// transactions have their abort markers, expired offsets are deleted, and retention and compaction have run.
-    /// Partitions without a quorum and frozen nodes are skipped. Raft timers and request timeouts are not affected.
+    /// transactions have their abort markers, expired offsets are deleted, and retention and compaction have
+    /// run. It does not wait for partitions without a quorum or for frozen nodes. Raft timers and request
+    /// timeouts are not affected.
     ///
     /// # Errors
-    /// The work did not finish within [`limits::DUE_WORK_TIMEOUT`] although no link has a fault. The clock has advanced.
+    /// The work did not finish within [`limits::DUE_WORK_TIMEOUT`] although no link has a fault. The clock
+    /// has advanced.
     pub fn advance(&self, by_ms: i64) -> Result<(), ClusterError> {
         let has_faults = self.links.has_faults();
         let limit = if has_faults { limits::DUE_WORK_WITH_FAULTS_TIMEOUT } else { limits::DUE_WORK_TIMEOUT };
@@ -31,8 +33,8 @@ impl Cluster {
         }
         self.context.clock.advance(by_ms);
         let wall_ms = self.context.clock.wall_ms();
-        // This includes the leaders without a quorum, which the wait below skips. Their proposals take effect
-        // if they keep their leadership.
+        // Run retention on leaders without a quorum too, which `run_due_work` skips. Their proposals take
+        // effect if they keep their leadership.
         self.shards.run_on_all(move |shard| {
             for hosted in shard.hosted_nodes() {
                 hosted.run_retention(wall_ms);

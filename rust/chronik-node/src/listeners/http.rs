@@ -77,7 +77,7 @@ pub(crate) struct HttpListener {
 }
 
 impl HttpListener {
-    /// Starts serving HTTP on `port`, with the TLS and SASL settings of the ordinary Kafka listener.
+    /// Starts serving HTTP on `port`, with the TLS and SASL settings of the default Kafka listener.
     ///
     /// `hosts` are the host names that clients may use to address the listener. The first one is used in its
     /// URL.

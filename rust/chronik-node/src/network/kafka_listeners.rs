@@ -15,7 +15,8 @@ use crate::network::address::HostPort;
 /// Identifies one of a node's Kafka listeners.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ListenerKind {
-    /// The main listener, which every node has.
+    /// The default listener, which every node has. On a server with several `listeners` it is `Named`
+    /// instead.
     Default,
     /// The listener of the pinned address: this node serves every read that arrives through it.
     Pinned,

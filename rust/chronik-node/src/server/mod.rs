@@ -408,7 +408,7 @@ impl Drop for NodeServer {
 }
 
 /// Binds the Kafka, pinned and Raft ports. Also returns the advertised endpoints of the `named` listeners,
-/// except for the first one: that is the ordinary listener, which `options` describes.
+/// except for the first one: that is the default listener, which `options` describes.
 fn bind_all(
     options: &NodeOptions,
     named: Vec<KafkaListener>,

@@ -94,7 +94,8 @@ impl HostedNode {
         self.counters.replica.entries_applied.get()
     }
 
-    /// Opens the node's replicas that belong to `shard`, without starting any tasks.
+    /// Creates the node's host, broker and disk thread for `shard`, without spawning any tasks. Shard 0 also
+    /// opens the metadata replica; the other replicas are opened after the broker has started.
     pub(crate) fn open(plan: &NodePlan, shard: usize, clock: &Clock) -> Result<Rc<HostedNode>, HostingError> {
         let _scope = crate::telemetry::logs::LogScope::enter(&plan.log);
         let port = Arc::clone(&plan.shards[shard]);

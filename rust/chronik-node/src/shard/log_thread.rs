@@ -1,4 +1,4 @@
-//! A thread that runs background tasks on a node's logs, such as compaction and integrity checks, so that the
+//! A thread that runs background tasks on a node's logs, such as compaction and verification, so that the
 //! shard keeps serving requests. Each kind of task has its own thread, which runs one task at a time in
 //! small, rate-limited steps.
 
@@ -100,9 +100,8 @@ impl Worker {
     }
 }
 
-/// Returns how long to pause after a step, to stay within the byte rate limit. An integrity check is also
-/// limited to a fraction of the time, which takes effect if the disk or CPU is too slow to reach the rate
-/// limit.
+/// Returns how long to pause after a step, to stay within the byte rate limit. Verification is also limited
+/// to a fraction of the time, which takes effect if the disk or CPU is too slow to reach the rate limit.
 fn throttle_pause(is_verification: bool, moved_bytes: u64, elapsed: Duration) -> Duration {
     let duration_at_rate =
         |bytes_per_second: u64| Duration::from_secs_f64(moved_bytes as f64 / bytes_per_second as f64);

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use crate::limits;
 
-/// Kafka's default for `log.retention.validate.interval.ms`. The test profile uses it too, because tests
-/// write records with old timestamps that must not be deleted sooner than in Kafka.
+/// Kafka's default for `log.retention.check.interval.ms`. The test profile uses it too, because tests write
+/// records with old timestamps that must not be deleted sooner than in Kafka.
 const RETENTION_CHECK_MS: u64 = 300_000;
 
 /// The timer intervals of a node.
@@ -52,7 +52,7 @@ impl Profile {
         retention_check_ms: RETENTION_CHECK_MS,
     };
 
-    /// Overrides the retention check interval with `log.retention.validate.interval.ms`, if it is set. The
+    /// Overrides the retention check interval with `log.retention.check.interval.ms`, if it is set. The
     /// configuration catalogue has already validated the value.
     pub(crate) fn with_config(mut self, config: &BTreeMap<String, String>) -> Profile {
         if let Some(interval_ms) =

@@ -201,7 +201,7 @@ impl Shard {
                 continue;
             }
             if (waiter.is_satisfied)(self) {
-                // The waiter may have timed out since the check above.
+                // The send fails only if the waiter has timed out in the meantime.
                 let _ = waiter.done.send(());
             } else {
                 self.waiters.borrow_mut().push(waiter);

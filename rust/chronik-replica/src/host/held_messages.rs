@@ -1,5 +1,5 @@
-//! Buffers the messages from each peer after a restart, until that peer has confirmed that this node's disk
-//! was not rolled back (see `rollback`).
+//! Buffers the messages from each peer after a restart, until that peer has checked that this node's disk was
+//! not rolled back (see `rollback`).
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,7 +8,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::limits;
 use crate::message::ReplicaMessage;
 
-/// The messages from peers that have not confirmed this node's disk yet.
+/// The messages from peers that have not checked this node's disk for a rollback yet.
 #[derive(Debug, Default)]
 pub(super) struct HeldMessages {
     released: BTreeSet<NodeId>,

@@ -54,9 +54,9 @@ impl Host {
         self.replicas.shared.env.disk_space.space() != DiskSpace::Available
     }
 
-    /// Delivers a message from a replica on another node. A message for a group that does not exist here yet
-    /// is buffered briefly. A message for a replica that could not be opened is dropped, as if this node were
-    /// down.
+    /// Delivers a message from a replica on another node. The message is buffered if its sender has not been
+    /// [released](Host::release_peer) after a restart, or briefly if its group does not exist here yet. A
+    /// message for a replica that could not be opened is dropped, as if this node were down.
     pub fn on_message(&mut self, from: NodeId, key: PartitionKey, message: ReplicaMessage) {
         if let Some(held) = self.held.as_mut().filter(|held| held.should_hold(from)) {
             return held.push(from, key, message);
@@ -81,8 +81,8 @@ impl Host {
         }
     }
 
-    /// Notifies the replicas that another node is down. `certain` means that the node is known to have been
-    /// killed or stopped, so the groups that it led start an election immediately. Otherwise they wait for
+    /// Notifies the replicas that another node is down or unresponsive. `certain` means that the node is
+    /// known to have been killed or stopped, so the groups that it led start an election without waiting for
     /// their election timeouts.
     pub fn on_peer_down(&mut self, node: NodeId, certain: bool) {
         let shared = &mut self.replicas.shared;

@@ -61,7 +61,8 @@ pub struct TurnOutput {
 pub struct Host {
     replicas: Replicas,
     early: EarlyMessages,
-    /// `None` if the peers do not have to confirm this node's disk after this start (see `rollback`).
+    /// Messages from peers that have not checked this node's disk for a rollback yet (see `rollback`). `None`
+    /// if this start needs no such check.
     held: Option<held_messages::HeldMessages>,
     unopened: unopened::UnopenedReplicas,
     sync: sync::SyncState,
@@ -97,9 +98,10 @@ impl Host {
     /// Opens or creates a replica, and delivers the messages that arrived before it existed.
     ///
     /// # Errors
-    /// The spec is invalid, the log cannot be opened, or its snapshot cannot be decoded. Requests for the
-    /// partition then fail as for a stopped replica, until a later call succeeds or the replica is closed.
-    /// See [`ReplicaError::is_transient`] for when to retry.
+    /// The replica is already open, the spec is invalid, the log cannot be opened, or its snapshot cannot be
+    /// restored. Except in the first case, requests for the partition then fail as for a stopped replica,
+    /// until a later call succeeds or the replica is closed. See [`ReplicaError::is_transient`] for when to
+    /// retry.
     pub fn create_replica(&mut self, spec: ReplicaSpec) -> Result<(), ReplicaError> {
         if self.replicas.contains(spec.key) {
             return Err(ReplicaError::AlreadyHosted(spec.key));
@@ -206,7 +208,7 @@ impl Host {
         self.replicas.get(key)
     }
 
-    /// Returns the partitions hosted here, in key order.
+    /// Returns the partitions whose replicas are open on this host, in key order.
     pub fn keys(&self) -> impl Iterator<Item = PartitionKey> + '_ {
         self.replicas.keys()
     }

@@ -23,8 +23,9 @@ use crate::shared::Shared;
 use crate::waiter::Waiter;
 
 impl Host {
-    /// Appends one record batch, and sets its base offset and leader epoch. The caller must have validated
-    /// its magic (2), CRC, counts and size. The result arrives by `deadline_ms` at the latest.
+    /// Queues one record batch for appending; its base offset and leader epoch are set when it is proposed.
+    /// The caller must have validated its magic (2), CRC, counts and size. An append that is still pending at
+    /// `deadline_ms` fails.
     pub fn append(
         &mut self,
         key: PartitionKey,
@@ -269,18 +270,18 @@ impl Host {
         self.replicas.with(key, |replica, _| replica.unpark(waiter));
     }
 
-    /// Starts a leadership transfer to another voter. Appends are rejected until the transfer completes or is
-    /// aborted.
+    /// Starts a leadership transfer to the voter `to`, unless that is this node. Appends are rejected until
+    /// the transfer completes or is aborted.
     ///
     /// # Errors
-    /// The replica is not hosted here, has stopped or is not the leader, or `to` is not a voter or has a full
-    /// disk.
+    /// The replica is not hosted here, has stopped or is not the leader, or `to` is not a voter or its disk
+    /// is full while the leader's has more space.
     pub fn transfer_leader(&mut self, key: PartitionKey, to: NodeId) -> Result<(), ReplicaError> {
         self.run_command(key, |replica, shared| replica.transfer_leader(to, &shared.env, &mut shared.queues))
     }
 
     /// Starts a leadership transfer to the live voter that is closest to the log end, preferring voters with
-    /// free disk space.
+    /// free disk space. Does nothing if no other voter can lead.
     ///
     /// # Errors
     /// The replica is not hosted here, has stopped or is not the leader.
@@ -296,7 +297,8 @@ impl Host {
         });
     }
 
-    /// Proposes `to` as the new log start offset. [`Host::view`] shows it once the entry is applied.
+    /// Proposes `to` as the new log start offset, if it is above the current one. [`Host::view`] shows it
+    /// once the entry is applied.
     ///
     /// # Errors
     /// The replica is not hosted here, has stopped or is not the leader, or `to` is above the high watermark.

@@ -1,6 +1,6 @@
 //! The host's part in handling a disk that may have been rolled back, that is, restored from an older copy.
 //!
-//! After a restart, the messages from each peer are held until that peer has confirmed the history of this
+//! After a restart, the messages from each peer are buffered until that peer has checked the history of this
 //! disk. A peer that knows of a rollback therefore never gets a vote or an acknowledgement from this node,
 //! and a peer that is down delays nothing. Once a rollback is detected, the votes of all replicas are
 //! suspended (see `replica/suspension`).
@@ -13,12 +13,12 @@ use crate::replica::Replica;
 use crate::shared::DiskActivity;
 
 impl Host {
-    /// Holds the messages of every peer until [`Host::release_peer`] is called for it.
+    /// Buffers the messages from every peer until [`Host::release_peer`] is called for it.
     pub fn hold_peers(&mut self) {
         self.held = Some(HeldMessages::default());
     }
 
-    /// Delivers the held messages of a peer, and stops holding its later ones.
+    /// Delivers the buffered messages from a peer, and stops buffering its later ones.
     pub fn release_peer(&mut self, peer: NodeId) {
         let Some(held) = &mut self.held else { return };
         for (from, key, message) in held.release(peer) {
@@ -31,14 +31,15 @@ impl Host {
         std::mem::take(&mut self.replicas.shared.outbox.disk_activity)
     }
 
-    /// Suspends the votes of all replicas, including those that are opened before [`Host::try_finish_rollback_recovery`].
+    /// Suspends the votes of all replicas, including those that are opened before
+    /// [`Host::try_finish_rollback_recovery`] succeeds.
     pub fn suspend_votes(&mut self) {
         self.replicas.shared.env.is_suspended = true;
         self.replicas.with_each(|replica, shared| replica.suspend(&shared.env, &mut shared.queues));
     }
 
-    /// Lets a suspended replica vote again. The caller must have established that it has all committed
-    /// entries.
+    /// Lets one suspended replica vote again. The caller must have checked that this is safe, usually by
+    /// passing the read gate (see `replica/suspension`).
     pub fn end_suspension(&mut self, key: PartitionKey) {
         self.replicas.with(key, |replica, shared| replica.end_suspension(shared));
     }
@@ -49,7 +50,8 @@ impl Host {
             .with(key, |replica, shared| replica.wake_leader(Some(leader), &shared.env, &mut shared.outbox));
     }
 
-    /// Ends [`Host::suspend_votes`] if no replica is suspended any more. Returns whether it did.
+    /// Stops suspending newly opened replicas (see [`Host::suspend_votes`]), unless a replica is still
+    /// suspended. Returns true if none is.
     pub fn try_finish_rollback_recovery(&mut self) -> bool {
         let is_over = !self.keys().any(|key| self.replica(key).is_some_and(Replica::is_suspended));
         self.replicas.shared.env.is_suspended &= !is_over;

@@ -205,8 +205,8 @@ impl ReplicaMessage {
         }
     }
 
-    /// Whether the message may overtake others in a send queue. Appends, snapshots, checksums and `Hibernate`
-    /// must stay in order.
+    /// Whether the message may overtake others in a send queue. Appends, snapshot data, prefix transfers,
+    /// `Checksum` and `Hibernate` must stay in order.
     pub fn is_urgent(&self) -> bool {
         match self {
             ReplicaMessage::Raft(message) => {

@@ -1,7 +1,8 @@
 //! The leader's layer of producer state: the batches and markers that it has proposed and not yet applied.
 //!
-//! The layer is valid only after the leader has applied the no-op entry of its own term. All entries of older
-//! terms are applied by then, so the applied state and this layer together cover the whole log.
+//! The layer is valid only once the leader is established, that is, has applied an entry of its own term. All
+//! entries of older terms are applied by then, so the applied state and this layer together cover the whole
+//! log.
 
 use std::collections::{BTreeMap, VecDeque};
 

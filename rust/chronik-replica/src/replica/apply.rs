@@ -182,8 +182,8 @@ impl Replica {
         }
     }
 
-    /// Saves a snapshot if a closed segment ends at the applied index. A full disk is not an error: the
-    /// missing snapshot only delays the deletion of that segment.
+    /// Saves a snapshot if a closed segment ends at the applied index. A full disk or a state that is too
+    /// large is not an error: the missing snapshot only delays the deletion of that segment.
     pub(super) fn save_boundary_snapshot(
         &mut self,
         env: &Environment,

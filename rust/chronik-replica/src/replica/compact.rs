@@ -68,7 +68,8 @@ impl Replica {
             }
             // The log changed while the job ran, so the result was discarded.
             Ok(false) => {}
-            // The log may have dropped the file since the job began. It is checked only if the log still needs it.
+            // The log may have dropped the file since the job began. Verify the file only if it still belongs
+            // to the log.
             Err(LogError::Disk(DiskError::NotFound { file })) => {
                 self.recheck_segment(&file, &mut shared.queues)
             }

@@ -3,10 +3,11 @@
 //! Client writes are rejected while some space is left, so that the cluster can still perform the operations
 //! that free space. There are two margins:
 //!
-//! - The *reserve* (`disk_reserve_bytes`) is free space that appends must leave. Followers may use half of
-//!   it, and metadata and coordinator partitions most of it.
-//! - The *set-aside space* is allocated on the volume in advance, in case other programs fill the volume. It
-//!   is released only for metadata, coordinator and housekeeping entries.
+//! - The *disk reserve* (`disk_reserve_bytes`) is free space that appends must leave. Followers may use half
+//!   of it, and metadata and coordinator partitions most of it.
+//! - The *preallocated reserve* is allocated on the volume in advance, in case other programs fill the
+//!   volume. It is released only for metadata, coordinator and housekeeping entries (see
+//!   `is_housekeeping_entry`).
 
 use chronik_log::{DiskFullCause, LogError};
 use chronik_wire::types::PartitionKey;
@@ -20,7 +21,7 @@ use crate::shared::Environment;
 /// The disk space policy of one replica.
 #[derive(Debug)]
 pub(super) struct DiskBudget {
-    /// Whether this is a metadata or coordinator partition. These may use most of the reserve, because
+    /// Whether this is a metadata or coordinator partition. These may use most of the disk reserve, because
     /// deleting topics, changing configurations and running consumer groups must keep working on a full disk.
     has_state_machine: bool,
     is_metadata: bool,
@@ -40,8 +41,8 @@ impl DiskBudget {
         }
     }
 
-    /// Returns the disk space as it affects this partition. An ordinary partition cannot use the reserve, so
-    /// it sees `Exhausted` as `Full`.
+    /// Returns the disk space as it affects this partition. A partition without a state machine cannot use
+    /// the reserves, so it sees `Exhausted` as `Full`.
     pub(super) fn space(&self, env: &Environment) -> DiskSpace {
         let space = env.disk_space.space();
         if self.has_state_machine { space } else { space.max(DiskSpace::Full) }
@@ -63,8 +64,8 @@ impl DiskBudget {
             || self.may_use_preallocated_reserve(bytes, false, env)
     }
 
-    /// Whether a follower may write the entries that its leader sent. A follower may use more of the reserve
-    /// than a leader, so that it has space for what a leader with an equally full disk has accepted.
+    /// Whether a follower may write the entries that its leader sent. A follower may use more of the disk
+    /// reserve than a leader, so that it has space for what a leader with an equally full disk has accepted.
     pub(super) fn has_space_to_replicate(&self, entries: &[Entry], env: &Environment) -> bool {
         let bytes = data_bytes(entries);
         let is_housekeeping = entries.iter().all(is_housekeeping_entry);
@@ -79,8 +80,9 @@ impl DiskBudget {
         env.has_free_space(bytes, self.reserve_bytes(env) / 2)
     }
 
-    /// Whether this partition may use `bytes` of the set-aside space. Coordinator partitions may use half of
-    /// it, housekeeping entries a further quarter, and the metadata partition all of it.
+    /// Whether this partition may use `bytes` of the preallocated reserve. Coordinator partitions may use
+    /// half of it, the housekeeping entries of any partition three quarters, and the metadata partition all
+    /// of it.
     fn may_use_preallocated_reserve(&self, bytes: usize, is_housekeeping: bool, env: &Environment) -> bool {
         let kept_bytes = match (self.is_metadata, is_housekeeping, self.has_state_machine) {
             (true, _, _) => 0,
@@ -91,8 +93,8 @@ impl DiskBudget {
         env.disk.reserved_bytes() > kept_bytes + bytes as u64
     }
 
-    /// Releases set-aside space for entries whose write failed, if they may use it. Returns true if it did;
-    /// the caller must then retry the write immediately.
+    /// Releases part of the preallocated reserve for entries whose write failed for lack of space, if they
+    /// may use it. Returns true if it did; the caller must then retry the write immediately.
     pub(super) fn release_preallocated_reserve(
         &self,
         entries: &[Entry],
@@ -111,7 +113,7 @@ impl DiskBudget {
         if self.has_state_machine { reserve_bytes / limits::DISK_RESERVE_DIVISOR } else { reserve_bytes }
     }
 
-    /// Records that a write was postponed or rejected because the disk is full.
+    /// Records that a write was postponed or rejected because of a full disk or another transient error.
     pub(super) fn record_disk_full(&mut self, env: &Environment) {
         env.counters.disk_full_refusals.increment();
         self.was_disk_full = true;
@@ -141,7 +143,7 @@ fn data_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.data.len()).sum()
 }
 
-/// Whether an error is transient, which mostly means a full disk but includes a lack of file descriptors. The
+/// Whether an error is transient: mostly a full disk, but also a lack of file descriptors, for example. The
 /// replica then waits and retries instead of stopping.
 pub(super) fn is_disk_full_or_transient(error: &LogError) -> bool {
     error.is_transient()

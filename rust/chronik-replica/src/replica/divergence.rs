@@ -227,8 +227,8 @@ impl Replica {
         tracing::info!(key = ?self.key(), node = %self.member.node(), "the log conflict is resolved; serving reads again");
     }
 
-    /// Sends a leader's periodic checkpoint when it is due, and restarts the checksum if the leader does not
-    /// know its own.
+    /// Sends a leader's periodic checkpoint when it is due, and requests a checksum restart if the leader's
+    /// own checksum is unknown.
     pub(super) fn tick_checksums(&mut self, shared: &mut Shared) {
         let is_undecided = self.divergence.is_undecided();
         if !self.member.is_leader()
@@ -252,8 +252,8 @@ impl Replica {
         let (wants_reply, config) = (self.divergence.is_undecided(), &env.config);
         self.divergence.ticks_until_check =
             if wants_reply { config.heartbeat_ticks } else { config.election_ticks };
-        // Skip a log with only one entry: it is always the same no-op, and thousands of new groups may elect
-        // a leader at the same time.
+        // Unless a conflict is undecided, wait until more than one entry is applied. The first entry is
+        // always the same no-op, and thousands of new groups may elect a leader at the same time.
         let is_useful = env.level >= Level::V2 && (wants_reply || self.applied() > Index(1));
         let Some(checkpoint) = self.member.checksum.checkpoint(self.applied()).filter(|_| is_useful) else {
             return;

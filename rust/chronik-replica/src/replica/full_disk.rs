@@ -41,7 +41,8 @@ impl Replica {
         best_successor(member.other_voters().filter(has_more_space).filter(is_eligible), member)
     }
 
-    /// Starts a leadership transfer if one is due. Called on every tick of a leader.
+    /// Starts a transfer to a voter with more disk space, if there is one and the last attempt is long enough
+    /// ago. Called on every tick of a leader.
     pub(super) fn transfer_leadership_if_full(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.member.transferee().is_some() || env.now_ms < self.followers.next_transfer_ms {
             return;
@@ -53,7 +54,7 @@ impl Replica {
         self.member.transfer_leader(successor, env, queues);
     }
 
-    /// Wakes a hibernating leader that has a transfer to start.
+    /// Wakes a hibernating leader that should transfer leadership because its disk is full.
     pub(super) fn wake_for_full_disk_transfer(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_hibernating() && self.successor_with_space(env, queues).is_some() {
             self.member.wake_up(env, queues);

@@ -1,22 +1,22 @@
 //! Hibernation: an idle Raft group gets no ticks, so it sends no heartbeats and holds no elections. This lets
 //! a node host thousands of idle partitions at almost no CPU cost.
 //!
-//! A group is *quiet* when its leader has no pending work and every live follower has the whole log. A group
-//! hibernates as follows:
+//! A group is *quiet* when its leader has no pending work and its live followers have the whole log
+//! (`is_quiet` has the exact rule). A group hibernates as follows:
 //!
 //! 1. The leader counts consecutive quiet ticks up to `hibernate_after_ticks`. A group that no client has
 //!    used since it last hibernated waits only for one round of heartbeats.
-//! 2. At the end of its next turn, the leader checks again that the group is quiet and freezes the ISR. It
-//!    sends `Hibernate` with its term and last index to all followers except voters outside the ISR, and
-//!    hibernates.
-//! 3. A follower hibernates if the message is from its current leader and it has applied exactly that index.
-//!    Otherwise, or if the message is lost, it stays awake until its election timeout expires, and its
-//!    pre-vote request wakes the leader.
+//! 2. At the end of its next turn, the leader checks again that the group is quiet and pauses the ISR's lag
+//!    timers. It sends `Hibernate` with its term and last index to all followers except voters outside the
+//!    ISR, and hibernates.
+//! 3. A follower hibernates if the message is from its current leader and it has applied exactly that index;
+//!    a learner may also lag. Otherwise, or if the message is lost, a voter stays awake until its election
+//!    timeout expires, and its pre-vote request wakes the leader.
 //!
-//! A replica wakes for an append, a read that needs a ReadIndex round, any Raft message but a heartbeat
-//! response, or a notification that a relevant node went down or came back. Without heartbeats, hibernating
-//! followers depend on that notification to replace a failed leader. A follower that is down keeps the group
-//! awake only until it is expelled from the ISR or its allowed lag has passed.
+//! A replica wakes for an append or other work for its leader, a read that needs a ReadIndex round, any Raft
+//! message but a heartbeat response, or a notification that a relevant node went down or came back. Without
+//! heartbeats, hibernating followers depend on that notification to replace a failed leader. A follower that
+//! is down keeps the group awake only until it is expelled from the ISR or its allowed lag has passed.
 //!
 //! Reads never rely on hibernation as proof that nothing has changed. For example, a fetch at a hibernating
 //! follower wakes it and sends a ReadIndex request. That wakes the leader, whose heartbeats wake the other
@@ -32,8 +32,8 @@ use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Shared, WorkQueues};
 
 impl Replica {
-    /// Reduces the tick rate of an idle replica if many are awake. On a leader, counts the quiet ticks and
-    /// schedules hibernation when it is due.
+    /// Reduces the tick rate of a replica that no client uses, if many are awake. On a leader, counts the
+    /// quiet ticks and schedules hibernation when it is due.
     pub(super) fn tick_hibernation(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.may_reduce_tick_rate(env) {
             queues.awake.slow_down(self.key(), &env.config);
@@ -114,7 +114,8 @@ impl Replica {
         }
     }
 
-    /// Whether this leader has no pending work and every live follower has the whole log.
+    /// Whether this leader has no pending work and no follower needs it to stay awake. In general, that means
+    /// that every live follower has the whole log and no in-sync voter is unresponsive.
     fn is_quiet(&self, env: &Environment, queues: &WorkQueues) -> bool {
         let Replica { member, followers, .. } = self;
         let last = member.last_index();
@@ -181,8 +182,8 @@ impl Replica {
             && self.read_index.is_gate_idle()
     }
 
-    /// Handles the leader's `Hibernate` message. The follower hibernates only if its own state confirms that
-    /// the group is quiet.
+    /// Handles the leader's `Hibernate` message. The follower hibernates only if it has no pending work and
+    /// has applied exactly `index`, or is an idle learner that lags.
     pub(super) fn on_hibernate_message(
         &mut self,
         from: NodeId,
@@ -211,8 +212,8 @@ impl Replica {
         }
     }
 
-    /// Whether a change in the status of `node` would wake this hibernating replica: `node` is a voter, and
-    /// either it or this replica is the leader.
+    /// Whether this replica is hibernating and would wake if `node` went down or came back: `node` is a
+    /// voter, and either it or this replica is the leader.
     pub(crate) fn would_wake_for(&self, node: NodeId) -> bool {
         let member = &self.member;
         member.hibernation.is_hibernating()
@@ -220,8 +221,8 @@ impl Replica {
             && (member.is_leader() || member.leader() == Some(node))
     }
 
-    /// Handles a voter's node going down. A leader removes it from the ISR. If the node was the leader and
-    /// `certain` is true, a follower starts an election without waiting for the timeout.
+    /// Handles a voter's node going down. A leader removes it from the ISR. If the node was the leader and is
+    /// known to have stopped (`certain`), a follower starts an election without waiting for the timeout.
     pub(crate) fn on_peer_down(
         &mut self,
         node: NodeId,

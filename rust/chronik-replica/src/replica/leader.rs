@@ -109,7 +109,7 @@ impl Followers {
         }
     }
 
-    /// Announces the ISR of a confirmed leader if it has changed.
+    /// Announces the ISR if it has changed, provided that this leader has applied an entry of its own term.
     pub(super) fn announce_isr(
         &mut self,
         lag_max_ms: u64,
@@ -214,8 +214,8 @@ impl Followers {
         Ok(())
     }
 
-    /// Starts a leadership transfer to the live voter that [`best_successor`] chooses. Does nothing if there
-    /// is none.
+    /// Starts a leadership transfer to the voter that [`best_successor`] chooses among those that are neither
+    /// down nor learners. Does nothing if there is none.
     pub(super) fn step_down(
         &self,
         member: &mut RaftMember,
@@ -232,7 +232,7 @@ impl Followers {
     }
 }
 
-/// Reports the partition's current leader and ISR to the I/O layer.
+/// Reports the partition's current leader and ISR to the broker.
 pub(super) fn report_leader_change(
     leader: Option<NodeId>,
     isr: Vec<NodeId>,
@@ -241,7 +241,7 @@ pub(super) fn report_leader_change(
     queues: &mut WorkQueues,
 ) {
     let (key, epoch) = (member.key(), epoch_of(member.applied_term()));
-    // The I/O layer collects leader changes after a turn.
+    // The broker collects leader changes after a turn.
     queues.mark_dirty(key);
     outbox.record_leader_change(LeaderChange { key, leader, epoch, isr });
 }

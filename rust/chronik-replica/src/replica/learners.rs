@@ -55,7 +55,8 @@ impl Learners {
         }
     }
 
-    /// Stops treating `node` as a learner, because it sent an unmarked message or its membership changed.
+    /// Stops treating `node` as a learner, because it sent a plain Raft message instead of a
+    /// `LearnerResponse`, or its membership changed.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.0.retain(|learner| learner.node != node);
     }

@@ -210,8 +210,9 @@ impl Replica {
         }
     }
 
-    /// Returns the offset up to which every ISR member has the log. Compaction stops there, so that a
-    /// follower that lags slightly can still catch up from entries instead of a snapshot.
+    /// Returns the offset up to which every ISR member has the log, including followers that are only
+    /// suspected of being down. The periodic compaction stops there, so that a follower that lags slightly
+    /// can still catch up from entries instead of a snapshot.
     fn isr_replicated_offset(&self, env: &Environment) -> Offset {
         let (member, applied) = (&self.member, self.applied());
         let lag_max_ms = self.settings.replica_lag_max_ms;

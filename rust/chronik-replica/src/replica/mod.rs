@@ -103,7 +103,7 @@ pub struct Replica {
     parked: ParkedWaiters,
     /// A log start offset that is applied, but could not be written because the disk was full.
     unwritten_log_start: Option<Offset>,
-    /// The number of times that this replica, after it has stopped, will still wake the rest of its group.
+    /// How many more times this stopped replica will wake the rest of its group (see `repeat_stop_notice`).
     stop_notices_left: u8,
 }
 
@@ -197,8 +197,8 @@ impl Replica {
         self.member.members().to_membership()
     }
 
-    /// Whether this replica is a confirmed leader, its group consists of exactly the target members, and a
-    /// majority knows that the last change is committed.
+    /// Whether this replica is the leader and has applied an entry of its own term, its group consists of
+    /// exactly the target members, and a majority knows that the last membership change is committed.
     pub fn has_reached_target(&self) -> bool {
         self.reassignment.is_complete(&self.member)
     }
@@ -308,15 +308,16 @@ impl Replica {
         }
     }
 
-    /// Announces the ISR of a confirmed leader if it has changed.
+    /// Announces the ISR if it has changed, provided that this replica is the leader and has applied an entry
+    /// of its own term.
     fn announce_isr(&mut self, shared: &mut Shared) {
         let Shared { env, outbox, queues } = shared;
         self.followers.announce_isr(self.settings.replica_lag_max_ms, &self.member, env, outbox, queues);
     }
 
     /// Returns the number of replicas that must have persisted an `acks=all` batch: `min.insync.replicas`,
-    /// capped at the size of the group. The cap keeps a topic with one replica writable whatever the cluster
-    /// default is.
+    /// capped at the number of members, including non-voters. The cap keeps a topic with one replica writable
+    /// whatever the cluster default is.
     fn required_in_sync(&self) -> usize {
         self.settings.min_insync_replicas.min(self.member.members().ids().count())
     }

@@ -101,7 +101,7 @@ impl PendingReadies {
             member.send_all(early, env, outbox);
             messages = kept;
         }
-        // With durability `os` the log is never dirty, so a written `Ready` counts as persisted.
+        // With durability `os` the log never needs a sync, so a written `Ready` counts as persisted.
         let mut needs_sync = ready.must_sync() && member.log().needs_sync();
         if is_injected(Mutant::WrittenCountsAsPersisted) {
             needs_sync = false;

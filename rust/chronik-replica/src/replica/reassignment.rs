@@ -34,7 +34,8 @@ struct ReassignmentProgress {
     is_changing: bool,
     /// Whether the host has been notified that the group has reached its target.
     is_completion_reported: bool,
-    /// Whether a tick has passed since the last membership change, which gives a successor time to apply it.
+    /// Whether a tick has passed since the last membership change, which gives the next leader time to apply
+    /// it.
     may_transfer_leadership: bool,
     /// Whether the group was found to match its target, with no change since.
     has_reached_target: bool,
@@ -89,8 +90,8 @@ impl Reassignment {
         self.progress = ReassignmentProgress::default();
     }
 
-    /// Whether this member is a confirmed leader, its group consists of exactly the target members, and a
-    /// majority knows that the last change is committed.
+    /// Whether this member is the leader and has applied an entry of its own term, its group consists of
+    /// exactly the target members, and a majority knows that the last change is committed.
     pub(super) fn is_complete(&self, member: &RaftMember) -> bool {
         let members = member.members();
         let matches_target =
@@ -115,7 +116,7 @@ impl Reassignment {
         if !self.progress.is_completion_reported && self.is_complete(member) {
             self.progress.is_completion_reported = true;
             outbox.completed_reassignments.insert(member.key());
-            // The I/O layer collects completed reassignments after a turn.
+            // The broker collects completed reassignments after a turn.
             member.mark_dirty(queues);
         }
         if self.is_in_progress() {
@@ -134,7 +135,7 @@ impl Reassignment {
         self.progress.has_reached_target && !self.progress.is_completion_reported
     }
 
-    /// Whether the member with this Raft id remains a voter.
+    /// Whether the member with this Raft id is a voter in the target. True if no target is set.
     pub(super) fn keeps_voter(&self, id: u64) -> bool {
         self.target.is_empty() || self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
     }
@@ -266,8 +267,8 @@ impl Reassignment {
 /// Whether a joining member is replicating and lags by at most `PROMOTION_LAG_MAX` entries.
 fn has_caught_up(id: u64, member: &RaftMember, followers: &Followers) -> bool {
     let Some(progress) = member.progress(id) else { return false };
-    // An unadmitted or suspended replica on that node responds as a learner, and its acknowledgements do not
-    // count for this member.
+    // A replica on a replaced or rolled-back disk of that node responds as a learner, and its
+    // acknowledgements do not count for this member.
     let is_learner = node_of(id).is_some_and(|node| followers.learners.last_index_of(node).is_some());
     let is_replicating = progress.state == ProgressState::Replicate && progress.recent_active;
     let lag = member.last_index().0.saturating_sub(progress.matched);

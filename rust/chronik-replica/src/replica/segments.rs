@@ -104,8 +104,8 @@ impl Replica {
         }
     }
 
-    /// Schedules the verification of a file in which a read found corruption, if the file still belongs to
-    /// the log.
+    /// Schedules the verification of a file that a read found corrupt or missing, if the file still belongs
+    /// to the log.
     pub(crate) fn recheck_segment(&mut self, file: &str, queues: &mut WorkQueues) {
         if !self.member.is_stopped() && self.member.log_mut().schedule_verification(file) {
             queues.closed_segments.insert(self.key());

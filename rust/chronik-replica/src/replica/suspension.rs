@@ -26,7 +26,7 @@ impl Replica {
         member.mark_dirty(queues);
     }
 
-    /// Ends the suspension, so that the replica votes again.
+    /// Lets a suspended replica vote again.
     pub(crate) fn end_suspension(&mut self, shared: &mut Shared) {
         if self.member.is_suspended() {
             self.member.set_suspended(false);

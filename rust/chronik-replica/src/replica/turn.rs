@@ -60,7 +60,8 @@ impl Replica {
         if self.readies.is_stalled() || self.member.storage().has_postponed_read() {
             self.member.mark_dirty(&mut shared.queues);
         }
-        // Raft is paused until the stalled `Ready` is written. Only the deadlines below continue to expire.
+        // Raft is paused until the stalled `Ready` is written. Only the timeouts of transfers, reads and
+        // appends continue to expire.
         if !self.readies.is_stalled() {
             // Without a leader, pause the election timer during a sync. A vote or vote request that waits for
             // the sync has not been sent yet, so no response is overdue.

@@ -41,7 +41,7 @@ pub(crate) struct Environment {
     /// Whether the disk was rolled back, so that replicas open with their votes suspended.
     pub(crate) is_suspended: bool,
     pub(crate) ids: IdGenerator,
-    /// Nodes known to be down.
+    /// The nodes that are down or unresponsive.
     pub(crate) down: BTreeSet<NodeId>,
     /// Memory for snapshots that are being sent in chunks.
     pub(crate) snapshots_out: TransferBudget,

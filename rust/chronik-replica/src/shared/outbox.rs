@@ -13,8 +13,8 @@ use crate::message::ReplicaMessage;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderChange {
     pub key: PartitionKey,
-    /// This node if it leads and has applied an entry of its own term; otherwise the leader that it knows, if
-    /// any.
+    /// This node if it is the established leader (it has applied an entry of its own term). After it has lost
+    /// leadership, the new leader, if one is known.
     pub leader: Option<NodeId>,
     /// The term of the last applied entry.
     pub epoch: LeaderEpoch,

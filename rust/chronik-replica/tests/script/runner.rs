@@ -24,7 +24,7 @@ pub(crate) struct RunOptions {
     pub(crate) gate: GateMode,
 }
 
-/// The pending reads of one `start_reads` command.
+/// The pending reads of one `ask` command.
 struct PendingReads {
     name: String,
     node: i32,
@@ -43,7 +43,7 @@ pub(super) struct ScriptRunner {
     states: BTreeMap<i32, NodeState>,
     readers: Vec<PendingReads>,
     appends: Vec<PendingAppend>,
-    /// The numbers of `start_reads` commands and of appends so far, which are used to name them in the trace.
+    /// The numbers of `ask` commands and of appends so far, which are used to name them in the trace.
     ask_count: usize,
     append_count: usize,
 }

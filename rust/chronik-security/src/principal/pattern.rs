@@ -1,8 +1,9 @@
 //! Translates a regular expression from the syntax of `java.util.regex.Pattern` to that of `fancy_regex`.
 //!
-//! The dialects give different meanings to the same text. In Java, `\w`, `\p{Alpha}` and `(?i)` cover only ASCII by
-//! default, and `.` and `$` know five line terminators. The translation therefore spells out every literal and class, and
-//! passes on only the structure. A construct without an exact equivalent is an error.
+//! The dialects give different meanings to the same text. In Java, `\w`, `\p{Alpha}` and `(?i)` cover only
+//! ASCII by default, and `.` and `$` recognize five line terminators. The translation therefore spells out
+//! every literal and class, and passes on only the structure. A construct without an exact equivalent is an
+//! error.
 
 use std::iter::Peekable;
 use std::str::Chars;

@@ -68,7 +68,8 @@ pub fn decoy_credential<'a>(
     user: &str,
 ) -> ScramCredential {
     let existing: Vec<&ScramCredential> = existing.into_iter().take(limits::DECOY_TEMPLATES_MAX).collect();
-    // Every node knows this key, and no unauthenticated client does.
+    // The decoy is derived from the first credential's server key, which every node knows and no
+    // unauthenticated client does.
     let secret = existing.first().map_or(&[][..], |credential| &credential.server_key);
     let block = |index: usize| {
         ScramAlgorithms::for_mechanism(Mechanism::ScramSha512)

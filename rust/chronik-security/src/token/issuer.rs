@@ -27,7 +27,8 @@ impl TokenIssuer {
         Some(TokenIssuer { key, random, audience: None })
     }
 
-    /// Adds an `aud` claim to its tokens. A listener that expects no audience rejects such tokens.
+    /// Makes the issuer add an `aud` claim to its tokens. A listener that expects no audience rejects such
+    /// tokens.
     pub fn with_audience(self, audience: &str) -> TokenIssuer {
         TokenIssuer { audience: Some(audience.to_owned()), ..self }
     }

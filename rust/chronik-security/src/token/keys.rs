@@ -41,7 +41,8 @@ pub struct KeySet(Arc<[KeyEntry]>);
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct KeyEntry {
     id: Option<String>,
-    /// The key, or why it cannot verify tokens. Such a key does not invalidate the set (RFC 7517, section 5).
+    /// The key, or why it cannot verify tokens. An unusable key does not invalidate the set (RFC 7517,
+    /// section 5).
     key: Result<SigningKey, String>,
 }
 
@@ -83,7 +84,8 @@ impl KeySet {
         Err(format!("has no RSA, P-256, P-384 or Ed25519 signing key{}", detail.unwrap_or_default()))
     }
 
-    /// Verifies a signature with the key `id`, or with every key if the token names none.
+    /// Verifies a signature with the key `id` and with any keys that have no id, or with every key if `id` is
+    /// `None`.
     pub(super) fn verify(
         &self,
         id: Option<&str>,
@@ -131,7 +133,7 @@ impl KeySource for KeySet {
 /// A public key that verifies signatures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct SigningKey {
-    /// The only algorithm that the issuer uses it with, if stated.
+    /// The key's `alg` parameter. If it is set, the key verifies only signatures of that algorithm.
     algorithm: Option<String>,
     material: KeyMaterial,
 }
@@ -226,7 +228,8 @@ impl SigningKey {
             UnparsedPublicKey::new(parameters, key).verify(text, signature).is_ok()
         };
         match (&self.material, algorithm) {
-            // Both names denote the same algorithm for this key.
+            // `EdDSA` and `Ed25519` denote the same algorithm for this key, so its `alg` parameter is not
+            // compared.
             (KeyMaterial::Ed25519(key), "EdDSA" | "Ed25519") => verify(&signature::ED25519, key),
             _ if self.algorithm.as_ref().is_some_and(|key_algorithm| key_algorithm != algorithm) => false,
             (KeyMaterial::Rsa { n, e }, _) => rsa_parameters(algorithm).is_some_and(|parameters| {

@@ -42,7 +42,7 @@ impl Dumper<'_> {
         for segment_index in 0..files.segment_count() {
             // Skip a segment that a running node has deleted since the log was opened.
             if let Some(mut segment) = files.segment(segment_index)? {
-                // Corruption in the last segment was already reported above.
+                // Corruption in the last segment was already reported through `files.corruptions()`.
                 let is_last = segment_index + 1 == files.segment_count();
                 errors.extend(segment.corruptions.drain(..).filter(|_| !is_last));
                 rows.push(segment_row(&segment));

@@ -1,8 +1,9 @@
 //! Reads broker settings under their Kafka names from the `[config]` table and from `--set name=value`, which
 //! takes precedence.
 //!
-//! Some Kafka names are aliases of the server's own settings. Either name may be used, or both if the values
-//! agree.
+//! Some Kafka names are aliases of the server's *native* settings (its own flags, variables and keys). If
+//! both are set and disagree, [`KafkaConfig::resolve_with_alias`] records an error, and
+//! [`KafkaConfig::remove_conflicting`] drops the Kafka name with a warning.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;

@@ -155,8 +155,8 @@ fn first_listener_from_kafka_config(
     }
 }
 
-/// Returns the address from the native setting or from its Kafka equivalent, and records an error if both are
-/// set. `port_source` is the source of a native port setting, which also conflicts.
+/// Returns the address from the server's own setting (`native`) or from its Kafka equivalent, and records an
+/// error if both are set. `port_source` is the source of the server's own port setting, which also conflicts.
 fn native_or_kafka_address(
     native: Option<SourcedAddress>,
     from_kafka_config: Option<SourcedAddress>,

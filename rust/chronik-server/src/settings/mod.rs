@@ -84,7 +84,7 @@ pub struct Settings {
     pub segment_bytes: Sourced<u64>,
     /// The number of threads that serve partitions.
     pub shards: Sourced<usize>,
-    /// The broker settings from `[config]` and `--set`, by their Kafka names.
+    /// The broker settings from `[config]`, `--set` and `CHRONIK_RAFT_SECRET`, by their Kafka names.
     pub kafka_config: BTreeMap<String, Sourced<String>>,
     /// The log filter: a level, or `target=level` pairs.
     pub log_filter: Sourced<String>,
@@ -107,7 +107,7 @@ const GATE_CAP_MS: Setting = Setting {
     variable: Some(env::FETCH_FOLLOWER_MAX_WAIT_MS),
     key: Some("fetch_follower_max_wait_ms"),
 };
-/// The Kafka-style names of the two settings above, as used in `[config]` and `--set`.
+/// The Kafka-style names of `FETCH_FROM_FOLLOWERS` and `GATE_CAP_MS`, as used in `[config]` and `--set`.
 const KAFKA_FETCH_FROM_FOLLOWERS: &str = "chronik.fetch.from.followers";
 const KAFKA_GATE_CAP_MS: &str = "chronik.fetch.follower.max.wait.ms";
 const RACK: Setting = Setting { flag: Some("--rack"), variable: Some(env::RACK), key: Some("rack") };

@@ -65,7 +65,8 @@ impl Compression {
         }
     }
 
-    /// Decompresses `input` into memory. Fails if the output exceeds [`MAX_DECOMPRESSED_BYTES`].
+    /// Decompresses `input` into memory. Fails if the output exceeds [`MAX_DECOMPRESSED_BYTES`]. With
+    /// [`Compression::None`], `input` is returned whatever its size.
     pub fn decompress(self, input: &Bytes) -> Result<Bytes, BatchError> {
         if self == Compression::None {
             return Ok(input.clone());

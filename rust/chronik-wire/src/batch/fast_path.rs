@@ -16,8 +16,9 @@ pub(super) struct ScannedRecord {
 /// The zigzag encoding of -1, which is the length of a null field.
 const NULL: u32 = 1;
 
-/// Parses the record at `at` if it has no headers, a non-null value and only short varints. Returns `None`
-/// for any other record, including a malformed one; the general parser then reads it or reports the error.
+/// Parses the record at `at` if it has no headers, a non-null value and only short varints, and at least 16
+/// bytes of `payload` remain. Returns `None` for any other record, including a malformed one; the general
+/// parser then reads it or reports the error.
 #[inline(always)]
 pub(super) fn scan_simple_record(payload: &[u8], at: usize) -> Option<(ScannedRecord, RecordLayout)> {
     let mut prefix = RecordPrefix { bytes: payload.get(at..)?.first_chunk()?, position: 0 };

@@ -102,8 +102,8 @@ trait RecordScanner {
     /// Reads the next record. `index` is its index in the batch, for error messages.
     fn next_record(&mut self, index: i32) -> Result<ScannedRecord, BatchError>;
 
-    /// Skips up to the given number of records that are uniform with the last one read (see `uniform.rs`),
-    /// and returns how many it skipped.
+    /// Skips up to the given number of records that differ from the last one read only in offset, key bytes
+    /// and value bytes (see `uniform.rs`). Returns how many it skipped. The default skips none.
     fn skip_uniform(&mut self, _max_count: i32) -> i32 {
         0
     }

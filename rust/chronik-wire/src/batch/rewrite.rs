@@ -1,8 +1,8 @@
 //! Rewrites batches, either to remove records or to change the codec.
 //!
-//! Only compaction and a topic's `compression.type` cause a rewrite; all other batches are stored as
-//! produced. Retained records are copied byte for byte. This is possible because their offset and timestamp
-//! deltas are relative to the batch's base values, which do not change.
+//! A stored batch is rewritten only by compaction or because of a topic's `compression.type`. Retained
+//! records are copied byte for byte. This is possible because their offset and timestamp deltas are relative
+//! to the batch's base values, which do not change.
 
 use std::io::Read;
 
@@ -110,7 +110,8 @@ pub fn empty_marker_as_data(batch: &Bytes) -> Option<Bytes> {
     without_records(&BatchView::parse(data.freeze()).ok()?).ok()
 }
 
-/// Recompresses the batch with `codec`, streaming the records. Fails if the result exceeds `max_bytes`.
+/// Recompresses the batch with `codec`, streaming the records. Fails if the result exceeds `max_bytes`. A
+/// batch that already has this codec is returned unchanged, whatever its size.
 pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Result<Bytes, BatchError> {
     let header = batch.header();
     let from = header.attributes.compression()?;

@@ -10,7 +10,7 @@ pub(super) struct RecordLayout {
     pub(super) offset_delta: usize,
     /// The first byte after the key length. All varints before it are within the first 16 bytes.
     pub(super) key: usize,
-    /// The value length, which takes one or two bytes.
+    /// The first byte of the value length, which takes one or two bytes.
     pub(super) value_length: usize,
     /// The first byte after the value length.
     pub(super) value: usize,

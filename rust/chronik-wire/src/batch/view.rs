@@ -58,7 +58,8 @@ impl BatchView {
         self.bytes.get(HEADER_BYTES..).unwrap_or_default()
     }
 
-    /// Returns the bytes after the header, decompressed. Fails if they exceed the size limit.
+    /// Returns the bytes after the header, decompressed if needed. Fails if compressed records expand beyond
+    /// `MAX_DECOMPRESSED_BYTES`.
     pub(super) fn decompressed_payload(&self) -> Result<Bytes, BatchError> {
         let payload = self.bytes.slice(HEADER_BYTES.min(self.bytes.len())..);
         self.header.attributes.compression()?.decompress(&payload)

@@ -17,7 +17,8 @@ impl DecodeError {
         DecodeError { at, kind: DecodeErrorKind::Unknown { value: value.into() } }
     }
 
-    /// Creates the error for values that are valid individually but contradict each other.
+    /// Creates the error for values that can be decoded but violate an invariant of the format, such as a
+    /// required order. `what` describes the violation.
     pub fn inconsistent(what: &'static str) -> DecodeError {
         DecodeError { at: "contradiction", kind: DecodeErrorKind::Inconsistent(what) }
     }
@@ -66,7 +67,7 @@ pub enum DecodeErrorKind {
     /// A number exceeds its maximum.
     #[error("{value} is above the bound of {max}")]
     TooLarge { value: u64, max: u64 },
-    /// Values that contradict each other.
+    /// Decoded values violate an invariant of the format, which the text describes.
     #[error("{0}")]
     Inconsistent(&'static str),
 }

@@ -35,7 +35,7 @@ message! {
     pub struct WorkProgress {
         /// The node whose replica the task works on.
         node: i32 [2..],
-        /// `opening`, `moving`, `is_draining_backlog` or `compacting`.
+        /// `opening`, `moving`, `catching_up` or `compacting`.
         kind: String [2..],
         /// Empty if the task covers several partitions.
         topic: String [2..],
@@ -73,7 +73,7 @@ message! {
         offset_lag: i64 [1..],
         /// Whether this is a future replica, which is being copied here from another directory.
         is_future_key: bool [1..],
-        /// The high watermark that this replica knows locally, without confirmation from the leader.
+        /// The high watermark as this replica knows it. It does not pass the read gate, so it may be stale.
         high_watermark: i64 [2.., tag 10_000] = -1,
         log_start_offset: i64 [2.., tag 10_001] = -1,
     }

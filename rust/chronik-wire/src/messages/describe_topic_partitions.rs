@@ -7,7 +7,7 @@ use crate::types::TopicId;
 
 message! {
     pub struct DescribeTopicPartitionsRequest [0..=0, flexible 0..] {
-        /// Empty requests all topics.
+        /// An empty list requests all topics.
         topics: Vec<TopicRequest> [0..],
         /// The maximum number of partitions in one response.
         response_partition_limit: i32 [0..] = 2_000,

@@ -19,7 +19,8 @@ message! {
         /// The name of the state, such as `Ongoing` or `CompleteCommit`.
         transaction_state: String [0..],
         transaction_timeout_ms: i32 [0..],
-        /// In milliseconds since the Unix epoch, or -1 if no transaction is open.
+        /// When the open or most recent transaction began, in milliseconds since the Unix epoch. -1 if none
+        /// has begun since the producer was initialized.
         transaction_start_time_ms: i64 [0..],
         producer_id: i64 [0..],
         producer_epoch: i16 [0..],

@@ -126,7 +126,7 @@ message! {
     pub struct EpochEndOffset {
         /// The largest leader epoch that both logs contain, or -1.
         epoch: i32 [12..] = -1,
-        /// The end offset of that epoch, or -1.
+        /// The end offset of `epoch`, or -1.
         end_offset: i64 [12..] = -1,
     }
 

@@ -41,7 +41,7 @@ message! {
         partition: i32 [2..],
         /// The largest epoch in the log that is not above the requested one, or -1.
         leader_epoch: i32 [2..] = -1,
-        /// The end offset of that epoch, or -1.
+        /// The end offset of `leader_epoch`, or -1.
         end_offset: i64 [2..] = -1,
     }
 }

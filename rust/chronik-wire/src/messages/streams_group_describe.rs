@@ -67,7 +67,7 @@ message! {
         client_tags: Vec<KeyValue> [0..],
         /// The changelog offsets that the member's tasks have reached.
         task_offsets: Vec<TaskOffset> [0..],
-        /// The end offsets of those changelogs.
+        /// The end offsets of the changelogs in `task_offsets`.
         task_end_offsets: Vec<TaskOffset> [0..],
         /// The member's current assignment.
         assignment: Assignment [0..],

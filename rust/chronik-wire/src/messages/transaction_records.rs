@@ -23,7 +23,7 @@ message! {
         /// 0 = Empty, 1 = Ongoing, 2 = PrepareCommit, 3 = PrepareAbort, 4 = CompleteCommit, 5 =
         /// CompleteAbort.
         transaction_status: i8 [0..],
-        /// Null if no transaction is open.
+        /// Null if and only if the status is Empty.
         transaction_partitions: Option<Vec<PartitionsSchema>> [0..],
         /// In milliseconds since the Unix epoch.
         transaction_last_update_timestamp_ms: i64 [0..],

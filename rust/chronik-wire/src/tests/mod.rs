@@ -1,5 +1,4 @@
-//! Tests that cover all messages: round trips, a comparison with the `kafka-protocol` crate, and malicious
-//! input.
+//! The tests of this crate, and the helpers that they share.
 
 mod allocation;
 mod api;

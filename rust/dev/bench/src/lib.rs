@@ -10,8 +10,9 @@
 //! A closed loop sends the next request when a response arrives. An open loop sends requests at a fixed rate.
 //!
 //! Where a result has a baseline, such as a hardware limit or another broker, both are measured in the same
-//! run in alternating rounds. A result is marked if the machine was busy or the load generator was the
-//! bottleneck. An error response fails the measurement, so that fast errors do not count as fast requests.
+//! run in alternating rounds. A result is marked as unreliable if the machine was busy or the load generator
+//! was the bottleneck. An error response fails the measurement, so that fast errors do not count as fast
+//! requests.
 
 pub mod child;
 pub mod client;

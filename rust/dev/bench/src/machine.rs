@@ -140,8 +140,8 @@ pub fn cpu_model() -> String {
     line.map_or("unknown CPU", |line| line.trim_start_matches([' ', '\t', ':'])).to_owned()
 }
 
-/// Returns the user and system time of a process, including its exited threads. Without `/proc` the result is
-/// zero, so no result is marked.
+/// Returns the user and system time of a process, including its exited threads. Without `/proc` it returns
+/// zero, so no benchmark result is marked as unreliable.
 fn process_cpu_time(pid: &str) -> Duration {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     // The command name may contain any character, so count the fields after its closing parenthesis.

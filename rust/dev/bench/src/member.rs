@@ -30,7 +30,6 @@ const METADATA: &[u8] = b"topics";
 /// The client-side state of one group member.
 #[derive(Debug, Clone)]
 pub struct ClassicMember {
-    /// The group id.
     pub group: String,
     /// The member id. It is empty until the coordinator assigns one.
     pub id: String,

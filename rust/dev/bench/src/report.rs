@@ -143,7 +143,7 @@ impl Report {
         )
     }
 
-    /// Whether any row without marks missed its target.
+    /// Whether any row missed its target, not counting rows that are marked as unreliable.
     pub fn has_missed_target(&self) -> bool {
         self.rows.iter().any(|row| row.status == TargetStatus::Missed && row.marks.is_empty())
     }

@@ -2,8 +2,8 @@
 //! consistency checker and the directed tests detect them.
 //!
 //! This crate holds only their names. The faulty code is in the crate that it affects, behind a call to
-//! [`is_injected`]. Without the `is_injected` feature, which no release enables, that function is the
-//! constant `false` and costs nothing. With the feature, each thread can inject one mutant at a time.
+//! [`is_injected`]. Without the Cargo feature `enabled`, which no release has, that function is the constant
+//! `false` and costs nothing. With the feature, each thread can inject one mutant at a time.
 
 mod mutant;
 mod selection;

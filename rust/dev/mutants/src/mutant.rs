@@ -57,12 +57,12 @@ mutants! {
     CommittedNotApplied = "committed-not-applied",
     /// Leaders confirm reads with a time-based lease instead of a heartbeat quorum. Caught by: `stale-read`.
     LeaseReads = "lease-reads",
-    /// A leader uses one read context for all rounds of its term, so an old heartbeat response confirms a new
-    /// round. Caught by: `stale-read`.
+    /// A leader uses one read context for all ReadIndex rounds of its term, so an old heartbeat response
+    /// confirms a new round. Caught by: `stale-read`.
     ContextReused = "context-reused",
-    /// Round ids cycle through four values and restart at zero in every incarnation, and read contexts do not
-    /// identify their node. A response to an earlier round or incarnation can then open the read gate. Caught
-    /// by: `stale-read`.
+    /// ReadIndex round ids cycle through four values and restart at zero in every incarnation, and read
+    /// contexts do not identify their node. A response to an earlier round or incarnation can then open the
+    /// read gate. Caught by: `stale-read`.
     RoundIdsRepeat = "round-ids-repeat",
     /// Any ReadIndex response completes the round in flight, even a response to an earlier round. Caught by:
     /// `stale-read`.
@@ -298,8 +298,7 @@ mutants! {
 
 impl Mutant {
     /// Whether random simulator schedules trigger this mutant too rarely, so that a directed test must detect
-    /// it instead. The crate that contains the mutant names that test in
-    /// `scenarios_kill_their_mutants`.
+    /// it instead. A test named `scenarios_kill_their_mutants` must list each such mutant.
     pub fn needs_directed_test(self) -> bool {
         matches!(
             self,

@@ -6,6 +6,8 @@
 //! - A replica's applied index never decreases while its process runs.
 //! - Replicas at the same applied index agree on the term, the high watermark and the membership.
 //! - Votes and acknowledged entries survive a restart (see the `durability` module).
+//! - A replica stops only after a disk fault, and is never recreated after its topic was deleted.
+//! - A node stays within its memory budget for recent log entries.
 
 mod durability;
 

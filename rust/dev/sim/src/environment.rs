@@ -1,9 +1,9 @@
 //! The environment that the futures of nodes and clients share: simulated time, the event queue, the task
 //! executor, the trace, and the connections between clients and nodes.
 //!
-//! A client's `call` schedules an `Event::Request`. The event loop in `simulation` passes the request to the
-//! node and calls `respond`, which schedules an `Event::Response`. That event wakes the client, unless it has
-//! timed out.
+//! A client calls `send_request`, which schedules an `Event::Request`. The event loop in `simulation` passes
+//! the request to the node and calls `respond`, which schedules an `Event::Response`. That event wakes the
+//! client, unless it has timed out.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

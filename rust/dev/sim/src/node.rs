@@ -205,7 +205,7 @@ pub(crate) struct StartParams<'a> {
     /// The peers that the node knows at startup.
     pub(crate) contacts: Vec<NodeId>,
     pub(crate) incarnation: Incarnation,
-    /// The highest level that the node's release supports.
+    /// The highest cluster level that the node's release supports.
     pub(crate) max_level: Level,
     pub(crate) plan: &'a ClusterPlan,
     pub(crate) env: &'a Rc<Environment>,

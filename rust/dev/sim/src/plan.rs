@@ -63,7 +63,7 @@ pub struct ClusterPlan {
     /// Overrides the size of the chunks in which snapshots are sent, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_chunk_bytes: Option<u64>,
-    /// Whether the nodes start on a release that supports only level 1.
+    /// Whether the nodes start on a release that supports only cluster level 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub previous_release: bool,
     /// Whether the read gate is disabled. This is a negative control: the checker must then find stale reads.
@@ -364,7 +364,8 @@ pub enum FaultKind {
         /// Number of files or directories to delete.
         count: u64,
     },
-    /// A node's disk is copied when the fault begins, and replaced with the copy when it ends.
+    /// A node's disk is copied when the fault begins, and replaced with the copy when it ends. Unless
+    /// `down_ms` is zero, the restore is skipped if the cluster is not otherwise healthy.
     RestoreDisk {
         /// The ID of the node.
         node: i32,

@@ -7,6 +7,9 @@
 //! 4. Final reads: every healthy replica is read to its end.
 //! 5. Checks: the history is validated, and the violations found by the auditor and the clients are
 //!    collected.
+//!
+//! If a disk restore may have lost acknowledged records, the checks of phases 3 to 5 are replaced by a check
+//! that diverged replicas stop.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -79,8 +82,8 @@ pub enum OutputMode {
 /// A violation of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The name of the rule: one of the checker's, or `invariant`, `complaint` (detected by a client),
-    /// `liveness`, `describe_divergence` or `panic`.
+    /// The name of the rule: one of the checker's, or "invariant", "complaint" (detected by a client),
+    /// "liveness", "divergence" or "panic".
     pub rule: String,
     /// A description of what was observed and what was expected.
     pub text: String,
@@ -125,7 +128,7 @@ struct Schedule {
     workload: Rc<Workload>,
     random: Random,
     findings: Vec<Finding>,
-    /// The cluster snapshot and history checkpoint that a `RewindStep` fault will restore.
+    /// The cluster snapshot and history checkpoint that a `Rewind` fault will restore.
     saved_state: Option<(ClusterSnapshot, HistoryCheckpoint)>,
 }
 
@@ -176,7 +179,7 @@ impl Schedule {
         created.take()
     }
 
-    /// Takes or restores a cluster snapshot, as the `RewindStep` fault requests.
+    /// Takes or restores a cluster snapshot, as the `Rewind` fault requests.
     ///
     /// On a restore, the history so far is checked and then truncated to the time of the snapshot. New
     /// clients must find everything that was acknowledged before the snapshot, and nothing that was written

@@ -151,7 +151,7 @@ impl Simulation {
         equality::describe_replica_difference(&self.servers)
     }
 
-    /// Whether an operator has done something after which the guarantees no longer hold.
+    /// Whether a disk restore may have lost acknowledged records, so that the guarantees no longer hold.
     pub(crate) fn are_guarantees_void(&self) -> bool {
         self.faults.are_guarantees_void()
     }
@@ -361,8 +361,8 @@ impl Simulation {
         node.host.borrow_mut().on_synced(report);
         self.env.trace_event(3, id.0 as u64, 0);
         if failed && self.faults.is_healed() {
-            // The sync failed before the faults were healed, but the replica stops only now, so it missed the
-            // restart.
+            // The sync failed before the faults were healed, but the replica stops only now, so its node was
+            // not restarted when the fault ended.
             faults::restart_if_stopped(&mut self.servers, &[id]);
         }
     }

@@ -15,7 +15,8 @@ const PRODUCE_BY_ID_FROM: i16 = 13;
 impl AuthorizableRequest for ProduceRequest {
     fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
         let Some(id) = &self.transactional_id else { return Ok(()) };
-        // As in Kafka, the id matters only for transactional batches. The handler rejects any batch after the first.
+        // As in Kafka, the id matters only for transactional batches. Only the first batch of each partition
+        // is inspected, because the handler rejects a partition with more than one.
         let partitions = self.topic_data.iter().flat_map(|topic| &topic.partition_data);
         let mut headers =
             partitions.filter_map(|partition| BatchHeader::parse(partition.records.as_ref()?).ok());

@@ -24,7 +24,7 @@ use crate::groups::limits;
 use crate::groups::request::GroupReply;
 use crate::groups::timers::Timer;
 
-/// The first version in which a new client must retry with the member id that it is assigned.
+/// The first version in which a new dynamic member must retry with the member id that it is assigned.
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
 /// The first version with `skip_assignment`, which tells a restarted static leader not to assign (KIP-814).
 const SKIP_ASSIGNMENT_FROM: i16 = 9;

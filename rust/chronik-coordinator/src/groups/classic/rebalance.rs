@@ -53,8 +53,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Ends the join phase if every member has joined, except in an initial rebalance, which always waits for
-    /// its delay.
+    /// Ends the join phase if every member has joined and no member id is pending. An initial rebalance
+    /// always waits for its delay instead.
     pub(super) fn complete_if_all_joined(&mut self, ctx: &mut Context<'_>) {
         let preparing = self.state == ClassicState::PreparingRebalance;
         if preparing && self.initial_delay_left_ms.is_none() && self.all_joined() {
@@ -62,7 +62,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Ends the join phase, or extends the initial delay if more members have joined in the meantime.
+    /// Ends the join phase. In an initial rebalance, extends the delay instead if more members have joined in
+    /// the meantime and the rebalance timeout allows it.
     fn on_rebalance_timer(&mut self, ctx: &mut Context<'_>) {
         if self.state != ClassicState::PreparingRebalance {
             return;

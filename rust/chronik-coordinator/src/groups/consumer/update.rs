@@ -71,8 +71,8 @@ fn write_member(
     Ok(())
 }
 
-/// Bumps the group epoch if a member has changed its subscription (`resubscribed`) or the subscribed topics
-/// have changed.
+/// Bumps the group epoch if `force` is set, or if the metadata of the subscribed topics or the matches of a
+/// pattern have changed.
 pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, force: bool) {
     let image_offset = ctx.config.topics.offset;
     if !force && ctx.checked_image_offsets.get(group) == Some(&image_offset) {

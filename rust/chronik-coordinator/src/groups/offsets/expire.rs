@@ -1,8 +1,8 @@
 //! Finds the offsets to delete because they have expired or their topic was deleted.
 //!
-//! The offsets of an empty classic group are retained from the time at which it became empty. Those of other
-//! empty groups, and those of topics that a group no longer subscribes to, are retained from the time of
-//! their commit. An offset does not expire while an open transaction has an offset for the same partition. A
+//! In an empty classic group, the retention period starts when the group became empty, or at the commit if
+//! that is later. In other empty groups, and for topics that a group no longer subscribes to, it starts at
+//! the commit. An offset does not expire while an open transaction has an offset for the same partition. A
 //! group with neither members nor offsets is deleted too, unless it is a share group.
 
 use std::collections::BTreeSet;
@@ -26,7 +26,8 @@ enum RetentionRule {
     /// The members subscribe to these topics, whose offsets are kept. For other topics, retention starts at
     /// the commit.
     KeepSubscribed(BTreeSet<String>),
-    /// The members' subscriptions are unknown, so no offset expires.
+    /// No offset expires: the classic group is rebalancing or its subscriptions are unknown, or the group is
+    /// a share group.
     KeepAll,
 }
 
@@ -73,8 +74,8 @@ impl RetentionRule {
 }
 
 /// Returns the tombstones for a group's offsets that have expired by `wall_ms`, and for the group itself if
-/// it then has neither offsets nor members. `classic` is the group's in-memory state, if it is a classic
-/// group.
+/// it then has neither offsets nor members and is not a share group. `classic` is the group's in-memory
+/// state, if it is a classic group.
 pub(crate) fn expiry_tombstones(
     config: &GroupsConfig,
     name: &Arc<str>,
@@ -105,6 +106,7 @@ pub(crate) fn expiry_tombstones(
     records
 }
 
+/// Whether the group has members or, in a classic group, pending member ids.
 fn has_members(group: &Group, classic: Option<&ClassicGroup>) -> bool {
     match &group.membership {
         Membership::Consumer(consumer) => !consumer.members.is_empty(),

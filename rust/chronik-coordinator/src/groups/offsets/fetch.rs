@@ -133,8 +133,9 @@ impl OffsetReader<'_> {
         }
     }
 
-    /// Whether an offset belongs to the requested topic: the one with `topic_id` or, if that is zero, the one
-    /// that currently has this name.
+    /// Whether an offset may belong to the requested topic: the one with `topic_id` or, if that is zero, the
+    /// one that currently has this name. An offset without a topic id always matches. Sets
+    /// `needs_current_metadata` if the image may be too old to decide.
     fn matches_topic_id(&mut self, name: &str, topic_id: TopicId, offset: &CommittedOffset) -> bool {
         if offset.topic_id == TopicId::ZERO || offset.topic_id == topic_id {
             return true;

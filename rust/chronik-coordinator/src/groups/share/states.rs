@@ -179,8 +179,8 @@ fn find_empty_group<'a>(
 }
 
 /// Marks partitions as initializing so that the broker can reset their start offsets
-/// (AlterShareGroupOffsets), and returns the state epoch to use. The group must be empty, and is created if
-/// it does not exist.
+/// (AlterShareGroupOffsets). Bumps the group epoch and returns it as the state epoch to use. The group must
+/// be empty, and is created if it does not exist. Does nothing if there are no partitions.
 pub(crate) fn prepare_offset_reset(
     ctx: &mut Context<'_>,
     classics: &ClassicGroups,
@@ -225,8 +225,8 @@ pub(crate) fn prepare_state_deletion(
     let is_selected = |topic: &TopicId| topics.is_none_or(|topics| topics.contains(topic));
     let mut to_delete = merge_partitions(share.initialized.clone(), share.initializing.clone());
     to_delete.retain(|topic, _| is_selected(topic));
-    // Retry earlier deletions that were never confirmed. Only their topics are recorded, so include every
-    // partition of those topics.
+    // Retry earlier deletions whose completion was never reported. Only their topics are recorded, so include
+    // every partition of those topics.
     let unfinished: BTreeMap<TopicId, String> = share
         .deleting
         .iter()

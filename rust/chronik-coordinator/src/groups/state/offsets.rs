@@ -148,7 +148,8 @@ impl Offsets {
         self.open.range((producer, i16::MIN)..=(producer, i16::MAX)).next().is_some()
     }
 
-    /// Applies a transaction marker. Returns whether the producer has another open transaction in this group.
+    /// Applies a transaction marker, which ends the producer's transactions up to the marker's epoch. Returns
+    /// whether the producer still has an open transaction in this group.
     ///
     /// The leader's state machine sees a marker only once it is committed, and by then it may have applied
     /// commits that follow the marker in the log. An offset from the transaction therefore never replaces one

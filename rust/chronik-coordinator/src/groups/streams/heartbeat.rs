@@ -252,7 +252,8 @@ fn resolve_topology(
     }
 }
 
-/// Checks that the active and standby tasks that the member reports exist in the topology.
+/// Checks that the active and standby tasks that the member reports exist in the topology. Skips the check
+/// while topics are missing or have the wrong partition count.
 fn validate_owned_tasks(
     configured: &ConfiguredTopology,
     request: &StreamsGroupHeartbeatRequest,

@@ -68,8 +68,9 @@ fn standby_replicas(ctx: &Context<'_>, group: &str) -> usize {
     usize::try_from(ctx.config.for_group(ctx.config.streams.standby_replicas, group)).unwrap_or(0)
 }
 
-/// Computes a new target assignment if the group epoch has changed since the last one. If the assignment is
-/// delayed, returns the reason for the member's status.
+/// Computes a new target assignment if the group epoch has changed since the last one. If the initial
+/// rebalance delay or the assignment interval prevents that, returns the message for the `ASSIGNMENT_DELAYED`
+/// status.
 pub(super) fn update_target_assignment(
     ctx: &mut Context<'_>,
     group: &Arc<str>,

@@ -125,12 +125,14 @@ impl SharePartition {
         acquire::undo_acquire(&mut self.window, member, ranges);
     }
 
-    /// Applies a member's acknowledgements, whose ranges must be in ascending order.
+    /// Applies a member's acknowledgements, whose ranges must be in ascending order. Offsets below the start
+    /// offset are ignored.
     ///
     /// # Errors
-    /// - `INVALID_RECORD_STATE`: the member does not hold one of the records, or has already acknowledged it.
+    /// - `INVALID_RECORD_STATE`: the member does not hold the lock of a record or has already acknowledged
+    ///   it, or the ranges are out of order.
     /// - `INVALID_REQUEST`: a range is empty or extends beyond the end offset, the number of types does not
-    ///   match the range, or the limit on runs would be exceeded.
+    ///   match the range, or [`RUNS_MAX`](super::limits::RUNS_MAX) would be exceeded.
     ///
     /// On error, nothing has changed.
     pub fn acknowledge(

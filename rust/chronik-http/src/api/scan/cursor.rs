@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::response::{HttpError, Status};
 
-/// Returns `None` if no partition is left.
+/// Encodes pairs of partition and offset. Returns `None` if there are none, which means that the scan is
+/// complete.
 pub(super) fn encode(positions: impl Iterator<Item = (i32, i64)>) -> Option<String> {
     let entries: Vec<_> = positions.map(|(partition, offset)| format!("{partition}.{offset}")).collect();
     (!entries.is_empty()).then(|| entries.join("_"))

@@ -120,7 +120,8 @@ impl Merge {
         batches.retain(|batch| batch.header().base_offset.0 < end);
         if order == Order::NewestFirst {
             if reached < end {
-                // The response was full before it reached the position. A step of 1 always reaches it.
+                // The response was full before it reached the scan's position, so retry with a smaller
+                // `step_back`. A step of 1 always reaches the position.
                 scan.step_back = (reached - offset).min((end - offset) / 2).max(1);
                 return;
             }
@@ -218,7 +219,7 @@ impl Merge {
         Ok(found)
     }
 
-    /// Marks everything up to and including these offsets as read.
+    /// Marks the offsets in `read`, and all that precede them in scan order, as read.
     fn advance(&mut self, partition: i32, read: Range<i64>) {
         self.has_advanced = true;
         let order = self.order;

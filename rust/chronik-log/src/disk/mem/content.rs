@@ -227,7 +227,8 @@ impl Content {
         let mut at = 0;
         while at < self.undo.len() {
             if self.undo[at].has_failed_sync() {
-                // Reverting out of order is safe: a newer overlapping change would have cleared the flag.
+                // Reverting out of order is safe: a newer overlapping change would have cleared
+                // `sync_failed`.
                 let undo = self.undo.remove(at);
                 self.revert(undo);
             } else {

@@ -23,7 +23,8 @@ pub enum DiskFault {
     /// A read returns the bytes from another position in the same file. If the file is too short to have
     /// another such position, the read is unaffected.
     MisdirectedRead,
-    /// A write fails with an I/O error. A failed append still writes the first half of its bytes.
+    /// A write or truncation fails with an I/O error. A failed append still writes the first half of its
+    /// bytes.
     Write,
     /// A sync fails, and the file rejects writes and syncs until the node restarts. The unsynced bytes stay
     /// readable until a power cut, but no later sync writes them, because they now count as clean.

@@ -126,12 +126,12 @@ impl Segments {
 
     /// Whether a segment has writes that no sync batch includes yet.
     pub(super) fn needs_sync(&self) -> bool {
-        // Dirty segments are always the newest ones, so checking the last one is enough.
+        // The segments that need a sync are always the newest ones, so checking the last one is enough.
         self.segments.last().is_some_and(|segment| segment.needs_sync)
     }
 
-    /// Returns the files of the dirty segments and marks them clean. Closed segments release their file
-    /// handle.
+    /// Returns the files of the segments that need a sync, and clears their `needs_sync`. Closed segments
+    /// release their file handle.
     pub(super) fn take_sync(&mut self) -> Vec<Arc<dyn DiskFile>> {
         let mut files = Vec::with_capacity(2);
         let closed = self.closed().len();

@@ -81,7 +81,7 @@ pub(crate) enum DisconnectReason {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PerConnectionLimits {
     /// How long the client may go without sending a request, or without reading from a pending response
-    /// (`connections.max.idle_timeout.ms`).
+    /// (`connections.max.idle.ms`).
     pub(crate) idle_timeout: Duration,
     /// The maximum request size.
     pub(crate) frame_limits: FrameLimits,

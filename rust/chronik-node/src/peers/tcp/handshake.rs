@@ -40,7 +40,7 @@ pub(crate) const ANY_NODE: NodeId = NodeId(-1);
 /// The first frame that each side of a peer connection sends to identify itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Handshake {
-    /// The hash of the configured cluster name. Nodes with a different name are rejected.
+    /// The sender's `PeersConfig::cluster_key`. Nodes with different keys reject each other.
     pub(crate) cluster_key: u128,
     /// The hash ([`hash_identifier`]) of the cluster ID in the metadata, or 0 if the sender does not know the
     /// ID yet.
@@ -55,8 +55,8 @@ pub(crate) struct Handshake {
     pub(crate) address: String,
     /// Whether the receiver has been removed from the cluster and should shut down.
     pub(crate) removed: bool,
-    /// The levels that the sender's binary supports. This field and `levels` are encoded after the address,
-    /// where release 0.1 stops reading.
+    /// The cluster levels that the sender's binary supports. This field and `levels` are encoded after the
+    /// address, where release 0.1 stops reading.
     pub(crate) support: LevelSupport,
     /// The cluster level stored on the sender's disk.
     pub(crate) levels: StoredLevels,
@@ -268,7 +268,7 @@ impl Handshake {
         if theirs.to == ANY_NODE { Ok(()) } else { self.check_level_support(theirs) }
     }
 
-    /// Checks that the other side supports the level that this side requires.
+    /// Checks that the other side supports the cluster level that this side requires.
     pub(super) fn check_level_support(&self, theirs: &Handshake) -> Result<(), HandshakeError> {
         let required = self.levels.required;
         if theirs.support.max < required {

@@ -50,7 +50,9 @@ impl Peers {
         Ok(())
     }
 
-    /// Rejects a handshake whose node ID belongs to this node, or to a live peer at a different address.
+    /// Rejects a handshake whose node ID belongs to this node, or to a live peer at a different address. A
+    /// peer with a configured address may legitimately advertise another one, so it is checked only when it
+    /// sends a join request.
     fn check_id_not_in_use(&self, theirs: &Handshake, shard: &Weak<Shard>) -> Result<(), HandshakeError> {
         let from = theirs.from;
         let in_use = |address: String| Err(HandshakeError::IdInUse { from, address });
@@ -58,8 +60,7 @@ impl Peers {
             return in_use(self.config.own_address.clone());
         }
         // A known address proves that there is no duplicate, because two processes cannot listen on one
-        // address. A peer with a configured address may legitimately advertise another one, so it is checked
-        // only when it sends a join request.
+        // address.
         let known = self.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
         let configured = theirs.to != ANY_NODE && self.config.addresses.contains_key(&from);
         let elsewhere = known.filter(|known| !known.has_address(&theirs.address) && !configured);

@@ -53,7 +53,8 @@ use crate::telemetry::stats::IoCounters;
 /// A node's own identity on peer connections, and the addresses of its initial peers.
 #[derive(Clone)]
 pub(crate) struct PeersConfig {
-    /// The hash of the cluster name.
+    /// Identifies the cluster in handshakes. A server hashes the cluster name; an embedded cluster derives it
+    /// from its seed and ports.
     pub(crate) cluster_key: u128,
     /// This node's ID.
     pub(crate) node: NodeId,
@@ -221,7 +222,7 @@ impl Peers {
         }
     }
 
-    /// Completes when this node begins to require a level that a connected peer does not support.
+    /// Completes when this node begins to require a cluster level that a connected peer does not support.
     async fn wait_until_peer_outdated(&self, theirs: &Handshake) {
         if self.levels.clone().wait_for(|levels| levels.required > theirs.support.max).await.is_err() {
             // The node is stopping, and its connections end with it.

@@ -187,8 +187,9 @@ impl Appends {
         }
     }
 
-    /// Fails all appends because the replica is stopping or being removed. Queued appends get `queued_error`.
-    /// Appends in flight time out, because their outcome is unknown.
+    /// Fails all appends because the replica is stopping or being removed. Queued appends get `queued_error`,
+    /// and committed ones `NotEnoughReplicasAfterAppend`. Appends in flight time out, because their outcome
+    /// is unknown.
     pub(in crate::replica) fn fail_all(
         &mut self,
         queued_error: &AppendError,

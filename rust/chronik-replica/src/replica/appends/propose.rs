@@ -231,15 +231,16 @@ impl Appends {
             }
             self.verifications.end(batch.producer);
         }
-        // This follows all checks, because a batch that is rejected above is retried, and that retry must
-        // stay expected.
+        // Clear the producer's expected retry only after all checks have passed, because a rejected batch is
+        // retried again.
         self.expected_retries.on_appended(batch.producer);
         self.pending_producers.push_batch(applied, batch, base_offset, index);
         AppendDecision::Append
     }
 
-    /// Whether an unknown producer must have sent an earlier batch that was not appended: either its sequence
-    /// has to start at 0, or the retry of an earlier, rejected batch is still expected.
+    /// Whether an unknown producer's batch with a nonzero sequence number follows a batch that was not
+    /// appended. That is the case if the retry of a rejected batch is still expected, or if the sequence has
+    /// to start at 0 and this partition has never removed a producer's state.
     fn is_missing_earlier_batch(
         &self,
         batch: &ProducerBatch,

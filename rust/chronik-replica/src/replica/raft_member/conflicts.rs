@@ -38,9 +38,9 @@ impl RaftMember {
         }
     }
 
-    /// Sends the checksum at the position of a probe, ahead of that probe. A follower that has different
-    /// entries with the same terms then finds the mismatch before it appends to them or helps to confirm this
-    /// leader.
+    /// If `message` is a probe, first sends the log checksum at its position (cluster level 2). A follower
+    /// that has different entries with the same terms then finds the mismatch before it appends to them or
+    /// acknowledges them.
     pub(super) fn send_probe_checksum(
         &self,
         to: NodeId,

@@ -73,7 +73,8 @@ pub(in crate::replica) enum MessageAdmission {
 }
 
 impl RaftMember {
-    /// Returns whether this member's votes and acknowledgements count toward a quorum.
+    /// Returns this member's voter status, which decides whether its votes and acknowledgements count toward
+    /// a quorum. A suspended member is a learner.
     pub(in crate::replica) fn voter_status(&self, env: &Environment) -> VoterStatus {
         if is_injected(Mutant::WipedDiskVotes) {
             return VoterStatus::Voter;

@@ -141,8 +141,8 @@ impl RaftMember {
         self.leader().filter(|leader| *leader != self.node)
     }
 
-    /// Whether this member is a *confirmed* leader: one that has applied an entry of its own term, and
-    /// therefore everything that earlier leaders committed.
+    /// Whether this member is an *established* leader: one that has applied an entry of its own term, and
+    /// therefore everything that earlier leaders committed. It may still have been deposed without noticing.
     pub(super) fn is_established_leader(&self) -> bool {
         self.is_leader() && self.applied_term == self.term()
     }
@@ -325,7 +325,7 @@ impl RaftMember {
         if self.stop_reason.is_some() { None } else { self.raw.store().take_cold_read() }
     }
 
-    /// Resumes the appends that waited for a cold read, whose bytes are now in memory.
+    /// Resumes sending the entries that had to be read from the disk first (see `take_cold_read`).
     pub(crate) fn on_cold_read(&mut self, queues: &mut WorkQueues) {
         if self.stop_reason.is_none() {
             let contexts = self.raw.store().on_cold_read();

@@ -1,7 +1,9 @@
-//! Disk space in Raft messages: followers report theirs in every response, and the leader keeps the latest reports.
+//! Disk space in Raft messages: followers report theirs in every append and heartbeat response, and the
+//! leader keeps the latest reports.
 //!
-//! A report can be outdated, so `TimeoutNow` carries the space that the leader assumed when it chose its successor. A
-//! successor that has less ignores the message, and the leader cancels the transfer when the next report arrives.
+//! A report can be outdated, so `TimeoutNow` carries the space that the leader assumed when it chose its
+//! successor. A successor that has less ignores the message, and the leader cancels the transfer when the
+//! next report arrives.
 
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
@@ -28,7 +30,8 @@ impl RaftMember {
         self.space_reports.clear();
     }
 
-    /// Adds the disk space to an outgoing message.
+    /// Writes a disk space into the `priority` field of an outgoing message: this member's own in an append
+    /// or heartbeat response, and the one that `to` last reported in `TimeoutNow`.
     pub(super) fn attach_disk_space(&mut self, to: NodeId, message: &mut Message, env: &Environment) {
         message.priority = match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
@@ -39,7 +42,8 @@ impl RaftMember {
         };
     }
 
-    /// Records the report in a follower's response.
+    /// Records the disk space in a follower's response, and cancels a leadership transfer to that follower if
+    /// its space has decreased.
     pub(in crate::replica) fn on_space_report(&mut self, from: NodeId, response: &Message) {
         let (space, before) = (DiskSpace::from_priority(response.priority), self.reported_space_of(from));
         if space == before || !self.is_leader() || response.term != self.term().0 {

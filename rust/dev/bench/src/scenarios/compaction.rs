@@ -19,7 +19,8 @@ use crate::report::{Row, TargetStatus};
 use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
-/// The log of one round has records of about 1 KiB. Each key occurs four times on average.
+/// The number of batches in one round's log. Its records have about 1 KiB, and each key occurs four times on
+/// average.
 const BATCHES: usize = 480;
 const RECORDS_PER_BATCH: usize = 800;
 const KEYS: u32 = 96_000;
@@ -28,9 +29,9 @@ const VALUE_BYTES: usize = 1_000;
 const DEPTH: usize = 4;
 /// Kept small, so that nearly all of the log is in closed segments.
 const SEGMENT_BYTES: &str = "8388608";
-/// The concurrent producer's rate per second, and the number of its requests between two checks for the end
-/// of the compaction.
+/// The concurrent producer's requests per second.
 const RATE: f64 = 1_000.0;
+/// The number of the concurrent producer's requests between two checks for the end of the compaction.
 const REQUESTS_PER_CHECK: u64 = 50;
 /// The number of requests that measure the producer's latency without compaction.
 const BASELINE_REQUESTS: u64 = 3_000;

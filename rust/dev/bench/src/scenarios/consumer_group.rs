@@ -21,7 +21,7 @@ const TOPIC: &str = "fifty-consumers";
 const MEMBERS: usize = 50;
 const PARTITIONS: usize = 100;
 const REBALANCE_MS_MAX: f64 = 200.0;
-/// How often a member leaves and joins in one round. The fastest join is the round's result.
+/// How many times a member leaves and joins in one round. The fastest join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const REBALANCE_TIMEOUT_MS: i32 = 30_000;
 const VERSION_MAX: i16 = 1;

@@ -15,11 +15,13 @@ use crate::topics;
 
 const REQUESTS_PER_ROUND: u64 = 2_000;
 const WARM_UP_REQUESTS: u64 = 500;
-/// The topic configuration that enables the read gate, and the counter that proves which fetches used it.
+/// The topic configuration that enables or disables the read gate.
 const CONSISTENCY_CONFIG: &str = "chronik.read.consistency";
+/// The counter of ReadIndex rounds, which shows whether fetches went through the read gate.
 const ROUNDS_COUNTER: &str = "read_gate_rounds";
-/// The maximum added latency: in microseconds in process, and in loopback round trips over TCP.
+/// The target for the added latency with the in-process transport, in microseconds.
 const INPROC_US_MAX: f64 = 30.0;
+/// The target for the added latency over TCP, in loopback round trips.
 const TCP_ROUND_TRIPS_MAX: f64 = 2.5;
 
 /// Fetches from a follower at the end of one topic's log.

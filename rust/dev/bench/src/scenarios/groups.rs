@@ -23,7 +23,7 @@ use crate::topics;
 
 const MEMBERS: usize = 50;
 const REBALANCE_MS_MAX: f64 = 200.0;
-/// How often a member leaves and joins in one round. The fastest join is the round's result.
+/// How many times a member leaves and joins in one round. The fastest join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const GROUPS: usize = 1_000;
 /// The number of timed heartbeats per group.

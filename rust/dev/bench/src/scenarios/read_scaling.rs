@@ -30,14 +30,14 @@ const READERS_PER_RACK: usize = 2;
 const QUOTA_BYTES_PER_S: f64 = 125e6;
 /// The fraction by which a node's rate may deviate from the quota before the measurement is invalid.
 const QUOTA_TOLERANCE: f64 = 0.05;
-/// The size of the log, which the readers read cyclically. Each response holds exactly one batch, so the
-/// bytes that a node sent follow from its fetch count.
+/// The number of batches in the log, which the readers read cyclically. Each response holds exactly one
+/// batch, so the bytes that a node sent follow from its fetch count.
 const BATCHES: i64 = 128;
 const RECORDS_PER_BATCH: i64 = 128;
 const VALUE_BYTES: usize = 1_000;
 /// How long each mode is measured in a round.
 const WINDOW: Duration = Duration::from_secs(3);
-/// How long to wait for the nodes to use up the quota's initial burst, and how often to check.
+/// How long to wait for the nodes to use up the quota's initial burst.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const THROTTLE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const RATIO_MIN: f64 = 2.8;

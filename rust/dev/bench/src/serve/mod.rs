@@ -69,7 +69,7 @@ pub fn run(args: ServeArgs) -> Result<(), BenchError> {
     }
 }
 
-/// Prints the `announce_ready` line with `values`, which the parent waits for.
+/// Prints the `ready` line that the parent waits for, with the `name=value` pairs in `values`.
 fn announce_ready(values: &str) {
     println!("{READY} {values}");
     let _ = std::io::stdout().flush();

@@ -28,7 +28,8 @@ use crate::error::BenchError;
 use crate::requests;
 
 const READ_BYTES: usize = 1 << 20;
-/// The length of a Produce request's prefix that is enough to read its topic and partition.
+/// How many bytes at the start of a request are buffered before it is parsed. They suffice for the header
+/// and, in a Produce request, for the topic and partition.
 const HEAD_BYTES: usize = 1 << 10;
 const NODE: i32 = 1;
 const PARTITIONS: i32 = 64;

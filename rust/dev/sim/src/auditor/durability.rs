@@ -2,8 +2,8 @@
 //! acknowledged entries after a restart. Clients rarely notice such a violation, because it loses data only
 //! if a second fault follows.
 //!
-//! A node may lose three things: entries that a new leader replaced, deleted topics, and everything on a disk
-//! that was wiped or restored.
+//! A node may lose entries that a new leader replaced, replicas that were deleted, reassigned or replaced by
+//! a new member, and everything on a disk that was wiped or restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -48,7 +48,7 @@ impl RemovedReplica {
 #[derive(Clone, Debug, Default)]
 pub(super) struct DurabilityChecker {
     /// The candidate that each member voted for in each term. A second vote is a violation even after a disk
-    /// wipe. A readmitted disk is a different member.
+    /// wipe. A replica on a readmitted disk is a different member.
     votes: BTreeMap<(PartitionKey, MemberId, Term), NodeId>,
     expected: BTreeMap<(PartitionKey, NodeId), DurableState>,
     /// Members whose disk was wiped, and which must not vote again. Their nodes may still vote in groups
@@ -131,8 +131,8 @@ impl DurabilityChecker {
     ) -> Option<String> {
         let key = replica.key();
         match message.as_durable_response()? {
-            // Two wiped nodes may mistake each other for a new cluster. That is allowed, because they are a
-            // minority.
+            // A wiped member may vote only for another wiped node. The two may mistake each other for a new
+            // cluster, which is harmless because they are a minority.
             DurableResponse::Vote { term }
                 if self.is_wiped(key, replica.member_id()) && !self.is_wiped_node(key, to) =>
             {
@@ -161,8 +161,8 @@ impl DurabilityChecker {
         }
     }
 
-    /// Forgets the replicas that a node hosted earlier in this incarnation and no longer hosts. Returns their
-    /// partitions.
+    /// Forgets the replicas that a node hosted earlier in this incarnation and no longer hosts. Returns the
+    /// partition and the last durable state of each.
     pub(super) fn forget_removed(
         &mut self,
         node: NodeId,

@@ -145,8 +145,7 @@ pub(super) async fn churn_topic(client: Client) {
         for _ in 0..20 {
             if admin.delete_topic(client.random_node(), id).await {
                 admin.record_topic_metadata(client.random_node(), &name, id).await;
-                // Act as a client that is unaware of the deletion. The fetch must fail with an unknown topic
-                // error.
+                // Fetch from the deleted topic, like a client that is unaware of the deletion.
                 let _ = client.fetch(&partition, client.random_node(), 0, 0, "").await;
                 break;
             }

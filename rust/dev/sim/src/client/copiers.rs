@@ -232,8 +232,8 @@ async fn add_offsets_to_transaction(
     StepOutcome::Failed
 }
 
-/// Reports every duplicate copy, and every record below the group's committed offset that has no copy. The
-/// logs must not have lost records to retention or DeleteRecords.
+/// Reports every duplicate copy, and every record below the group's committed offset that has no copy. Call
+/// this only if retention and DeleteRecords cannot have removed any records.
 pub(crate) async fn check_copies(
     workload: Rc<Workload>,
     replicas: Vec<(TopicPartition, Vec<NodeId>)>,

@@ -76,7 +76,8 @@ fn topic_names(partitions: &[TopicPartition]) -> Vec<String> {
 }
 
 /// Builds a SyncGroup request that assigns the partitions round-robin to `members`, which is empty except at
-/// the group leader. Only simulated members read an assignment, so it is simply one byte per partition index.
+/// the group leader. Only simulated members read an assignment, so it is simply one byte per partition: its
+/// position in the list of subscribed partitions.
 pub(super) fn build_sync_group_request(
     identity: &GroupIdentity,
     members: &[JoinGroupResponseMember],

@@ -45,8 +45,8 @@ pub(crate) use workload::Workload;
 /// Time after which a client stops waiting for a response, in microseconds. It is longer than any broker-side
 /// timeout.
 const REQUEST_TIMEOUT_US: u64 = 15_000_000;
-/// Time from the start of one idle period to the start of the next, in microseconds. All clients are idle at
-/// the same time, so that Raft groups hibernate.
+/// Time from the start of one idle period to the start of the next, in microseconds. In a plan with
+/// `rest_ms`, all clients are idle at the same time, so that Raft groups hibernate.
 const IDLE_INTERVAL_US: u64 = 6_000_000;
 /// Mean backoff after a failure, in microseconds.
 const BACKOFF_US: u64 = 100_000;
@@ -60,7 +60,7 @@ pub(crate) struct TopicPartition {
     pub(crate) topic: Rc<str>,
     pub(crate) topic_id: TopicId,
     pub(crate) index: i32,
-    /// The partition's key in the history: `topic-id/index`, with the upper 32 bits of the topic ID.
+    /// The partition's key in the history: `name-id/index`, where `id` is the upper 32 bits of the topic ID.
     pub(crate) key: Text,
 }
 

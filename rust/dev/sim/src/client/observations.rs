@@ -1,4 +1,4 @@
-//! The combined observations of all clients of a run: the history for the checker, the highest confirmed end
+//! The combined observations of all clients of a run: the history for the checker, the highest observed end
 //! offset of each partition, the violations that clients detect themselves, and coverage counters.
 
 use std::cell::{Cell, RefCell};
@@ -19,7 +19,7 @@ pub(crate) struct Observations {
     /// correspondingly longer.
     slowest_clock_per_mille: u64,
     history: RefCell<History>,
-    /// The highest end offset that any response has confirmed, by partition key.
+    /// The highest end offset that any response has shown, by partition key.
     observed_end_offsets: RefCell<BTreeMap<Text, i64>>,
     acknowledged: Cell<u64>,
     violations: RefCell<Vec<String>>,
@@ -102,7 +102,7 @@ impl Observations {
         (!was_impaired).then(|| wait_ms * 1_000 / self.slowest_clock_per_mille.max(1))
     }
 
-    /// Returns the highest end offset of a partition that any response has confirmed.
+    /// Returns the highest end offset of a partition that any response has shown, or 0 if none has.
     pub(super) fn observed_end_offset(&self, partition: &TopicPartition) -> i64 {
         self.observed_end_offsets.borrow().get(&partition.key).copied().unwrap_or(0)
     }

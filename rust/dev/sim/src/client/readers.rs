@@ -9,7 +9,7 @@ use chronik_wire::error_code::ErrorCode;
 use super::{Client, TopicPartition};
 
 /// Repeatedly queries the end of a log at the client's home node, with Fetch, ListOffsets and
-/// OffsetForLeaderEpoch. Fetches start at or just before the highest confirmed end offset.
+/// OffsetForLeaderEpoch. Fetches start at or just before the highest end offset that any client has seen.
 pub(super) async fn poll_log_end(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
@@ -41,7 +41,7 @@ pub(super) async fn poll_log_end(client: Client, partitions: Rc<[TopicPartition]
     }
 }
 
-/// How many records before the confirmed end offset a partial scan starts.
+/// How many records before the highest observed end offset a partial scan starts.
 const TAIL_SCAN_RECORDS: i64 = 100;
 
 /// Repeatedly reads a partition to its end at the client's home node. Most scans start near the end, and the

@@ -84,7 +84,8 @@ pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[Topi
     let mut states = initial_states(&partitions);
     while !client.is_closing() {
         for state in &mut states {
-            // The position advances like a consumer's, and sometimes jumps to the confirmed end offset.
+            // The position advances like a consumer's, and sometimes jumps to the highest end offset that any
+            // client has seen.
             if client.random.chance(500) {
                 state.position = client.workload.observations.observed_end_offset(&state.partition);
             }

@@ -27,7 +27,8 @@ const END_VERSIONS: (i16, i16) = (3, 5);
 const TRANSACTION_TIMEOUT_MS: i32 = 4_000;
 /// Number of attempts at one request before a producer gives up its transaction.
 pub(super) const ATTEMPTS_MAX: u64 = 8;
-/// Maximum pause before a fenced or failed producer initializes again, in microseconds.
+/// Maximum pause before a producer initializes again after it was fenced, failed or abandoned a transaction,
+/// in microseconds.
 const FENCED_PAUSE_US: u64 = 4_000_000;
 
 /// A producer ID, its epoch, and the next sequence number for each partition.

@@ -7,7 +7,8 @@ use super::{
 };
 use crate::random::Random;
 
-/// Time before the first fault, in milliseconds. It lets the clients get started.
+/// Minimum time before the first fault that this module draws, in milliseconds. It lets the clients get
+/// started.
 const WARM_UP_MS: u64 = 200;
 
 pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {

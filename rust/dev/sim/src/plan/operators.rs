@@ -31,7 +31,7 @@ pub(super) fn with_operator_actions(
 }
 
 /// In some plans, starts the cluster on the previous release. Its nodes are then upgraded, and some are
-/// rolled back and upgraded again, while an operator tries to raise the level.
+/// rolled back and upgraded again, while an operator tries to raise the cluster level.
 fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     cluster.previous_release = random.chance(200);
     if !cluster.previous_release {
@@ -69,7 +69,8 @@ fn draw_deletions(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) 
     faults
 }
 
-/// Adds an action whose outcome can be checked only in an otherwise healthy cluster, and removes the faults around it.
+/// In some plans, adds an action whose outcome can be checked only in an otherwise healthy cluster, and
+/// removes the faults around it.
 fn maybe_add_checked_action(
     faults: &mut Vec<Fault>,
     random: &mut Random,
@@ -103,15 +104,17 @@ fn maybe_add_checked_action(
     replace_overlapping_faults(faults, action, at_ms);
 }
 
-/// Adds `action`, which begins at `at_ms`, in place of the faults that would overlap it.
+/// Adds `action`, which begins at `at_ms`, and removes the faults that would overlap it or come within
+/// `RECOVERY_MS` of it.
 fn replace_overlapping_faults(faults: &mut Vec<Fault>, action: Vec<Fault>, at_ms: u64) {
     let ends_before = |fault: &Fault| fault.at_ms + fault.for_ms + RECOVERY_MS < at_ms;
     faults.retain(|fault| ends_before(fault) || fault.at_ms > at_ms + CHECKED_ACTION_MS + RECOVERY_MS);
     faults.extend(action);
 }
 
-/// Two nodes acknowledge records while the third is isolated. Then one of the two is restored from an older copy and
-/// forms a majority with the third, while the only node that still has the records is down.
+/// Draws the faults for a disk restore that loses acknowledged records. Two nodes acknowledge records while
+/// the third is isolated. Then one of the two is restored from an older copy and forms a majority with the
+/// third, while the only node that still has the records is down.
 fn draw_divergent_restore(random: &mut Random, restored: i32, at_ms: u64) -> Vec<Fault> {
     let (isolated, witness) = (restored % 3 + 1, (restored + 1) % 3 + 1);
     let for_ms = random.between(1_000, 3_000);

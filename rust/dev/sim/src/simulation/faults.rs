@@ -49,7 +49,7 @@ impl FaultState {
         self.is_healed
     }
 
-    /// Whether an operator has done something after which the guarantees no longer hold.
+    /// Whether a disk restore may have lost acknowledged records, so that the guarantees no longer hold.
     pub(super) fn are_guarantees_void(&self) -> bool {
         self.guarantees_void
     }

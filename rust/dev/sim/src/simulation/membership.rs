@@ -45,14 +45,14 @@ enum ChangeGoal {
     Readmitted(NodeId),
     /// The partition is assigned to these nodes.
     Reassigned(PartitionKey, Vec<NodeId>),
-    /// The removal of the node is requested at the first time and cancelled at the second, both in simulated
-    /// microseconds.
+    /// The node's removal is requested and later cancelled. The fields are the node and the times of the two
+    /// steps, in simulated microseconds.
     RemovedByMistake(NodeId, u64, u64),
     /// The node is no longer being removed.
     RemovalCancelled(NodeId),
     /// The node has recovered from missing data.
     Repaired(NodeId),
-    /// Every node is at the latest level.
+    /// Every running node is at the latest cluster level.
     LevelRaised,
 }
 
@@ -81,7 +81,7 @@ enum AttemptState {
 #[derive(Debug)]
 struct Change {
     goal: ChangeGoal,
-    /// The request for the current step.
+    /// The state of the request for the current step.
     attempt: Rc<Cell<AttemptState>>,
     /// Whether the node to be removed has no replicas left, so that the next step is to unregister it.
     is_drained: bool,
@@ -218,8 +218,8 @@ impl MembershipChanges {
         self.start_change(ChangeGoal::Readmitted(id));
     }
 
-    /// Removes a node that no other node can replace, and cancels the removal at `until_us`. Returns false if
-    /// the cluster level does not support cancellation or if nodes have been added.
+    /// Schedules the removal of a node that no other node can replace, and its cancellation at `until_us`.
+    /// Returns false if the cluster level does not support cancellation or if nodes have been added.
     pub(super) fn remove_by_mistake(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
         let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
         let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
@@ -227,8 +227,7 @@ impl MembershipChanges {
         can_cancel && is_unchanged && self.start_change(goal)
     }
 
-    /// Waits for a node that has lost data to recover, with only the operator actions that the manual
-    /// prescribes.
+    /// Starts to repair a node that has lost data, with only the operator actions that the manual prescribes.
     pub(super) fn start_repair(&mut self, id: NodeId) {
         self.start_change(ChangeGoal::Repaired(id));
     }

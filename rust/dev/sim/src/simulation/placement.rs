@@ -119,7 +119,8 @@ impl Servers {
         self.iter().any(|(_, server)| server.disk.is_corrupt())
     }
 
-    /// Whether a disk is wiped or corrupt, and may stay so.
+    /// Whether any disk is wiped or corrupt and may stay so. Unlike `is_any_disk_corrupt`, it ignores disks
+    /// that are awaiting repair.
     pub(crate) fn is_any_disk_lost(&self) -> bool {
         self.iter().any(|(_, server)| server.disk.integrity() == Integrity::Lost)
     }

@@ -23,7 +23,7 @@ const RESTART_DELAY_US: u64 = 500_000;
 /// A node of the cluster, whether it is running or not.
 pub(super) struct Server {
     pub(super) disk: NodeDisk,
-    /// The highest level of the installed release.
+    /// The highest cluster level that the installed release supports.
     pub(super) max_level: Level,
     clock: Rc<NodeClock>,
     replica_counters: Arc<ReplicaCounters>,
@@ -108,7 +108,7 @@ impl Server {
         self.disk.files().rejected_opens() > 0 && self.running.as_ref().is_some_and(are_replicas_running)
     }
 
-    /// Whether the node reported corruption or a rollback on a disk that never failed.
+    /// Whether the node reported corruption, or a restore from an older copy, on a disk that never failed.
     pub(super) fn raised_false_alarm(&self) -> bool {
         let counters = self.counters();
         !self.disk.has_ever_failed() && counters["damage_refusals"] + counters["disk_rollbacks"] > 0
@@ -178,7 +178,7 @@ impl Server {
         }
     }
 
-    /// Whether the installed release can open the disk.
+    /// Whether the installed release supports the cluster level that the disk requires.
     pub(super) fn can_release_open_disk(&self) -> bool {
         let levels = chronik_log::read_levels(self.disk.files()).ok().flatten();
         levels.is_none_or(|levels| levels.required <= self.max_level)

@@ -1,5 +1,5 @@
-//! Snapshots of the whole cluster for the `RewindStep` fault: the contents of all disks at one instant, and
-//! which nodes were running.
+//! Snapshots of the whole cluster for the `Rewind` fault: the contents of all disks at one instant, and which
+//! nodes were running.
 //!
 //! A restore restarts the nodes, so their memory and all messages and requests in flight are lost.
 
@@ -11,7 +11,7 @@ use chronik_wire::types::NodeId;
 use super::servers::Servers;
 use crate::auditor::Auditor;
 
-/// A step that the `RewindStep` fault requests from the schedule, which performs it because it also owns the
+/// A step that the `Rewind` fault requests from the schedule, which performs it because it also owns the
 /// clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RewindStep {

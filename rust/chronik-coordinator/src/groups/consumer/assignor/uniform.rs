@@ -101,7 +101,8 @@ fn assign_unowned(input: &AssignorInput, targets: &mut Targets) {
     }
 }
 
-/// Moves partitions from members with many to subscribers with few, until no move improves the balance.
+/// Moves partitions from members with many to subscribers with few, until no move improves the balance or
+/// [`BALANCE_PASSES_MAX`] is reached.
 fn balance(input: &AssignorInput, targets: &mut Targets) {
     for _ in 0..BALANCE_PASSES_MAX {
         let mut moved = false;

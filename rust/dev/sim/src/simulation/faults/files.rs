@@ -9,7 +9,9 @@ use crate::plan::SyncPlan;
 use crate::random::SharedRandom;
 use crate::simulation::servers::Servers;
 
-/// Whether a node can lose data now without breaking the guarantees, and is expected to notice it.
+/// Whether a node can lose data now without breaking the guarantees. It must be running on an intact disk at
+/// cluster level 2 or higher, so that it notices the loss, and its groups must tolerate the loss of that
+/// disk.
 pub(super) fn can_safely_lose_data(servers: &Servers, id: NodeId) -> bool {
     let is_intact = servers.get(id).is_some_and(|server| !server.disk.is_corrupt());
     let is_protected =
@@ -17,8 +19,8 @@ pub(super) fn can_safely_lose_data(servers: &Servers, id: NodeId) -> bool {
     is_intact && is_protected && servers.can_lose_disk(id)
 }
 
-/// Stops a node and deletes random files or directories from its disk. Returns false if the node may not lose
-/// data.
+/// Stops a node and deletes random files or directories from its disk. Returns false and does nothing if the
+/// node cannot safely lose data.
 pub(super) fn delete_paths(
     servers: &mut Servers,
     id: NodeId,
@@ -66,7 +68,8 @@ fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option
         1 => segments.last().copied(),
         _ => random.pick(&names),
     }?;
-    // If appends are not synced, the loss of a recent segment looks like a power failure, and can lose records like one.
+    // If appends are not synced, do not delete a recent segment: its loss looks like a power failure, and can
+    // lose records like one.
     let is_recent = |stem| segments.last() == Some(&name) || !names.contains(&format!("{stem}.index"));
     if !is_synced && name.strip_suffix(".log").is_some_and(is_recent) {
         return None;
@@ -75,7 +78,8 @@ fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option
     Some(format!("{dir}/{name}"))
 }
 
-/// Copies the disk of a node. The node is stopped during the copy unless `running` is true.
+/// Copies the disk of a node, which is stopped during the copy unless `running` is true. Afterwards the node
+/// is started if it is down.
 pub(super) fn copy_disk(servers: &mut Servers, id: NodeId, running: bool) -> Option<DiskImage> {
     if !running {
         servers.kill(id, UnsyncedPolicy::Keep);

@@ -1,5 +1,5 @@
-//! Simulates nodes that run different releases. The previous release is the current broker, limited to level
-//! 1.
+//! Simulates nodes that run different releases. The previous release is the current broker, limited to
+//! cluster level 1.
 
 use chronik_broker::PeerMessage;
 use chronik_log::UnsyncedPolicy;
@@ -35,7 +35,8 @@ pub(super) fn start_installed_release(servers: &mut Servers, id: NodeId, coverag
     }
 }
 
-/// Whether the peer handshake would connect two nodes. Also checks that the receiver's release can read the message.
+/// Returns whether the peer handshake would connect two nodes. Reports a violation if the receiver's release
+/// cannot read the message, or if the cluster level rose while one of the nodes runs the previous release.
 pub(in crate::simulation) fn check_release_compatibility(
     servers: &mut Servers,
     (from, to): (NodeId, NodeId),
