@@ -116,13 +116,20 @@ impl ShareSessions {
         if request.share_session_epoch == EPOCH_CLOSE {
             return Ok(SessionPlan { partitions: Vec::new(), closes_session: true, opened_session: None });
         }
-        session.partitions.extend(requested);
+        let added: Vec<_> = requested.filter(|partition| session.partitions.insert(*partition)).collect();
         for topic in &request.forgotten_topics_data {
             for partition in &topic.partitions {
                 session.partitions.remove(&(topic.topic_id, *partition));
             }
         }
-        session.build_plan(request.share_session_epoch)
+        let plan = session.build_plan(request.share_session_epoch);
+        if plan.is_err() {
+            // The session stays open, so it must not keep the partitions that took it over the limit.
+            for partition in &added {
+                session.partitions.remove(partition);
+            }
+        }
+        plan
     }
 
     /// Returns the partitions in a member's session; empty if it has no session.
@@ -274,6 +281,9 @@ mod tests {
             Err(ErrorCode::INVALID_REQUEST)
         );
         sessions.begin_fetch(&share_member("a"), &request(0, &many[1..]), 2).expect("exactly at the limit");
+        let one_more = sessions.begin_fetch(&share_member("a"), &request(1, &[0]), 2);
+        assert_eq!(one_more, Err(ErrorCode::INVALID_REQUEST));
+        assert_eq!(sessions.partitions(&share_member("a")).len(), limits::SHARE_SESSION_PARTITIONS_MAX);
     }
 
     #[test]
