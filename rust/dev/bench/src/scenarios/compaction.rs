@@ -109,15 +109,26 @@ fn run_round(
     let expected_compactions = server.query_number("stats", COMPACTIONS_COUNTER)? + NODES;
     let clock = CpuClock::read(Some(server.pid()));
     let begin = Instant::now();
-    server.query("advance")?;
+    let mut produce_briefly = || {
+        let part = paced::open_loop(producer, RATE, REQUESTS_PER_CHECK, |client, _| produce(client, frame))?;
+        during_compaction.merge(&part.latencies);
+        Ok::<(), BenchError>(())
+    };
+    // `advance` responds only when the compaction has finished, so another thread waits for it.
+    std::thread::scope(|scope| {
+        let advance = scope.spawn(|| server.query("advance"));
+        while !advance.is_finished() {
+            produce_briefly()?;
+        }
+        advance.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })?;
     while server.query_number("stats", COMPACTIONS_COUNTER)? < expected_compactions {
         if begin.elapsed() > COMPACTION_TIMEOUT {
             return Err(BenchError::Unexpected(format!(
                 "{topic} was not compacted within {COMPACTION_TIMEOUT:?}"
             )));
         }
-        let part = paced::open_loop(producer, RATE, REQUESTS_PER_CHECK, |client, _| produce(client, frame))?;
-        during_compaction.merge(&part.latencies);
+        produce_briefly()?;
     }
     let mb_per_s = bytes as f64 / 1e6 / begin.elapsed().as_secs_f64();
     let cpu = clock.usage();
