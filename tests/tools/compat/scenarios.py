@@ -41,7 +41,10 @@ def run_all() -> list[ClientResult]:
         module = importlib.import_module(f"tests.clients.{file.rsplit('/', 1)[-1].removesuffix('.py')}")
         client = getattr(module, client_class)
         result = results.setdefault((client.name, client.version), ClientResult(client.name, client.version))
-        result.outcomes[scenario_class_of(function)] = outcome
+        scenario = scenario_class_of(function)
+        # A scenario can have several tests, and a pass must not hide a failure.
+        if result.outcomes.get(scenario) != FAILED:
+            result.outcomes[scenario] = outcome
     return list(results.values())
 
 
