@@ -177,7 +177,7 @@ impl JwksEndpoint {
                     self.refresh_interval
                 }
                 Err(error) => {
-                    tracing::warn!(mistake = %error, "cannot refresh the JWKS; continuing with the previous keys");
+                    tracing::warn!(%error, "cannot refresh the JWKS; continuing with the previous keys");
                     self.backoff.min(self.refresh_interval)
                 }
             };

@@ -88,7 +88,7 @@ fn discover_cluster(
             match runtime.block_on(admin::send_request(&address, own.clone(), security, &AdminRequest::Join))
             {
                 Ok((responder, AdminResponse::Members { initial_members, mut nodes })) => {
-                    tracing::info!(node = options.node.0, %address, there = responder.0, "joining a cluster");
+                    tracing::info!(node = options.node.0, %address, peer = responder.0, "joining a cluster");
                     nodes.insert(responder, address);
                     nodes.remove(&options.node);
                     return Ok((initial_members, nodes));

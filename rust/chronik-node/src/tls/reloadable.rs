@@ -63,7 +63,7 @@ impl<T> Reloadable<T> {
                     }
                     // The files may be partly written or not yet readable. Keep the previous value.
                     Err(error) if error != current.last_error => {
-                        tracing::warn!(mistake = %error, "cannot reload changed files; continuing with the previous contents");
+                        tracing::warn!(%error, "cannot reload changed files; continuing with the previous contents");
                         current.last_error = error;
                     }
                     Err(_) => {}
