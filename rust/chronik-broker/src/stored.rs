@@ -44,7 +44,7 @@ pub fn read_metadata(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
         for found in files.entries(position, from)?.into_iter().flatten().flatten() {
             // The controller accepts commands only in increasing offset order.
             if found.entry.kind == EntryKind::Batch && found.entry.base_offset > metadata.image().offset {
-                // Unlike a replica, an offline reader shows whatever it can decode.
+                // Unlike a replica, an offline reader shows everything that it can decode.
                 let _ = state_machine.apply(&found.entry.data, found.entry.base_offset, found.entry.index);
             }
         }

@@ -57,7 +57,7 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
         cluster.node(follower).host.borrow().view(key).is_ok()
     });
     let offset = cluster.send("t", "new");
-    // The heartbeat tells the follower who leads, the second incarnation sends its ReadIndex request, and
+    // The heartbeat identifies the current leader, the second incarnation sends its ReadIndex request, and
     // then the old response arrives.
     cluster.release_before(leader, follower, is_read_index_response);
     let fetch = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", offset, 0));

@@ -214,8 +214,8 @@ impl ScriptRunner {
         self.world.host(node).on_tick(now_ms);
     }
 
-    /// `until NODE leads`, `until NODE sleeps`, `until NODE has INDEX`: ticks until the node is the confirmed
-    /// leader, hibernates or has applied the index.
+    /// `until NODE leads`, `until NODE sleeps`, `until NODE has INDEX`: ticks until the node is the
+    /// established leader, hibernates or has applied the index.
     fn until(&mut self, words: &[&str]) -> Option<Vec<String>> {
         let node = NodeId(words.first()?.parse().ok()?);
         let index = words.get(2).and_then(|index| index.parse().ok()).map(Index);
@@ -238,9 +238,9 @@ impl ScriptRunner {
         Some(vec!["it never came true".to_owned()])
     }
 
-    /// `hold FROM TO
-    /// appends|append-answers|heartbeat-answers|barriers|answers`: holds the messages of that kind on one link. `barriers` are ReadIndex requests, and `answers`
-    /// are ReadIndex responses.
+    /// `hold FROM TO KIND`: holds the messages of that kind on one link. `KIND` is `appends`,
+    /// `append-answers`, `heartbeat-answers`, `barriers` (ReadIndex requests) or `answers` (ReadIndex
+    /// responses).
     fn hold(&mut self, from: i32, to: i32, kind: &str) -> Option<()> {
         let raft = |envelope: &Envelope, message_type| match &envelope.message {
             ReplicaMessage::Raft(message) => message.get_msg_type() == message_type,

@@ -358,7 +358,7 @@ impl Cluster {
 
     // ---- inspection
 
-    /// Returns the confirmed leader with the highest leader epoch, if any.
+    /// Returns the established leader with the highest leader epoch, if any.
     pub(super) fn leader(&self) -> Option<usize> {
         let views = self.nodes.iter().enumerate().filter_map(|(node, target)| {
             let view = target.host.as_ref()?.view(KEY).ok()?;
