@@ -105,6 +105,7 @@ impl Partitions {
                 "cannot open replica; this node does not serve the partition");
             if error.is_corruption() {
                 self.corrupt_replicas.record(key, generation);
+                self.corrupt_replicas.start_replacement_task();
             }
         }
         if let Some(target) = target {
