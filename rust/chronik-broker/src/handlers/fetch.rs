@@ -587,8 +587,7 @@ fn log_fetch(context: &Context, part: &PartitionFetch) {
         target: "chronik_server::fetch_handler",
         node = context.broker.node.config.node.0,
         client = context.client_id.as_deref().unwrap_or_default(),
-        // An unresolved partition has no key, and is logged under that of the metadata log.
-        partition = ?diagnostics.key.unwrap_or(PartitionKey::META),
+        partition = diagnostics.key.map(tracing::field::debug),
         offset = part.request.fetch_offset,
         role = ?diagnostics.role,
         gate_waited = diagnostics.gate_waited,
