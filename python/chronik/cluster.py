@@ -312,7 +312,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.node(2).kill()
         """
-        return self._runtime.nodes[self._node_id("id", id)]
+        id = self._node_id("id", id)
+        return self._runtime.nodes[id]
 
     def add_node(self, *, rack: str | None = None, port: int | None = None) -> Node:
         """Adds a node with a new ID, and waits until it votes in the metadata group and accepts clients.

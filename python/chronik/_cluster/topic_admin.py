@@ -84,9 +84,8 @@ class TopicAdmin(ClusterBase):
             cluster.leader("orders").kill()
         """
         with self._suggesting_topic(topic):
-            return self._runtime.nodes[
-                self._runtime.running_engine().leader(options.text("topic", topic), _validate_partition(partition))
-            ]
+            id = self._runtime.running_engine().leader(options.text("topic", topic), _validate_partition(partition))
+            return self._runtime.nodes[id]
 
     def followers(self, topic: str, partition: int = 0) -> list[Node]:
         """Finds the followers of a partition. If an election is in progress, waits for its result.
@@ -122,7 +121,8 @@ class TopicAdmin(ClusterBase):
         Example:
             cluster.controller().kill()
         """
-        return self._runtime.nodes[self._runtime.running_engine().controller()]
+        id = self._runtime.running_engine().controller()
+        return self._runtime.nodes[id]
 
     def transfer_leader(self, topic: str, partition: int, node: Node | int) -> None:
         """Makes a node the leader of a partition, and waits until the transfer is complete.
