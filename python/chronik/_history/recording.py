@@ -39,7 +39,7 @@ BACKOFF_SECONDS = 0.01
 
 @dataclass(frozen=True)
 class Target:
-    """A node and one of its addresses. ``pinned`` is true for the node's pinned address."""
+    """A node and one of its addresses. Clients of a ``pinned`` address read from this node even if it is a follower."""
 
     node: int
     address: str

@@ -208,8 +208,10 @@ pub const COLD_READ_BYTES: usize = 4 * 1024 * 1024;
 /// Default total size of the recent entries that the logs of a host cache in memory, in bytes.
 pub const TAIL_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// Minimum age of a closed segment before its index file is written in a log that does not sync, in
-/// milliseconds. Indexing syncs the segment, which is cheap once Linux has written it back after 30 s.
+/// How long a log that does not sync postpones the index file of a closed segment, in milliseconds, unless
+/// too many bytes are waiting for one.
+///
+/// Indexing syncs the segment, which is cheap once Linux has written it back after 30 s.
 pub const WRITEBACK_WAIT_MS: u64 = 35_000;
 
 /// Maximum target size of a file in a compacted prefix, regardless of the segment size, in bytes. A follower

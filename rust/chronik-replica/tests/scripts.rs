@@ -12,12 +12,12 @@ use script::{RunOptions, Script};
 /// The scripts that test the read gate. Their traces must change when the gate is switched off.
 const READ_GATE_SCRIPTS: [&str; 7] = [
     "append_and_follower_read",
-    "cut_off_leader_is_asked",
-    "new_leader_is_asked_before_its_own_commit",
-    "duplicated_barrier_answer",
+    "read_at_partitioned_leader",
+    "read_before_new_leader_commits",
+    "duplicated_read_index_response",
     "context_is_never_reused",
     "thousand_readers_share_two_rounds",
-    "sleep_and_wake",
+    "hibernate_and_wake",
 ];
 
 fn script_paths() -> Vec<PathBuf> {

@@ -266,8 +266,8 @@ impl Workload {
         }
     }
 
-    /// Returns the indexes of the transactions whose commit was acknowledged, which every later read must
-    /// see.
+    /// Returns the indexes of the transactions whose commit was acknowledged. A later read must see their
+    /// records between its log start and its last stable offset.
     fn committed(&self) -> Vec<usize> {
         let is_committed =
             |index: &usize| self.transactions[*index].ended && self.transactions[*index].commit == Some(true);

@@ -149,7 +149,7 @@ def _parse_server(server: str) -> str:
 
 
 def read_file(path: str) -> bytes:
-    """Returns the contents of a configuration file. Raises SettingsError if it cannot be read."""
+    """Returns the contents of a file that a setting names. Raises SettingsError if it cannot be read."""
     try:
         return Path(os.path.expanduser(path)).read_bytes()
     except OSError as error:

@@ -24,7 +24,8 @@ impl AccessControl {
         if is_legacy_decisive { legacy } else { principal }
     }
 
-    /// Warns if the configuration names a client by its legacy form. Checks once per connection.
+    /// Warns if super users, ACLs or quotas use the principal name that release 0.1 gave this client. Checks
+    /// once per connection.
     pub(crate) fn warn_if_legacy_name_is_configured(&self, auth: &AuthenticationState) {
         // A legacy name that grants nothing may be another user's, whose ACLs must not be renamed.
         let Some(legacy) = auth.granted_legacy_name() else { return };

@@ -86,7 +86,8 @@ impl PartitionLog {
             self.segments.close_active();
         }
         let closed = self.segments.closed();
-        // A power failure can still revert an unsynced prefix, so the segments that it covers must stay.
+        // Until the directory is synced, a power failure can undo the installation of the compacted prefix.
+        // Keep the segments that it replaces until then.
         let compacted_end =
             if self.compacted.unsynced_prefix().is_some() { Offset::ZERO } else { self.compacted.end() };
         let below =

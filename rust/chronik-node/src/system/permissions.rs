@@ -17,7 +17,8 @@ pub(crate) fn create_private_file(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(PRIVATE_FILE).open(path)
 }
 
-/// Creates a data directory that only its owner can access, or restricts an existing one if it is empty.
+/// Creates a data directory that only its owner can access, or tries to restrict an existing one that is
+/// empty and not sticky.
 ///
 /// A directory with contents keeps its mode: it may be shared, or open to a backup user on purpose. New subdirectories
 /// and files are private in any case, so a warning is needed only for data that an earlier release wrote.

@@ -17,7 +17,7 @@ thread_local! {
 pub struct CountingAllocator;
 
 fn record_allocation(bytes: isize) {
-    // An exiting thread may free memory after its thread-local counters are destroyed.
+    // An allocator must not panic, so use `try_with`.
     let _ = ALLOCATED.try_with(|allocated| {
         allocated.set(allocated.get() + bytes);
         let _ = PEAK.try_with(|peak| peak.set(peak.get().max(allocated.get())));

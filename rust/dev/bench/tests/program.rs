@@ -1,5 +1,5 @@
 //! Tests of the `chronik-bench` binary: `produce` works against different brokers, and the read gate
-//! measurement exercises the gate.
+//! benchmark counts ReadIndex rounds.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, ChildStdin, Command, Output, Stdio};

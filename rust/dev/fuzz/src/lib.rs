@@ -10,8 +10,8 @@
 //! An input that causes a crash is saved in `corpus/`, and the fix gets a regression test next to the
 //! affected code.
 //!
-//! Each target defines its own input format and properties. Three properties apply everywhere: no panic, no
-//! infinite loop, and memory use proportional to the size of the input.
+//! Each target defines its own input format and properties. No target may panic or loop forever, and
+//! some also check that memory use is proportional to the size of the input.
 
 mod input;
 mod memory;
