@@ -43,10 +43,10 @@ def demo() -> int:
     start = time.perf_counter()
     with Cluster(3, name="demo") as cluster:
         started = time.perf_counter()
-        print(f"started 3 nodes in {_ms(started - start)}: {cluster.bootstrap_servers}")
+        print(f"started 3 nodes in {_format_ms(started - start)}: {cluster.bootstrap_servers}")
         cluster.create_topic(TOPIC, partitions=1, replication_factor=3)
         leader, follower = cluster.leader(TOPIC), cluster.followers(TOPIC)[0]
-        print(f"created topic {TOPIC!r}, replication factor 3, in {_ms(time.perf_counter() - started)}")
+        print(f"created topic {TOPIC!r}, replication factor 3, in {_format_ms(time.perf_counter() - started)}")
         print(f"  leader node {leader.id}; the consumer will read from node {follower.id} ({follower.rack})")
         results = [
             _produce(kafka, cluster),
@@ -128,9 +128,10 @@ def _read_own_writes(cluster: Cluster, leader: Node) -> bool:
         for reader in readers:
             reader.close()
     rounds = sum(node.stats()["read_gate_rounds"] for node in followers) - before
-    print(f"wrote {LOOPS} records and immediately read each from both followers in {_ms(took)}")
+    print(f"wrote {LOOPS} records and immediately read each from both followers in {_format_ms(took)}")
     print(
-        f"  follower read p50 {_ms(statistics.median(timings))}, max {_ms(max(timings))}, {rounds} ReadIndex requests"
+        f"  follower read p50 {_format_ms(statistics.median(timings))}, max {_format_ms(max(timings))},"
+        f" {rounds} ReadIndex requests"
     )
     return _report_check(
         stale == 0 and rounds > 0, f"{stale} of {len(timings)} follower reads missed the preceding write"
@@ -143,8 +144,8 @@ def _report_check(passed: bool, claim: str) -> bool:
 
 
 def _format_elapsed(start: float) -> str:
-    return _ms(time.perf_counter() - start)
+    return _format_ms(time.perf_counter() - start)
 
 
-def _ms(seconds: float) -> str:
+def _format_ms(seconds: float) -> str:
     return f"{seconds * 1000:.2f} ms"

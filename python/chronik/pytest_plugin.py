@@ -170,7 +170,7 @@ def chronik_cluster(request: pytest.FixtureRequest) -> Generator[Cluster | Exter
         yield from _use_external_cluster(request.config, address, options)
         return
     pool = _get_pool(request.config)
-    options = _complete_options(options, request.node)
+    options = _with_default_options(options, request.node)
     cluster = pool.acquire(options)
     _track_timeline(request.config, cluster)
     watch = _add_watch(request, cluster, allowed)
@@ -237,7 +237,7 @@ def chronik_session_cluster(
             _SESSION_WATCHES[request.config] = ClusterWatch(_SESSION_WATCHES[request.config].cluster, allowed)
         yield _LISTEN_CLUSTERS[request.config]
         return
-    cluster = pool.start_session_cluster(_complete_options(options, request.node, is_session=True))
+    cluster = pool.start_session_cluster(_with_default_options(options, request.node, is_session=True))
     try:
         watch = ClusterWatch(cluster, allowed)
         _SESSION_WATCHES[request.config] = watch
@@ -278,7 +278,7 @@ def chronik_cluster_factory(request: pytest.FixtureRequest) -> Generator[Cluster
     def start(nodes: int | None = None, **options: Any) -> Cluster:
         if nodes is not None:
             options["nodes"] = nodes
-        cluster = pool.start(**_complete_options(options, request.node))
+        cluster = pool.start(**_with_default_options(options, request.node))
         clusters.append(cluster)
         _add_watch(request, cluster, allowed)
         return cluster
@@ -422,7 +422,7 @@ def _track_timeline(config: pytest.Config, cluster: Cluster) -> None:
     _TIMELINES[config].add(cluster, _SHARED_FIXTURES[-1] if _SHARED_FIXTURES else None)
 
 
-def _complete_options(
+def _with_default_options(
     options: dict[str, Any], node: pytest.Item | pytest.Session, *, is_session: bool = False
 ) -> dict[str, Any]:
     """Adds the configured defaults, and either the default node count or the full path of the snapshot."""

@@ -112,7 +112,7 @@ def test_abort_marker_of_a_timed_out_transaction_is_written(cluster):
 def test_offsets_expire_without_waiting_for_the_check_interval(cluster):
     with Connection(find_coordinator(cluster, "billing").bootstrap_servers) as connection:
 
-        def committed():
+        def committed_offset():
             topics = [{"name": "orders", "partition_indexes": [0]}]
             [topic] = connection.ask("OffsetFetch", 5, group_id="billing", topics=topics)["topics"]
             return topic["partitions"][0]["committed_offset"]
@@ -120,9 +120,9 @@ def test_offsets_expire_without_waiting_for_the_check_interval(cluster):
         offsets = [{"name": "orders", "partitions": [{"partition_index": 0, "committed_offset": 7}]}]
         connection.ask("OffsetCommit", 5, group_id="billing", topics=offsets)
         cluster.advance(0)
-        assert committed() == 7
+        assert committed_offset() == 7
         cluster.advance(61)
-        assert committed() == -1
+        assert committed_offset() == -1
 
 
 @pytest.mark.parametrize("shards", [1, 2])

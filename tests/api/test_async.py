@@ -13,7 +13,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 import chronik
 from chronik.testing import wait_for
 from tests.support.ports import free_ports, is_free
-from tests.support.resources import system_threads
+from tests.support.resources import os_thread_count
 
 HOUR = 3600
 
@@ -159,7 +159,7 @@ def test_waiting_calls_do_not_delay_other_calls():
 def test_cancellation_at_any_moment_leaks_no_ports_files_or_threads(tmp_path: Path):
     """Cancels the task during the start, the block or the stop. When it ends, the ports and files must be free."""
     ports = free_ports(2)
-    threads = system_threads()
+    threads = os_thread_count()
 
     async def use_cluster(topic: str) -> None:
         async with chronik.AsyncCluster(2, ports=ports, data_dir=tmp_path) as cluster:
@@ -177,7 +177,7 @@ def test_cancellation_at_any_moment_leaks_no_ports_files_or_threads(tmp_path: Pa
         await use_cluster("t")
 
     asyncio.run(main())
-    wait_for(lambda: system_threads() <= threads)
+    wait_for(lambda: os_thread_count() <= threads)
 
 
 def test_a_loop_ends_without_waiting_for_cancelled_calls():

@@ -144,7 +144,7 @@ def test_the_async_cluster_controls_groups():
 def test_the_first_requests_of_a_fresh_cluster_wait_for_the_coordinator(key_type):
     key = "billing:AAAAAAAAAAAAAAAAAAAAAQ:0" if key_type == 2 else "billing"
 
-    def find_and_use(node):
+    def find_and_use_coordinator(node):
         with Connection(node.bootstrap_servers) as connection:
             [found] = connection.ask("FindCoordinator", 6, key_type=key_type, coordinator_keys=[key])["coordinators"]
         assert found["error_code"] == 0
@@ -159,4 +159,4 @@ def test_the_first_requests_of_a_fresh_cluster_wait_for_the_coordinator(key_type
         # Slow links widen the window between the creation of the internal topic and its first election.
         for a, b in [(1, 2), (1, 3), (2, 3)]:
             cluster.delay(a, b, 10)
-        list(threads.map(find_and_use, cluster.nodes))
+        list(threads.map(find_and_use_coordinator, cluster.nodes))

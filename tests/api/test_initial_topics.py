@@ -9,7 +9,7 @@ from chronik.testing import Connection
 from tests.support.cli import run
 
 
-def layout(cluster: chronik.Cluster) -> dict[str, tuple[int, int]]:
+def topic_layouts(cluster: chronik.Cluster) -> dict[str, tuple[int, int]]:
     """Returns the partition count and the replication factor of each topic."""
     with Connection(cluster.bootstrap_servers) as connection:
         topics = connection.metadata().topics
@@ -19,12 +19,12 @@ def layout(cluster: chronik.Cluster) -> dict[str, tuple[int, int]]:
 def test_topics_exist_after_the_start_and_are_empty_after_a_reset():
     state = {"replication_factor": 1, "config": {"cleanup.policy": "compact"}}
     with chronik.Cluster(2, topics={"orders": 3, "state": state}) as cluster:
-        assert layout(cluster) == {"orders": (3, 2), "state": (1, 1)}
+        assert topic_layouts(cluster) == {"orders": (3, 2), "state": (1, 1)}
         run(cluster, "produce orders", input=b"hello\n")
         cluster.delete_topic("state")
         cluster.create_topic("other")
         cluster.reset()
-        assert layout(cluster) == {"orders": (3, 2), "state": (1, 1)}
+        assert topic_layouts(cluster) == {"orders": (3, 2), "state": (1, 1)}
         assert run(cluster, "consume orders").lines == []
         assert "compact" in run(cluster, "configs --topic state").output.decode()
 
@@ -33,7 +33,7 @@ def test_a_topic_in_a_snapshot_is_left_unchanged(tmp_path):
     with chronik.Cluster(1, topics={"orders": 2}) as cluster:
         cluster.snapshot().save(tmp_path / "saved")
     with chronik.Cluster.open(tmp_path / "saved", topics=["orders", "bills"]) as cluster:
-        assert layout(cluster) == {"orders": (2, 1), "bills": (1, 1)}
+        assert topic_layouts(cluster) == {"orders": (2, 1), "bills": (1, 1)}
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,7 @@ def connection(cluster):
         yield connection
 
 
-def events(cluster, kind):
+def timeline_events(cluster, kind):
     found = map(json.loads, events_of(cluster).lines.splitlines())
     return sorted((event for event in found if event["kind"] == kind), key=lambda event: event["at_us"])
 
@@ -47,7 +47,7 @@ def produce_to_all(connection):
     return [result["error_code"] for topic in response["responses"] for result in topic["partition_responses"]]
 
 
-def error_codes(connection, count):
+def list_groups_error_codes(connection, count):
     return [connection.ask("ListGroups", 0)["error_code"] for _ in range(count)]
 
 
@@ -170,19 +170,19 @@ def test_a_share_fetch_matches_by_the_partitions_of_its_session(cluster, connect
 
 def test_skipped_requests_do_not_count_toward_times(cluster, connection):
     failed = cluster.intercept(api="ListGroups", error=REQUEST_TIMED_OUT, skip=2, times=2)
-    assert error_codes(connection, 5) == [0, 0, REQUEST_TIMED_OUT, REQUEST_TIMED_OUT, 0]
+    assert list_groups_error_codes(connection, 5) == [0, 0, REQUEST_TIMED_OUT, REQUEST_TIMED_OUT, 0]
     assert (failed.count, len(failed.requests), failed.seed) == (2, 2, None)
 
 
 def test_same_seed_intercepts_the_same_requests(cluster, connection):
-    def decisions(seed):
+    def seed_and_error_codes(seed):
         with cluster.intercept(api="ListGroups", error=REQUEST_TIMED_OUT, probability=0.5, seed=seed) as failed:
-            return failed.seed, error_codes(connection, 64)
+            return failed.seed, list_groups_error_codes(connection, 64)
 
-    seed, first = decisions(None)
+    seed, first = seed_and_error_codes(None)
     assert set(first) == {0, REQUEST_TIMED_OUT}
-    assert decisions(seed) == (seed, first)
-    assert decisions(seed + 1)[1] != first
+    assert seed_and_error_codes(seed) == (seed, first)
+    assert seed_and_error_codes(seed + 1)[1] != first
     assert f"ListGroups requests: probability=0.5, seed={seed}" in runtime_of(cluster).interception_seeds
 
 
@@ -191,7 +191,7 @@ def test_a_new_timeline_keeps_only_active_interceptions_and_their_seeds(cluster)
     cluster.intercept(delay=1, probability=0.5, seed=2)
     runtime_of(cluster).begin_timeline()
     assert list(runtime_of(cluster).interception_seeds) == ["requests: probability=0.5, seed=2"]
-    assert [fault["at_us"] for fault in events(cluster, "fault")] == [0]
+    assert [fault["at_us"] for fault in timeline_events(cluster, "fault")] == [0]
 
 
 def test_requests_describe_what_was_intercepted(cluster, connection):
@@ -219,14 +219,14 @@ def test_the_timeline_shows_each_fault_and_its_effect_on_the_request(cluster, co
         connection.produce("bills", [b"v"])
     cluster.intercept(api="Fetch").remove()
 
-    faults = events(cluster, "fault")
+    faults = timeline_events(cluster, "fault")
     assert [fault["text"] for fault in faults] == [
         'interception of Produce requests to topic "bills": 1 ms delay, REQUEST_TIMED_OUT',
         'interception of requests from client "shop": REQUEST_TIMED_OUT after serving, times=1',
         "interception of requests: dropped response",
     ]
     assert faults[0]["at_us"] < faults[0]["end_us"] <= faults[1]["at_us"]
-    rejected, failed, dropped = (event for event in events(cluster, "request") if event["api"] == "Produce")
+    rejected, failed, dropped = (event for event in timeline_events(cluster, "request") if event["api"] == "Produce")
     assert [step["text"] for step in rejected["steps"]] == ["is delayed by the test", "is rejected by the test"]
     assert failed["steps"][-1]["text"] == "gets an error from the test after it was served"
     assert rejected["error"] == failed["error"] == "REQUEST_TIMED_OUT"
@@ -238,7 +238,7 @@ def test_timeout_describes_the_expected_requests(cluster, connection):
         cluster.intercept(api="Produce", topic="order").wait(timeout=timedelta(milliseconds=10))
     assert str(raised.value) == 'timed out after 0.01 s waiting for 1 Produce request to topic "order"; 0 matched'
     misspelt, exhausted = cluster.intercept(client_id="shpo"), cluster.intercept(times=1)
-    error_codes(connection, 2)
+    list_groups_error_codes(connection, 2)
     with pytest.raises(chronik.ClusterTimeoutError, match="did you mean 'shop'"):
         misspelt.wait(timeout=0)
     with pytest.raises(chronik.ClusterTimeoutError, match="2 requests; 1 matched; the interception has ended"):
@@ -271,7 +271,7 @@ def test_invalid_options_are_rejected_and_record_no_fault(cluster):
         with pytest.raises((chronik.InvalidValueError, chronik.InvalidTypeError)) as raised:
             cluster.intercept(**options)
         assert message in str(raised.value)
-    assert events(cluster, "fault") == []
+    assert timeline_events(cluster, "fault") == []
 
 
 def test_the_literal_types_list_the_names_that_the_extension_accepts():

@@ -15,7 +15,7 @@ import pytest
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.ports import free_ports, is_free
-from tests.support.resources import system_threads
+from tests.support.resources import os_thread_count
 
 HOUR = 3600
 
@@ -89,7 +89,7 @@ def test_ctrl_c_interrupts_a_blocking_call_and_leaves_the_cluster_usable(name: s
 
 def test_ctrl_c_at_any_moment_of_a_start_or_stop_leaves_no_cluster(tmp_path: Path):
     """The next cluster can immediately use the same ports and data directory."""
-    ports, threads = free_ports(2), system_threads()
+    ports, threads = free_ports(2), os_thread_count()
     for step in range(24):
         cluster = chronik.Cluster(2, ports=ports, data_dir=tmp_path, transport="tcp")
 
@@ -102,7 +102,7 @@ def test_ctrl_c_at_any_moment_of_a_start_or_stop_leaves_no_cluster(tmp_path: Pat
     with chronik.Cluster(2, ports=ports, data_dir=tmp_path) as cluster:
         cluster.create_topic("t")
     assert all(is_free(port) for port in ports)
-    wait_for(lambda: system_threads() <= threads)
+    wait_for(lambda: os_thread_count() <= threads)
 
 
 def test_interrupted_node_operation_is_never_left_half_done():

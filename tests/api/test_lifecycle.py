@@ -25,7 +25,7 @@ def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
         f"""
         import gc
         import chronik
-        from tests.support.resources import open_descriptors, resident_kib, system_threads
+        from tests.support.resources import open_descriptors, os_thread_count, resident_kib
 
         def once():
             with chronik.Cluster(3) as cluster:
@@ -34,11 +34,11 @@ def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
         for _ in range(20):
             once()
         gc.collect()
-        before = system_threads(), open_descriptors(), resident_kib()
+        before = os_thread_count(), open_descriptors(), resident_kib()
         for _ in range({CLUSTERS - 20}):
             once()
         gc.collect()
-        after = system_threads(), open_descriptors(), resident_kib()
+        after = os_thread_count(), open_descriptors(), resident_kib()
         print(before, after)
         assert after[:2] == before[:2], (before, after)
         assert after[2] - before[2] < 16 * 1024, (before, after)

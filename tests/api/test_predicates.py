@@ -68,17 +68,17 @@ def test_a_coroutine_that_is_not_awaited_is_rejected_under_any_warning_filter(wa
 
 
 def test_an_async_predicate_that_forgets_await_is_not_true():
-    async def compares():
+    async def compares_coroutine():
         await asyncio.sleep(0)
         return never() != 1
 
-    async def returns():
+    async def returns_coroutine():
         return never()
 
     with pytest.raises(chronik.InvalidTypeError, match="without awaiting it"):
-        wait_asynchronously(compares)
+        wait_asynchronously(compares_coroutine)
     with pytest.raises(chronik.ClusterTimeoutError):
-        wait_asynchronously(returns)
+        wait_asynchronously(returns_coroutine)
 
 
 def test_a_lambda_cannot_compare_the_leader_of_an_async_cluster():

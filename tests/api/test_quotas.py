@@ -23,7 +23,7 @@ def cluster():
         yield cluster
 
 
-def throttle_ms(cluster, client_id):
+def produce_and_get_throttle_ms(cluster, client_id):
     data = [{"name": "orders", "partition_data": [{"index": 0, "records": encode_batch([OVER_THE_BURST])}]}]
     with Connection(cluster.bootstrap_servers, client_id=client_id) as connection:
         return connection.ask("Produce", 7, acks=-1, timeout_ms=30_000, topic_data=data)["throttle_time_ms"]
@@ -52,10 +52,10 @@ def test_a_producer_is_slowed_down(cluster, library):
 
 def test_a_quota_applies_to_its_client_until_it_is_removed(cluster):
     cluster.set_quota(client_id="importer", producer_byte_rate=RATE, consumer_byte_rate=5)
-    assert throttle_ms(cluster, "importer") > 0
-    assert throttle_ms(cluster, "shop") == 0
+    assert produce_and_get_throttle_ms(cluster, "importer") > 0
+    assert produce_and_get_throttle_ms(cluster, "shop") == 0
     cluster.set_quota(client_id="importer", producer_byte_rate=None)
-    assert throttle_ms(cluster, "importer") == 0
+    assert produce_and_get_throttle_ms(cluster, "importer") == 0
     assert quotas(cluster) == [({"client-id": "importer"}, {"consumer_byte_rate": 5})]
 
 
@@ -70,7 +70,7 @@ def test_a_quota_applies_to_its_client_until_it_is_removed(cluster):
 def test_quota_can_apply_to_a_user_or_to_all_clients(cluster, selection, entity):
     cluster.set_quota(**selection, producer_byte_rate=RATE, controller_mutation_rate=0.5)
     assert quotas(cluster) == [(entity, {"producer_byte_rate": RATE, "controller_mutation_rate": 0.5})]
-    assert throttle_ms(cluster, "shop") > 0
+    assert produce_and_get_throttle_ms(cluster, "shop") > 0
 
 
 def test_bad_arguments_name_the_remedy(cluster):

@@ -190,14 +190,14 @@ def test_aborted_and_open_transactions_are_hidden(cluster):
     producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "t"})
     producer.init_transactions(30)
 
-    def begin_with(value: bytes) -> None:
+    def begin_transaction_with(value: bytes) -> None:
         producer.begin_transaction()
         producer.produce("orders", value)
         assert producer.flush(30) == 0
 
-    begin_with(b"aborted")
+    begin_transaction_with(b"aborted")
     producer.abort_transaction(30)
-    begin_with(b"committed")
+    begin_transaction_with(b"committed")
     assert cluster.records("orders") == []
     with pytest.raises(TimeoutError, match="an open transaction"):
         cluster.wait_for_records("orders", timeout=0)
@@ -299,7 +299,7 @@ def test_topic_creation_and_appends_wake_wait_for_records(chronik_cluster, monke
         seen.append(record.text)
         return record.text != "unpaid"
 
-    def parked() -> int:
+    def parked_fetch_count() -> int:
         return chronik_cluster.stats()["fetches_parked"]
 
     result: list[chronik.Record] = []
@@ -307,12 +307,12 @@ def test_topic_creation_and_appends_wake_wait_for_records(chronik_cluster, monke
         target=lambda: result.extend(chronik_cluster.wait_for_records("bills", 2, where=is_paid, timeout=HOUR)),
         daemon=True,
     )
-    before = parked()
+    before = parked_fetch_count()
     waiter.start()
     chronik_cluster.create_topic("bills", partitions=3)
     for partition, text in [(2, "b"), (1, "unpaid"), (0, "a")]:
-        chronik_cluster.wait_for(lambda before=before: parked() > before, 30)
-        before = parked()
+        chronik_cluster.wait_for(lambda before=before: parked_fetch_count() > before, 30)
+        before = parked_fetch_count()
         chronik_cluster.produce("bills", text, partition=partition)
         chronik_cluster.wait_for(lambda text=text: text in seen, 30)
     waiter.join(30)

@@ -88,7 +88,7 @@ def test_snapshot_file_preserves_added_removed_and_stopped_nodes(tmp_path, trans
 
 
 def test_the_clock_and_producer_ids_do_not_go_back(tmp_path):
-    def append_time(cluster):
+    def produce_and_get_append_time(cluster):
         with Connection(cluster.leader("stamped").bootstrap_servers) as connection:
             offset = connection.produce("stamped", [b"v"]).base_offset
             return connection.fetch("stamped", offset).records[0].timestamp_ms
@@ -99,11 +99,11 @@ def test_the_clock_and_producer_ids_do_not_go_back(tmp_path):
             used_id = new_producer_id(cluster)
         cluster.advance(YEAR)
         cluster.create_topic("stamped", config={"message.timestamp.type": "LogAppendTime"})
-        saved_time = append_time(cluster)
+        saved_time = produce_and_get_append_time(cluster)
         cluster.snapshot().save(tmp_path / "file")
     with chronik.Cluster.open(tmp_path / "file") as cluster:
         assert new_producer_id(cluster) > used_id
-        assert append_time(cluster) >= saved_time
+        assert produce_and_get_append_time(cluster) >= saved_time
 
 
 def test_opened_cluster_applies_explicit_retention_but_not_the_default(saved):
@@ -127,7 +127,7 @@ def age_snapshot_file(path, seconds):
 
 
 def test_expiry_times_count_from_the_opening_of_the_snapshot_file(tmp_path):
-    def request(cluster, api, version, **fields):
+    def send_request(cluster, api, version, **fields):
         with Connection(cluster.bootstrap_servers) as connection:
             return connection.ask(api, version, **fields)
 
@@ -135,8 +135,8 @@ def test_expiry_times_count_from_the_opening_of_the_snapshot_file(tmp_path):
         epochs = []
 
         def attempt():
-            request(cluster, "FindCoordinator", 2, key="pay", key_type=1)
-            response = request(cluster, "InitProducerId", 1, transactional_id="pay", transaction_timeout_ms=1000)
+            send_request(cluster, "FindCoordinator", 2, key="pay", key_type=1)
+            response = send_request(cluster, "InitProducerId", 1, transactional_id="pay", transaction_timeout_ms=1000)
             epochs.append(response["producer_epoch"])
             return response["error_code"] == 0
 
@@ -144,13 +144,13 @@ def test_expiry_times_count_from_the_opening_of_the_snapshot_file(tmp_path):
         return epochs[-1]
 
     def commit(cluster):
-        request(cluster, "FindCoordinator", 2, key="readers")
+        send_request(cluster, "FindCoordinator", 2, key="readers")
         topics = [{"name": "events", "partitions": [{"partition_index": 0, "committed_offset": 1}]}]
-        response = request(cluster, "OffsetCommit", 7, group_id="readers", topics=topics)
+        response = send_request(cluster, "OffsetCommit", 7, group_id="readers", topics=topics)
         return response["topics"][0]["partitions"][0]["error_code"] == 0
 
-    def producers(cluster):
-        response = request(cluster, "DescribeProducers", 0, topics=[{"name": "events", "partition_indexes": [0]}])
+    def active_producer_count(cluster):
+        response = send_request(cluster, "DescribeProducers", 0, topics=[{"name": "events", "partition_indexes": [0]}])
         return len(response["topics"][0]["partitions"][0]["active_producers"])
 
     config = {"offsets.retention.minutes": 1440, "offsets.topic.num.partitions": 1}
@@ -169,7 +169,11 @@ def test_expiry_times_count_from_the_opening_of_the_snapshot_file(tmp_path):
     with chronik.Cluster.open(tmp_path / "file") as cluster:
         cluster.produce("table", "d", key="k")
         cluster.advance(60)
-        assert (len(cluster.records("table")), len(cluster.records("events")), producers(cluster)) == (4, 1, 1)
+        assert (len(cluster.records("table")), len(cluster.records("events")), active_producer_count(cluster)) == (
+            4,
+            1,
+            1,
+        )
         assert cluster.committed("readers") == {("events", 0): 1}
         assert init_transactions(cluster) == 1
         cluster.advance(YEAR)

@@ -79,7 +79,7 @@ def test_records_are_deleted_up_to_an_offset(
 
 
 def test_incremental_config_changes_are_visible_immediately(topic: str, confluent: AdminClient) -> None:
-    def alter(operation: AlterConfigOpType, value: str) -> None:
+    def alter_cleanup_policy(operation: AlterConfigOpType, value: str) -> None:
         entry = ConfigEntry("cleanup.policy", value, incremental_operation=operation)
         resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=[entry])
         for future in confluent.incremental_alter_configs([resource]).values():
@@ -90,12 +90,12 @@ def test_incremental_config_changes_are_visible_immediately(topic: str, confluen
         return str(future.result(timeout=10)["cleanup.policy"].value)
 
     assert current_policy() == "delete"
-    alter(AlterConfigOpType.APPEND, "compact")
+    alter_cleanup_policy(AlterConfigOpType.APPEND, "compact")
     assert current_policy() == "delete,compact"
-    alter(AlterConfigOpType.SUBTRACT, "delete")
+    alter_cleanup_policy(AlterConfigOpType.SUBTRACT, "delete")
     assert current_policy() == "compact"
     with pytest.raises(KafkaException, match="INVALID_CONFIG"):
-        alter(AlterConfigOpType.SET, "burn")
+        alter_cleanup_policy(AlterConfigOpType.SET, "burn")
 
 
 def test_consumer_protocol_heartbeat_interval_is_100_ms(confluent: AdminClient) -> None:
@@ -124,7 +124,7 @@ def test_config_resources_quorum_and_log_dirs_are_described(topic: str, admin: K
 def test_the_preferred_leader_is_elected(chronik_cluster: chronik.Cluster, topic: str, confluent: AdminClient) -> None:
     partition = ConfluentPartition(topic, 0)
 
-    def elect() -> str | None:
+    def elect_preferred_leader() -> str | None:
         (error,) = confluent.elect_leaders(ElectionType.PREFERRED, [partition]).result(timeout=20).values()
         return None if error is None else str(error.name())
 
@@ -132,8 +132,8 @@ def test_the_preferred_leader_is_elected(chronik_cluster: chronik.Cluster, topic
         return int(confluent.list_topics(topic, timeout=10).topics[topic].partitions[0].leader)
 
     preferred = leader()
-    assert elect() == "ELECTION_NOT_NEEDED"
+    assert elect_preferred_leader() == "ELECTION_NOT_NEEDED"
     chronik_cluster.transfer_leader(topic, 0, min({1, 2, 3} - {preferred}))
     assert leader() != preferred
-    assert elect() is None
+    assert elect_preferred_leader() is None
     assert leader() == preferred

@@ -25,7 +25,9 @@ IDLE_CONNECTIONS = 2000
 GROWTH_KIB_MAX = 64 * 1024
 
 
-def frame(key: int, version: int, body: bytes, *, client_id: bytes | None = b"x", flexible: bool = False) -> bytes:
+def request_frame(
+    key: int, version: int, body: bytes, *, client_id: bytes | None = b"x", flexible: bool = False
+) -> bytes:
     name = struct.pack(">h", -1) if client_id is None else struct.pack(">h", len(client_id)) + client_id
     header = struct.pack(">hhi", key, version, 77) + name + (b"\0" if flexible else b"")
     return struct.pack(">i", len(header) + len(body)) + header + body
@@ -36,22 +38,22 @@ def frame(key: int, version: int, body: bytes, *, client_id: bytes | None = b"x"
 METADATA_BOMB = b"\xff\xff\xff\xff\x0f\x00\x00"
 
 MALFORMED_REQUESTS = {
-    "metadata-bomb": frame(3, 9, METADATA_BOMB, flexible=True),
-    "metadata-bomb-v12": frame(3, 12, METADATA_BOMB, flexible=True),
-    "array-of-two-billion": frame(3, 1, struct.pack(">i", 0x7FFFFFFF)),
-    "array-of-minus-two": frame(3, 1, struct.pack(">i", -2)),
-    "string-of-minus-five": frame(3, 1, struct.pack(">ih", 1, -5)),
-    "fetch-two-billion-topics": frame(1, 4, struct.pack(">iiiibi", -1, 0, 0, 0, 0, 0x7FFFFFFF)),
-    "fetch-two-billion-partitions": frame(
+    "metadata-bomb": request_frame(3, 9, METADATA_BOMB, flexible=True),
+    "metadata-bomb-v12": request_frame(3, 12, METADATA_BOMB, flexible=True),
+    "array-of-two-billion": request_frame(3, 1, struct.pack(">i", 0x7FFFFFFF)),
+    "array-of-minus-two": request_frame(3, 1, struct.pack(">i", -2)),
+    "string-of-minus-five": request_frame(3, 1, struct.pack(">ih", 1, -5)),
+    "fetch-two-billion-topics": request_frame(1, 4, struct.pack(">iiiibi", -1, 0, 0, 0, 0, 0x7FFFFFFF)),
+    "fetch-two-billion-partitions": request_frame(
         1, 4, struct.pack(">iiiibih", -1, 0, 0, 0, 0, 1, 1) + b"t" + b"\x7f\xff\xff\xff"
     ),
-    "produce-records-longer-than-frame": frame(
+    "produce-records-longer-than-frame": request_frame(
         0, 7, struct.pack(">hhiih", -1, -1, 1000, 1, 1) + b"t" + struct.pack(">iii", 1, 0, 0x7FFFFFF0)
     ),
-    "list-offsets-minus-ten": frame(2, 1, struct.pack(">ii", -1, -10)),
-    "create-topics-bomb": frame(19, 5, b"\xff\xff\xff\xff\x0f", flexible=True),
-    "unsigned-varint-without-end": frame(3, 9, b"\xff" * 20, flexible=True),
-    "tagged-fields-bomb": frame(18, 3, b"\x01\x01\xff\xff\xff\xff\x0f", flexible=True),
+    "list-offsets-minus-ten": request_frame(2, 1, struct.pack(">ii", -1, -10)),
+    "create-topics-bomb": request_frame(19, 5, b"\xff\xff\xff\xff\x0f", flexible=True),
+    "unsigned-varint-without-end": request_frame(3, 9, b"\xff" * 20, flexible=True),
+    "tagged-fields-bomb": request_frame(18, 3, b"\x01\x01\xff\xff\xff\xff\x0f", flexible=True),
     "header-tags-bomb": struct.pack(">i", 16) + struct.pack(">hhih", 3, 9, 1, -1) + b"\xff\xff\xff\xff\x0f\x00",
     "client-id-of-minus-nine": struct.pack(">i", 10) + struct.pack(">hhih", 3, 1, 1, -9),
     "empty-frame": struct.pack(">i", 0),
@@ -62,9 +64,9 @@ MALFORMED_REQUESTS = {
     "http": b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
     "tls": bytes.fromhex("1603010200010001fc0303") + bytes(200),
     "ssh": b"SSH-2.0-OpenSSH_9.6\r\n",
-    "unknown-api": frame(9999, 0, b""),
-    "unknown-version": frame(1, 999, b""),
-    "negative-api": frame(-1, -1, b""),
+    "unknown-api": request_frame(9999, 0, b""),
+    "unknown-version": request_frame(1, 999, b""),
+    "negative-api": request_frame(-1, -1, b""),
 }
 
 
@@ -110,14 +112,14 @@ def test_malformed_request_gets_a_response_or_a_closed_connection(chronik_cluste
 
 
 def test_truncated_frames_do_not_affect_other_clients(chronik_cluster, other_clients):
-    request = frame(3, 1, struct.pack(">i", 0))
+    request = request_frame(3, 1, struct.pack(">i", 0))
     for length in range(len(request)):
         with socket.create_connection(parse_address(chronik_cluster.nodes[0].bootstrap_servers)) as client:
             client.sendall(request[:length])
 
 
 def test_request_sent_one_byte_at_a_time_gets_a_response(chronik_cluster, other_clients):
-    request = frame(3, 1, struct.pack(">i", 0))
+    request = request_frame(3, 1, struct.pack(">i", 0))
     with socket.create_connection(parse_address(chronik_cluster.nodes[0].bootstrap_servers), timeout=10) as client:
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         for index in range(len(request)):
@@ -136,7 +138,7 @@ def test_random_bodies_for_every_api_get_a_response_or_a_closed_connection(chron
             for _ in range(5):
                 body = random_bytes.randbytes(random_bytes.randrange(40))
                 with socket.create_connection(parse_address(address), timeout=10) as client:
-                    client.sendall(frame(key, version, body))
+                    client.sendall(request_frame(key, version, body))
                     # Half-close the socket, so that the broker does not wait for more bytes.
                     client.shutdown(socket.SHUT_WR)
                     try:

@@ -69,7 +69,7 @@ def test_partitions_are_under_replicated_until_a_removed_node_is_replaced():
         with Connection(cluster.bootstrap_servers, timeout=30) as connection:
             assert connection.ask("FindCoordinator", 1, key="group")["error_code"] == 0
 
-        def under_replicated() -> tuple[int, int]:
+        def under_replicated_counts() -> tuple[int, int]:
             rows = run_json(cluster, "topics list --internal")
             in_web_ui = WebClient(cluster.http_url).api("cluster")["under_replicated_partitions"]
             return sum(row["under_replicated"] for row in rows), in_web_ui
@@ -77,9 +77,9 @@ def test_partitions_are_under_replicated_until_a_removed_node_is_replaced():
         cluster.node(3).kill()
         with pytest.warns(chronik.ChronikWarning, match="no other node can take the replicas of 2 partitions"):
             cluster.remove_node(3)
-        cluster.wait_for(lambda: under_replicated() == (2, 2), 30)
+        cluster.wait_for(lambda: under_replicated_counts() == (2, 2), 30)
         cluster.add_node()
-        cluster.wait_for(lambda: under_replicated() == (0, 0), 30)
+        cluster.wait_for(lambda: under_replicated_counts() == (0, 0), 30)
         cluster.node(2).kill()
         cluster.produce(TOPIC, b"held by nodes 1 and 4")
 

@@ -23,7 +23,7 @@ def connection(cluster):
         yield connection
 
 
-def start_producer(connection, transactional_id):
+def init_transactional_producer(connection, transactional_id):
     """Returns the fields that identify a new incarnation of a transactional producer."""
     response = {}
 
@@ -40,14 +40,14 @@ def start_producer(connection, transactional_id):
 @pytest.mark.parametrize(("version", "error"), [(1, "INVALID_PRODUCER_EPOCH"), (2, "PRODUCER_FENCED")])
 @pytest.mark.parametrize(("api", "fields"), [("EndTxn", {}), ("AddOffsetsToTxn", {"group_id": "billing"})])
 def test_fenced_producer_error_depends_on_the_request_version(connection, api, fields, version, error):
-    fenced = start_producer(connection, "shop")
-    start_producer(connection, "shop")
+    fenced = init_transactional_producer(connection, "shop")
+    init_transactional_producer(connection, "shop")
     assert _chronik.error_name(connection.ask(api, version, **fenced, **fields)["error_code"]) == error
 
 
 @pytest.mark.parametrize(("version", "error"), [(3, "INVALID_TXN_STATE"), (4, "TRANSACTION_ABORTABLE")])
 def test_txn_offset_commit_error_without_add_offsets_depends_on_the_request_version(connection, version, error):
-    producer = start_producer(connection, "copier")
+    producer = init_transactional_producer(connection, "copier")
     topics = [{"name": "orders", "partitions": [{"committed_offset": 1}]}]
 
     def commit():

@@ -250,9 +250,9 @@ def send_fetch(connection: Connection, topic: str, offset: int, *, wait_ms: int 
 
 
 def receive_fetch(connection: Connection, correlation: int) -> FetchResult:
-    from chronik._kafka.protocol.messages import fetch_results
+    from chronik._kafka.protocol.messages import to_fetch_results
 
-    return fetch_results(connection.finish("Fetch", 11, correlation))[0]
+    return to_fetch_results(connection.finish("Fetch", 11, correlation))[0]
 
 
 # Control tests: the checks above must fail when the feature is disabled.

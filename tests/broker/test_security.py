@@ -99,12 +99,14 @@ def test_old_password_is_rejected_after_a_password_change(cluster):
 
 
 def test_token_is_accepted_unless_it_is_expired_or_has_a_bad_signature(cluster):
-    def with_token(token):
+    def config_with_token(token):
         return cluster.client_config("alice", mechanism="OAUTHBEARER", token=token)
 
-    produce_with_confluent(with_token(cluster.token("alice", lifetime=60)))
-    assert "has expired" in connection_error(with_token(cluster.token("alice", lifetime=-60)))
-    assert "the signature does not match any key" in connection_error(with_token(cluster.token("alice") + "AAAA"))
+    produce_with_confluent(config_with_token(cluster.token("alice", lifetime=60)))
+    assert "has expired" in connection_error(config_with_token(cluster.token("alice", lifetime=-60)))
+    assert "the signature does not match any key" in connection_error(
+        config_with_token(cluster.token("alice") + "AAAA")
+    )
 
 
 def test_unauthenticated_client_cannot_connect(cluster):

@@ -38,7 +38,7 @@ def test_describe_shows_the_progress_of_a_reassignment(chronik_cluster, monkeypa
     controller = kafka_cluster.controller()
     source, target = (node for node in kafka_cluster.nodes if node.id != controller.id)
 
-    def move_to(node):
+    def reassign_to(node):
         with Connection(controller.bootstrap_servers) as connection:
             topics = [{"name": "orders", "partitions": [{"replicas": [node.id]}]}]
             connection.ask("AlterPartitionReassignments", 0, topics=topics)
@@ -49,10 +49,10 @@ def test_describe_shows_the_progress_of_a_reassignment(chronik_cluster, monkeypa
             for task in run_json(controller, "cluster")["work"]
         ]
 
-    move_to(source)
+    reassign_to(source)
     wait_for(lambda: run_json(kafka_cluster, "topics describe orders")["partitions"][0]["replicas"] == [source.id], 30)
     kafka_cluster.cut(source, target)
-    move_to(target)
+    reassign_to(target)
     wait_for(lambda: background_tasks() == [(target.id, "moving", "orders", "entries")], 30)
     assert any(line.startswith(f"{target.id} moving orders/0 [") for line in run(controller, "cluster").lines)
     # Simulate a broker without chronik's progress field. The command then estimates progress from replica sizes.

@@ -138,7 +138,7 @@ def help_text(*command: str) -> str:
     return result.stdout
 
 
-def assert_flags(words: list[str], *command: str) -> None:
+def assert_flags_in_help(words: list[str], *command: str) -> None:
     known = set(re.findall(r"(?<![\w-])--?[a-zA-Z][\w-]*", help_text(*command)))
     assert {word.partition("=")[0] for word in words if word.startswith("-")} <= known
 
@@ -195,7 +195,7 @@ def check_openssl(words: list[str]) -> None:
 CHECKS = {
     "cat": lambda words: None,
     "cargo": check_cargo,
-    "chronik": lambda words: assert_flags(
+    "chronik": lambda words: assert_flags_in_help(
         list(itertools.takewhile(lambda word: word != "--", words[2:])), "chronik", words[1]
     ),
     "chronik-server": check_server,
@@ -206,8 +206,8 @@ CHECKS = {
     "openssl": check_openssl,
     "packaging/build-server": check_script,
     "pip": check_pip,
-    "pytest": lambda words: assert_flags(words[1:], "pytest"),
-    "python": lambda words: assert_flags(words[3:], *words[:3]),
+    "pytest": lambda words: assert_flags_in_help(words[1:], "pytest"),
+    "python": lambda words: assert_flags_in_help(words[3:], *words[:3]),
     "sudo": check_sudo,
 }
 

@@ -99,7 +99,7 @@ def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
 
 
 def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
-    def unlogged_count():
+    def unlogged_denial_count():
         return sum(int(count) for count in re.findall(r"(\d+) denials were not logged", node.log_file.read_text()))
 
     config = AUTHORIZER | {
@@ -110,7 +110,7 @@ def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
     with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
         with SaslConnection(node.address, "bob", PLAIN, plain_token("bob", "secret")) as bob:
             bob.ask(MetadataRequest, topics=topics)
-        wait_for(lambda: unlogged_count() + len(node.log_lines("authorization denied")) >= len(topics), TIMEOUT)
+        wait_for(lambda: unlogged_denial_count() + len(node.log_lines("authorization denied")) >= len(topics), TIMEOUT)
         assert 0 < len(node.log_lines("authorization denied")) < len(topics)
 
 

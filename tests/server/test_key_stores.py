@@ -109,7 +109,7 @@ def context(client, trusted=None):
     return ssl_context
 
 
-def self_signed(folder, name, options=""):
+def create_self_signed_store(folder, name, options=""):
     openssl(folder, f"req -x509 {NEW_KEY} -subj /CN={name} -days 365 -keyout {name}.key -out {name}.crt {options}")
     return concatenate_files(folder / f"{name}.pem", folder / f"{name}.key", folder / f"{name}.crt")
 
@@ -229,7 +229,7 @@ def test_mismatched_or_unsupported_keys_are_reported(authority, tmp_path):
     assert check(listener_config(bare)) == (0, "")
     swapped = concatenate_files(tmp_path / "swapped.pem", authority.folder / "ca.key", bare)
     assert "does not match the certificate" in check(listener_config(swapped))[1]
-    p521 = self_signed(tmp_path, "p521", "-pkeyopt ec_paramgen_curve:P-521")
+    p521 = create_self_signed_store(tmp_path, "p521", "-pkeyopt ec_paramgen_curve:P-521")
     assert "an EC key on P-256 or P-384" in check(listener_config(p521))[1]
 
 
@@ -264,9 +264,9 @@ def test_trusted_self_signed_client_certificate_cannot_act_as_a_ca(authority):
     folder = authority.folder
     # `openssl req -x509` sets the CA flag, and keytool does not.
     (folder / "plain.cnf").write_text("[req]\ndistinguished_name=dn\n[dn]\n")
-    alice = self_signed(folder, "alice")
-    bob = self_signed(folder, "bob", "-config plain.cnf -addext basicConstraints=CA:FALSE")
-    server_only = self_signed(folder, "web", "-addext extendedKeyUsage=serverAuth")
+    alice = create_self_signed_store(folder, "alice")
+    bob = create_self_signed_store(folder, "bob", "-config plain.cnf -addext basicConstraints=CA:FALSE")
+    server_only = create_self_signed_store(folder, "web", "-addext extendedKeyUsage=serverAuth")
     openssl(folder, "x509 -in alice.crt -key alice.key -days -1 -out expired.crt")
     trust_store = concatenate_files(
         folder / "trust.pem", *(folder / f"{name}.crt" for name in ("alice", "bob", "web", "expired"))
@@ -282,7 +282,7 @@ def test_trusted_self_signed_client_certificate_cannot_act_as_a_ca(authority):
             concatenate_files(folder / "expired.pem", folder / "alice.key", folder / "expired.crt")
         )
         assert not server.accepts(concatenate_files(folder / "admin.pem", folder / "admin.key", folder / "admin.crt"))
-        assert not server.accepts(self_signed(folder, "alice"))
+        assert not server.accepts(create_self_signed_store(folder, "alice"))
 
 
 def test_a_revocation_applies_while_the_key_store_is_broken(authority):
@@ -313,7 +313,7 @@ def test_certificate_expiry_is_reported_by_a_warning_and_a_metric(authority):
 def test_a_certificate_that_peers_would_reject_fails_the_check(authority):
     for store, error in [
         (authority.issue("node", extension="extendedKeyUsage=serverAuth"), "lacks serverAuth or clientAuth"),
-        (self_signed(authority.folder, "root"), "is a CA certificate"),
+        (create_self_signed_store(authority.folder, "root"), "is a CA certificate"),
     ]:
         code, text = check({f"chronik.raft.ssl.{kind}store.location": store for kind in ("key", "trust")})
         assert code == 2

@@ -29,8 +29,8 @@ from tests.tools.stored_data import (
     cluster_level,
     compressions,
     produce_at_leader,
-    read_access,
     read_contents,
+    read_users_acls_and_quotas,
     unpack,
 )
 
@@ -41,12 +41,12 @@ def produce_to_each(producer: Producer, partitions: list[PartitionId]) -> dict[s
     """Produces one record to each partition and returns the offsets, keyed by "topic/partition"."""
     found = {}
 
-    def delivered(error: object, message: Message) -> None:
+    def on_delivery(error: object, message: Message) -> None:
         assert error is None, error
         found[f"{message.topic()}/{message.partition()}"] = message.offset()
 
     for topic, partition in partitions:
-        producer.produce(topic, "new", "key", partition=partition, on_delivery=delivered)
+        producer.produce(topic, "new", "key", partition=partition, on_delivery=on_delivery)
     assert producer.flush(TIMEOUT_SECONDS) == 0
     return found
 
@@ -102,7 +102,7 @@ def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
     (port,) = free_ports(1)
     server = [SERVER, "--data-dir", identity.parent.parent, "--bind", f"127.0.0.1:{port}"]
 
-    def level(*arguments: str) -> str:
+    def run_level_command(*arguments: str) -> str:
         return subprocess.run([*server, "level", *arguments], capture_output=True, text=True, check=True).stdout
 
     log = tmp_path / "log"
@@ -111,8 +111,8 @@ def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
             wait_for(
                 lambda: "all nodes support level 2" in log.read_text(), 3 * TIMEOUT_SECONDS, "the notice in the log"
             )
-            assert level() == "The cluster is at level 1.\n"
-            assert level("--raise") == "The cluster is at level 2.\n"
+            assert run_level_command() == "The cluster is at level 1.\n"
+            assert run_level_command("--raise") == "The cluster is at level 2.\n"
         finally:
             process.kill()
     assert identity.read_bytes().startswith(b"CHRIDEN2")
@@ -137,7 +137,7 @@ def verify_and_append(opened, expected):
     old["ends"]["refunds/0"] += 1
     for address in opened.pinned_addresses:
         assert read_contents(address, partitions) == old
-        assert read_access(address) == expected.get("access", {"users": [], "acls": [], "quotas": []})
+        assert read_users_acls_and_quotas(address) == expected.get("access", {"users": [], "acls": [], "quotas": []})
         assert cluster_level(address) == expected.get("level", 1)
     assert compressions(opened.address, "orders") == set(COMPRESSIONS)
 

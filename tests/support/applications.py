@@ -86,7 +86,7 @@ def member(library: str, servers: str, group: str, topic: str, client_id: str = 
             polling.result()
 
 
-def _listener(base: type, state: Member) -> Any:
+def _rebalance_listener(base: type, state: Member) -> Any:
     class Listener(base):
         def on_partitions_assigned(self, assigned: Iterable[object]) -> None:
             state.record_event("assigned", assigned)
@@ -100,7 +100,7 @@ def _listener(base: type, state: Member) -> Any:
     return Listener()
 
 
-def _settings(state: Member) -> dict[str, Any]:
+def _consumer_settings(state: Member) -> dict[str, Any]:
     return {
         "bootstrap_servers": state.servers,
         "group_id": state.group,
@@ -113,9 +113,9 @@ def _settings(state: Member) -> dict[str, Any]:
 
 
 def _poll_kafka_python(state: Member) -> None:
-    consumer = kafka.KafkaConsumer(**_settings(state))
+    consumer = kafka.KafkaConsumer(**_consumer_settings(state))
     try:
-        consumer.subscribe([state.topic], listener=_listener(kafka.ConsumerRebalanceListener, state))
+        consumer.subscribe([state.topic], listener=_rebalance_listener(kafka.ConsumerRebalanceListener, state))
         while not state.is_stopping.is_set():
             # Use long polls, because kafka-python 3.0.12 loses a group join that completes between two polls.
             for records in consumer.poll(timeout_ms=1000).values():
@@ -144,8 +144,8 @@ def _poll_confluent(state: Member, settings: dict[str, Any]) -> None:
 
 
 async def _poll_aiokafka(state: Member) -> None:
-    consumer = aiokafka.AIOKafkaConsumer(**_settings(state))
-    consumer.subscribe([state.topic], listener=_listener(aiokafka.ConsumerRebalanceListener, state))
+    consumer = aiokafka.AIOKafkaConsumer(**_consumer_settings(state))
+    consumer.subscribe([state.topic], listener=_rebalance_listener(aiokafka.ConsumerRebalanceListener, state))
     async with consumer:
         while not state.is_stopping.is_set():
             for records in (await consumer.getmany(timeout_ms=50)).values():

@@ -61,18 +61,19 @@ class ServerProcesses:
         """Starts an additional node that joins the cluster through node 1."""
         kafka, raft = free_ports(2)
         self.addresses[id] = f"127.0.0.1:{kafka}"
-        text = f'node_id = {id}\nkafka_port = {kafka}\njoin = "{self._raft(1)}"\n[bind]\nraft = "127.0.0.1:{raft}"\n'
+        seed = self._raft_address(1)
+        text = f'node_id = {id}\nkafka_port = {kafka}\njoin = "{seed}"\n[bind]\nraft = "127.0.0.1:{raft}"\n'
         (self._folder / f"node{id}.toml").write_text(text)
         self.start(id)
 
     def remove(self, id: int) -> int:
         """Removes a node from the cluster permanently, through node 1. Returns the exit code of the removed node."""
-        command = [SERVER, "remove", "--node-id", str(id), "--join", self._raft(1)]
+        command = [SERVER, "remove", "--node-id", str(id), "--join", self._raft_address(1)]
         subprocess.run(command, check=True, capture_output=True, timeout=60)
         del self.addresses[id]
         return self._running.pop(id).wait(15)
 
-    def _raft(self, id: int) -> str:
+    def _raft_address(self, id: int) -> str:
         return f"127.0.0.1:{self._ports[5000 + id]}"
 
     def kill(self, id: int) -> None:

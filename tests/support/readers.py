@@ -42,7 +42,7 @@ def read_with_kafka_python(address: str, topic: str, count: int, **options: Any)
     try:
         consumer.assign([TopicPartition(topic, 0)])
         consumer.seek_to_beginning()
-        return _gather(count, lambda: [r.value for rs in consumer.poll(timeout_ms=500).values() for r in rs])
+        return _poll_for_values(count, lambda: [r.value for rs in consumer.poll(timeout_ms=500).values() for r in rs])
     finally:
         consumer.close()
 
@@ -63,7 +63,7 @@ def read_with_confluent(address: str, topic: str, count: int, **options: Any) ->
                 assert message.error() is None, message.error()
             return [message.value() for message in messages]
 
-        return _gather(count, poll)
+        return _poll_for_values(count, poll)
     finally:
         consumer.close()
 
@@ -123,7 +123,7 @@ def read_with_kafka_python_2_2(address: str, topic: str, count: int) -> list[byt
     return run_old_kafka_python("2.2.21", "consume", address, topic, str(count)).encode().splitlines()
 
 
-def _gather(count: int, poll: Callable[[], list[bytes]]) -> list[bytes]:
+def _poll_for_values(count: int, poll: Callable[[], list[bytes]]) -> list[bytes]:
     values: list[bytes] = []
     deadline = time.monotonic() + CLIENT_SECONDS
     while len(values) < count and time.monotonic() < deadline:

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 
-def system_threads() -> int:
+def os_thread_count() -> int:
     """Returns the number of operating system threads in this process, including those started by Rust."""
     return len(os.listdir("/proc/self/task"))
 

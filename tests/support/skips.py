@@ -75,12 +75,12 @@ class StrictSkips:
         self._unexpected: dict[str, str] = {}
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
-        self._record(report)
+        self._record_unexpected_skip(report)
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        self._record(report)
+        self._record_unexpected_skip(report)
 
-    def _record(self, report: pytest.CollectReport | pytest.TestReport) -> None:
+    def _record_unexpected_skip(self, report: pytest.CollectReport | pytest.TestReport) -> None:
         # pytest also reports an expected failure as skipped.
         if not report.skipped or hasattr(report, "wasxfail"):
             return

@@ -48,7 +48,7 @@ pub(super) static CHANGES: &[&[Change]] = &[
 Api = tuple[int, str, int]
 
 
-def sources_jar(release: str, directory: Path) -> Path:
+def fetch_sources_jar(release: str, directory: Path) -> Path:
     """Returns the sources of kafka-clients at a release, and downloads them if the directory does not have them."""
     jar = directory / f"kafka-clients-{release}-sources.jar"
     if not jar.exists():
@@ -92,7 +92,7 @@ def render_table(directory: Path) -> str:
     changes: dict[int, list[tuple[int, ...]]] = {}
     for text in RELEASES:
         release = tuple(int(part) for part in text.split(".")[:2])
-        with zipfile.ZipFile(sources_jar(text, directory)) as jar:
+        with zipfile.ZipFile(fetch_sources_jar(text, directory)) as jar:
             apis = list(apis_from_definitions(jar, release)) or list(apis_from_schemas(jar))
         for key, name, highest in apis:
             names[key] = name

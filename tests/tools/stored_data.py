@@ -152,14 +152,14 @@ def read_contents(address: str, partitions: Sequence[PartitionId]) -> dict[str, 
     """Returns the topic configurations, records, end offsets and committed offsets, in JSON-compatible form."""
     return {
         "configuration": _topic_configs(address, sorted({topic for topic, _ in partitions})),
-        "records": _records(address, partitions, "read_uncommitted"),
-        "committed records": _records(address, partitions, "read_committed"),
+        "records": _read_records(address, partitions, "read_uncommitted"),
+        "committed records": _read_records(address, partitions, "read_committed"),
         "ends": {f"{topic}/{number}": _end_offset(address, topic, number) for topic, number in partitions},
         "group": _committed_offsets(address, partitions),
     }
 
 
-def read_access(address: str) -> dict[str, Any]:
+def read_users_acls_and_quotas(address: str) -> dict[str, Any]:
     """Returns the SCRAM users, ACLs and quotas of a cluster."""
     any_acl = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1, "permission_type": 1}
     unnamed = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
@@ -192,7 +192,7 @@ def _topic_configs(address: str, topics: Sequence[str]) -> dict[str, dict[str, s
     }
 
 
-def _records(address: str, partitions: Sequence[PartitionId], isolation: str) -> dict[str, list[Any]]:
+def _read_records(address: str, partitions: Sequence[PartitionId], isolation: str) -> dict[str, list[Any]]:
     """Returns the offset, timestamp, key, value and headers of every record, by partition."""
     consumer = _consumer(address, {"isolation.level": isolation, "enable.partition.eof": True, "fetch.wait.max.ms": 10})
     found: dict[str, list[Any]] = {f"{topic}/{number}": [] for topic, number in partitions}
@@ -253,14 +253,14 @@ def connect_to_leader(address: str, topic: str, partition: int) -> Iterator[Conn
     """Waits until the partition has a leader, and yields a connection to it."""
     found: list[str] = []
 
-    def is_known() -> bool:
+    def is_leader_known() -> bool:
         with Connection(address) as connection:
             metadata = connection.metadata([topic])
         leaders = {info.leader for known in metadata.topics for info in known.partitions if info.index == partition}
         found[:] = [f"{broker.host}:{broker.port}" for broker in metadata.brokers if broker.node_id in leaders]
         return len(found) == 1
 
-    wait_for(is_known, TIMEOUT_SECONDS, f"a leader of {topic}/{partition}")
+    wait_for(is_leader_known, TIMEOUT_SECONDS, f"a leader of {topic}/{partition}")
     with Connection(found[0]) as connection:
         yield connection
 
@@ -308,15 +308,15 @@ def write_test_data(address: str) -> dict[str, Any]:
     offsets = [TopicPartition("orders", 0, 7, "half way"), TopicPartition("payments", 0, 3)]
     consumer.commit(offsets=offsets, asynchronous=False)
     consumer.close()
-    _grant_access(address)
+    _create_user_with_acl_and_quota(address)
     _leave_a_transaction_open(address)
     assert compressions(address, "orders") == set(COMPRESSIONS)
     partitions = [(topic, number) for topic, (count, _) in TOPICS.items() for number in range(count)]
     expected = {"contents": read_contents(address, partitions), "last batch": last_batch}
-    return expected | {"access": read_access(address), "level": cluster_level(address)}
+    return expected | {"access": read_users_acls_and_quotas(address), "level": cluster_level(address)}
 
 
-def _grant_access(address: str) -> None:
+def _create_user_with_acl_and_quota(address: str) -> None:
     """Creates a user with an ACL and a quota. They do not restrict unauthenticated clients."""
     user = {"name": "alice", "mechanism": 1, "iterations": 4096, "salt": b"salt", "salted_password": bytes(32)}
     acl = {"resource_type": 2, "resource_name": "orders", "resource_pattern_type": 3}
@@ -327,7 +327,7 @@ def _grant_access(address: str) -> None:
         connection.ask("AlterUserScramCredentials", 0, upsertions=[user])
         connection.ask("CreateAcls", 1, creations=[acl])
         connection.ask("AlterClientQuotas", 0, entries=[quota])
-    assert all(read_access(address).values())
+    assert all(read_users_acls_and_quotas(address).values())
 
 
 def _produce(address: str, topic: str, values: Sequence[str], compression: str) -> None:
@@ -387,7 +387,8 @@ def _produce_compacted(address: str) -> None:
 
     def remaining_records() -> list[tuple[str, str | None]]:
         return [
-            (key, value) for _, _, key, value, _ in _records(address, [("prices", 0)], "read_uncommitted")["prices/0"]
+            (key, value)
+            for _, _, key, value, _ in _read_records(address, [("prices", 0)], "read_uncommitted")["prices/0"]
         ]
 
     wait_for(
@@ -435,7 +436,7 @@ SECURED: dict[str, Any] = {
 }
 
 
-def write_secured(archive: Path) -> None:
+def write_secured_archive(archive: Path) -> None:
     """Archives the data of a single node with a user, an ACL and a delegation token."""
     acls = [chronik.Acl("alice", "describe", topic="orders")]
     with tempfile.TemporaryDirectory() as folder:
@@ -470,7 +471,7 @@ def main(name: str) -> None:
                 (Path(folder) / "expected.json").write_text(json.dumps(expected, indent=1))
                 pack(Path(folder), set_dir / f"{mode}-{end}.tar.xz")
     write_history(set_dir / "history.jsonl.xz")
-    write_secured(set_dir / "secured" / "cluster.tar.xz")
+    write_secured_archive(set_dir / "secured" / "cluster.tar.xz")
     write_snapshot(set_dir / "snapshot.chronik")
 
 

@@ -39,11 +39,11 @@ FIELDS = [
 ]
 
 
-def record_type(name: str, /, **fields: object) -> dict:
+def avro_record_schema(name: str, /, **fields: object) -> dict:
     return {"type": "record", "name": name, "fields": [{"name": key, "type": kind} for key, kind in fields.items()]}
 
 
-SCHEMA = record_type("shop.Order", **{name: kind for name, kind, _, _ in FIELDS})
+SCHEMA = avro_record_schema("shop.Order", **{name: kind for name, kind, _, _ in FIELDS})
 ORDER = {name: value for name, _, value, _ in FIELDS}
 DISPLAYED_ORDER = {name: shown for name, _, _, shown in FIELDS}
 
@@ -53,7 +53,7 @@ def encode_avro(schema: object, value: object) -> bytes:
     return written.getvalue()
 
 
-def encode_container(schema: object, values: list, codec: str) -> bytes:
+def encode_avro_container(schema: object, values: list, codec: str) -> bytes:
     fastavro.writer(written := io.BytesIO(), schema, values, codec)
     return written.getvalue()
 
@@ -242,7 +242,7 @@ def test_avro_is_read_with_a_pasted_schema_or_a_schema_file(producer, show_recor
 
 def test_avro_container_files_are_read_with_their_embedded_schema(show_records):
     page = show_records(
-        *(encode_container(SCHEMA, [ORDER] * 200, codec) for codec in ("null", "deflate", "snappy", "bzip2"))
+        *(encode_avro_container(SCHEMA, [ORDER] * 200, codec) for codec in ("null", "deflate", "snappy", "bzip2"))
     )
     for offset in range(3):
         assert json.loads(value_at(page, offset)) == [DISPLAYED_ORDER] * 200
@@ -250,13 +250,13 @@ def test_avro_container_files_are_read_with_their_embedded_schema(show_records):
 
 
 def test_decoding_of_malformed_or_oversized_avro_is_bounded(producer, show_records):
-    doubling = record_type("R0")
+    doubling = avro_record_schema("R0")
     for level in range(1, 60):
-        doubling = record_type(f"R{level}", a=doubling, b=f"R{level - 1}")
+        doubling = avro_record_schema(f"R{level}", a=doubling, b=f"R{level - 1}")
     cases = [
         ({"type": "array", "items": "null"}, encode_avro("long", 2**62), "more than 128 KiB of text"),
         (doubling, b"", "more than 128 KiB of text"),
-        (record_type("Loop", again="Loop"), b"", "nested more than 100 levels deep"),
+        (avro_record_schema("Loop", again="Loop"), b"", "nested more than 100 levels deep"),
         ("string", encode_avro("long", 2**40), "unexpected end of data"),
         ("bytes", encode_avro("long", -1), "negative"),
         ("long", b"\xff" * 1000, "more than 64 bits"),
@@ -265,7 +265,7 @@ def test_decoding_of_malformed_or_oversized_avro_is_bounded(producer, show_recor
         (PRICE | {"scale": 10**9}, b"\2\7", '"0x07"'),
     ]
     values = {
-        encode_container("bytes", [bytes(1_100_000)], codec): "more than 1 MiB" for codec in ("deflate", "snappy")
+        encode_avro_container("bytes", [bytes(1_100_000)], codec): "more than 1 MiB" for codec in ("deflate", "snappy")
     }
     for schema_id, (schema, data, expected_text) in enumerate(cases, 1):
         register_schema(producer, schema_id, schema)

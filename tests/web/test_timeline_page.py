@@ -25,7 +25,7 @@ def event(kind, ms, **fields):
     return {"kind": kind, "at_us": int(ms * 1000), **fields}
 
 
-def request(ms, client, api, topic=None, node=1, **fields):
+def request_event(ms, client, api, topic=None, node=1, **fields):
     partitions = [{"topic": topic, "partition": 0, "offset": 7, "records": 2}] if topic else []
     end_us = int(ms * 1000) + 20_000
     return event("request", ms, end_us=end_us, node=node, client=client, api=api, partitions=partitions, **fields)
@@ -49,10 +49,10 @@ SAMPLE_EVENTS = [
     event("member", 350, node=2, group="audit", id="m-2", present=False),
     event("transaction", 100, node=2, transaction="pay", state="Ongoing", producer_id=4, producer_epoch=0),
     event("transaction", 450, node=2, transaction="pay", state="CompleteAbort", producer_id=4, producer_epoch=0),
-    request(100, "shop", "Produce", "orders"),
-    request(400, "shop", "Produce", "orders", error="NOT_LEADER_OR_FOLLOWER", steps=STEPS),
-    request(200, "biller", "JoinGroup", group="billing", error="MEMBER_ID_REQUIRED"),
-    request(800, "biller", "Fetch", "payments", node=2),
+    request_event(100, "shop", "Produce", "orders"),
+    request_event(400, "shop", "Produce", "orders", error="NOT_LEADER_OR_FOLLOWER", steps=STEPS),
+    request_event(200, "biller", "JoinGroup", group="billing", error="MEMBER_ID_REQUIRED"),
+    request_event(800, "biller", "Fetch", "payments", node=2),
     event("failure", 990, text="test failed: assert 1 == 2", details="test_shop.py:7"),
 ]
 
@@ -120,9 +120,9 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show_timeline):
         [
             leader(0, 1, 1, "orders.dlq"),
             leader(0, 1, 1, "__consumer_offsets"),
-            request(100, "shop", "Produce", error="MESSAGE_TOO_LARGE") | {"partitions": mixed},
-            request(500, "biller", "Fetch", "orders"),
-            request(700, "biller", "Fetch", "orders", closed="the connection was closed by the test"),
+            request_event(100, "shop", "Produce", error="MESSAGE_TOO_LARGE") | {"partitions": mixed},
+            request_event(500, "biller", "Fetch", "orders"),
+            request_event(700, "biller", "Fetch", "orders", closed="the connection was closed by the test"),
         ]
     )
     assert lane_names(page) == ["bills", "orders", "orders.dlq", "biller", "shop", "node 1"]
@@ -141,7 +141,7 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show_timeline):
 
 def test_errors_of_different_topics_are_listed_separately(show_timeline):
     page = show_timeline(
-        [request(number, "shop", "Produce", f"topic-{number}", error="INVALID_RECORD") for number in (1, 2)]
+        [request_event(number, "shop", "Produce", f"topic-{number}", error="INVALID_RECORD") for number in (1, 2)]
     )
     expect(page.locator("#list span")).to_contain_text(["topic-1/0: INVALID_RECORD", "topic-2/0: INVALID_RECORD"])
 
@@ -149,7 +149,9 @@ def test_errors_of_different_topics_are_listed_separately(show_timeline):
 @pytest.mark.parametrize("more_topics", [0, 3, 500])
 def test_topics_groups_and_clients_are_on_the_first_screen(show_timeline, page, more_topics):
     page.set_viewport_size({"width": 1300, "height": 800})
-    show_timeline([*SAMPLE_EVENTS, *(request(5, "shop", "Produce", f"a-{number}") for number in range(more_topics))])
+    show_timeline(
+        [*SAMPLE_EVENTS, *(request_event(5, "shop", "Produce", f"a-{number}") for number in range(more_topics))]
+    )
     for name in ("orders", "billing", "shop"):
         expect(page.locator(f'.lane[title="{name}"]')).to_be_in_viewport(ratio=0.9)
     headings = page.locator("#lanes h2").all_text_contents()
@@ -241,7 +243,7 @@ def test_names_are_escaped_and_no_external_resource_is_loaded(show_timeline, pag
     loaded = []
     page.on("request", lambda page_request: loaded.append(page_request.url))
     show_timeline(
-        [request(1, name, "Produce", name, group=name, error=name), event("failure", 2, text=name)], title=name
+        [request_event(1, name, "Produce", name, group=name, error=name), event("failure", 2, text=name)], title=name
     )
     page.locator("#list button").first.click()
     for selector in ("#title", "#findings", "#lanes", "#story", "#list", "#topic", "#group", "#client"):
@@ -252,7 +254,7 @@ def test_names_are_escaped_and_no_external_resource_is_loaded(show_timeline, pag
 
 def test_large_run_is_summarized_and_reports_what_is_omitted(show_timeline):
     events = [leader(0, 1 + number % 2, 1, f"topic-{number // 5}", number % 5) for number in range(5000)]
-    events += [request(number / 25, f"client-{number % 250}", "Fetch", "topic-1") for number in range(20_000)]
+    events += [request_event(number / 25, f"client-{number % 250}", "Fetch", "topic-1") for number in range(20_000)]
     page = show_timeline(events, requests_left_out=1234, extra="{torn")
     expect_text(page, "#left-out", "1,234 older requests", "50 lanes", "1 unreadable line")
     page.mouse.click(*coordinates(page, "node 1", 500, "leader of"))
@@ -272,7 +274,7 @@ def test_empty_run_is_rendered(show_timeline):
 
 def test_anomaly_is_shown_with_the_events_that_prove_it(show_timeline):
     history = History.load(ROOT / "rust/chronik-history/corpus/bad/stale-read-deposed-leader.jsonl")
-    page = show_timeline([request(7.5, "reader", "Fetch", "t", connection=77)], histories=[history])
+    page = show_timeline([request_event(7.5, "reader", "Fetch", "t", connection=77)], histories=[history])
     expect_text(page, "#findings", "stale-read")
     expect_text(page, "#story", "0.008000 s", "Expected", "writer at node 2")
     page.click("#story >> text=reader at node 1")

@@ -65,7 +65,7 @@ def collect_tasks(brokers: Brokers, storages: dict[int, NodeStorage], unhealthy:
         for node in row["replicas"]
         if node in storages and node not in row["in_sync"]
     ]
-    adding = _adding_replicas(brokers) if lagging else {}
+    adding = _read_adding_replicas(brokers) if lagging else {}
     for node, key, leader in lagging:
         kind = "moving" if node in adding.get(key, ()) else "catching_up"
         total = storages[leader].sizes.get(key, 0)
@@ -74,7 +74,7 @@ def collect_tasks(brokers: Brokers, storages: dict[int, NodeStorage], unhealthy:
     return tasks
 
 
-def _adding_replicas(brokers: Brokers) -> dict[TopicPartition, list[int]]:
+def _read_adding_replicas(brokers: Brokers) -> dict[TopicPartition, list[int]]:
     try:
         timeout_ms = int(BEST_EFFORT_SECONDS * 1000)
         topics = brokers.request(brokers.controller, "ListPartitionReassignments", timeout_ms=timeout_ms)["topics"]

@@ -94,15 +94,15 @@ def _to_display_row(row: FieldDict) -> FieldDict:
 def set_values(brokers: Brokers, options: Namespace) -> None:
     """Sets the given values and leaves all others unchanged."""
     changes = [{"name": name, "config_operation": _SET, "value": value} for name, value in options.settings]
-    _alter(brokers, options, "set", changes)
+    _alter_configs(brokers, options, "set", changes)
 
 
 def unset(brokers: Brokers, options: Namespace) -> None:
     """Resets settings to their inherited values."""
-    _alter(brokers, options, "unset", [{"name": name, "config_operation": _DELETE} for name in options.names])
+    _alter_configs(brokers, options, "unset", [{"name": name, "config_operation": _DELETE} for name in options.names])
 
 
-def _alter(brokers: Brokers, options: Namespace, verb: str, changes: list[FieldDict]) -> None:
+def _alter_configs(brokers: Brokers, options: Namespace, verb: str, changes: list[FieldDict]) -> None:
     resource = _Resource(brokers, options, is_required=True)
     resource.request("changing", "IncrementalAlterConfigs", "responses", configs=changes)
     # Only the names are printed, because a value may be a password.

@@ -172,11 +172,11 @@ class Interception:
             facts = [str(error), f"{self.count} matched"]
             if not self.is_active:
                 facts.append("the interception has ended")
-            elif problem := self._missing_client():
+            elif problem := self._describe_unknown_client():
                 facts.append(problem)
             raise ClusterTimeoutError("; ".join(facts)) from None
 
-    def _missing_client(self) -> str | None:
+    def _describe_unknown_client(self) -> str | None:
         """Returns a message if the ``client_id`` filter names a client that has never connected."""
         client_id = self._filters.client_id
         known = None if client_id is None or self.count else self._client_ids()
@@ -196,7 +196,7 @@ class Interception:
         # ids.
         should_check_client = self._requires_client and kind is None and os.getpid() == self._pid and self.is_active
         self.remove()
-        if should_check_client and (problem := self._missing_client()):
+        if should_check_client and (problem := self._describe_unknown_client()):
             raise NotFoundError(f"unreachable() had no effect: {problem}")
 
     def __repr__(self) -> str:

@@ -11,7 +11,7 @@ SETTING: Final = "chronik.kafka.version"
 RELEASES: Final[tuple[str, ...]] = get_args(KafkaVersion)
 
 
-def as_settings(version: object, config: dict[str, str]) -> dict[str, str]:
+def settings_for_kafka_version(version: object, config: dict[str, str]) -> dict[str, str]:
     """Returns the broker settings that select a release, which must not contradict ``config``."""
     __tracebackhide__ = True  # pytest would show the passwords in `config`
     if version is None:

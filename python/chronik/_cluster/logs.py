@@ -54,7 +54,7 @@ def acquire(owner: object) -> None:
         _owners.add(owner)
         if _thread is None:
             _chronik.subscribe_logs()
-            green = clock.green_library("thread")
+            green = clock.active_greenlet_library("thread")
             thread = threading.Thread(target=_forward_lines, args=(green,), name="chronik-logs", daemon=True)
             thread.start()
             _thread = thread
@@ -117,7 +117,7 @@ def forget_after_fork() -> None:
 
 def _forward_lines(green: ModuleType | None) -> None:
     while (lines := _chronik.next_log_lines(0 if green else _POLL_MS)) is not None:
-        patched_by = clock.green_library("thread")
+        patched_by = clock.active_greenlet_library("thread")
         if green is None and patched_by is not None and patched_by.__name__ == "eventlet":
             _deferred.extend(lines)
         else:

@@ -10,7 +10,7 @@ from .._common.durations import Duration as Duration  # noqa: PLC0414
 from .._common.durations import duration as duration  # noqa: PLC0414
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
-from .kafka_version import as_settings
+from .kafka_version import settings_for_kafka_version
 from .option_types import Durability, Transport
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
@@ -212,7 +212,7 @@ def cluster_options(
     node_count = integer("nodes", nodes, 1, NODES_MAX)
     choice("clock", clock, ("real",))
     settings = _environment_settings() | config("config", config_)
-    settings |= as_settings(kafka_version, settings)
+    settings |= settings_for_kafka_version(kafka_version, settings)
     # This is not a broker setting. Turning the read gate off breaks linearizability on purpose, so that a test can
     # prove that it detects stale reads.
     read_gate = choice(f"config[{READ_GATE_SETTING!r}]", settings.pop(READ_GATE_SETTING, "on"), ("on", "off")) == "on"

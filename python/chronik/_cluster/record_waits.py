@@ -80,7 +80,7 @@ class RecordWait:
                 filtered = _FilteredPartition(records)
             new = records[filtered.seen :]
             filtered.matches += (
-                new if self._where is None else [record for record in new if _accepts(self._where, record)]
+                new if self._where is None else [record for record in new if _matches_predicate(self._where, record)]
             )
             filtered.seen = len(records)
             self._filtered[partition] = filtered
@@ -90,10 +90,10 @@ class RecordWait:
 
     def _describe_timeout(self, failure: ChronikError | None) -> str:
         records = self._reader.all_records()
-        expected = summaries.counted(self._count, "record" if self._where is None else "matching record")
+        expected = summaries.format_count(self._count, "record" if self._where is None else "matching record")
         found = f"{len(records):,} arrived" + ("" if self._where is None else f", {len(self._matches()):,} matched")
         lines = [f"timed out after {self._timeout:g} s waiting for {expected} in topic {self._topic!r}; {found}"]
-        lines += [f"  {line}" for line in summaries.last_records(records)]
+        lines += [f"  {line}" for line in summaries.format_last_records(records)]
         failure = failure or _catch_transient_error(lambda: lines.extend(self._describe_topics()))
         if failure is not None:
             lines.append(f"the last request failed: {failure}")
@@ -114,7 +114,7 @@ class RecordWait:
         return [*lines, f"other topics with records: {shown or 'none'}"]
 
 
-def _accepts(where: Callable[[Record], object], record: Record) -> bool:
+def _matches_predicate(where: Callable[[Record], object], record: Record) -> bool:
     result = where(record)
     if inspect.isawaitable(result):
         if inspect.iscoroutine(result):

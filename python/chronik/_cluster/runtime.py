@@ -98,7 +98,7 @@ class Runtime:
         logs.acquire(self._log_owner)
         # Set only now, because it refers to the cluster and so creates a reference cycle.
         self._make_node = make_node
-        self.engine = engine = _chronik.Cluster.start(**self._secured_options()._asdict(), snapshot=snapshot)
+        self.engine = engine = _chronik.Cluster.start(**self._options_with_internal_user()._asdict(), snapshot=snapshot)
         self.had_faults = False
         self.nodes = {}
         self.refresh_nodes(engine)
@@ -238,7 +238,7 @@ class Runtime:
             self._client_files = self._client_files or ClientFiles()
             return self._client_files.write_file(text)
 
-    def _secured_options(self) -> Options:
+    def _options_with_internal_user(self) -> Options:
         """Returns the options, with a superuser for chronik's internal requests if clients must authenticate."""
         protocol = self.options.security
         if protocol in (None, "PLAINTEXT"):

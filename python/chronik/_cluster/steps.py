@@ -51,11 +51,13 @@ class StepLog:
         """Starts a timeline. Link faults and spans that are still active are carried over from ``previous``."""
         self.began_ns = clock.monotonic_ns()
         self._began_at = clock.unix_time()
-        self._events: deque[dict[str, Any]] = deque(previous.lasting_events() if previous else [], maxlen=STEPS_MAX)
+        self._events: deque[dict[str, Any]] = deque(
+            previous.unhealed_link_faults() if previous else [], maxlen=STEPS_MAX
+        )
         self._spans: deque[FaultSpan] = deque(previous.active_spans() if previous else [], maxlen=STEPS_MAX)
         self._count = len(self._events) + len(self._spans)
 
-    def lasting_events(self) -> list[dict[str, Any]]:
+    def unhealed_link_faults(self) -> list[dict[str, Any]]:
         """Returns the link faults since the links were last healed, as events at the start of a new timeline."""
         lasting: list[dict[str, Any]] = []
         for event in list(self._events):

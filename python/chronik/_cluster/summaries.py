@@ -18,7 +18,7 @@ _HEADERS_SHOWN_MAX: Final = 4
 _FIELD_BYTES_SHOWN_MAX: Final = 200
 
 
-def counted(count: int, noun: str) -> str:
+def format_count(count: int, noun: str) -> str:
     """Returns, for example, ``1 record`` or ``2 records``."""
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
@@ -28,7 +28,7 @@ def printable(text: str) -> str:
     return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
 
 
-def last_records(records: Sequence[Record]) -> list[str]:
+def format_last_records(records: Sequence[Record]) -> list[str]:
     """Returns a line for each of the newest records, oldest first."""
     newest = sorted(records, key=lambda record: (record.timestamp_ms, record.offset, record.partition))
     return [_format_record(record) for record in newest[-RECORDS_SHOWN_MAX:]]

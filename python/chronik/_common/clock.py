@@ -47,7 +47,7 @@ def unix_time() -> float:
     return float(_time.time())
 
 
-def green_library(patched_module: str = "time") -> ModuleType | None:
+def active_greenlet_library(patched_module: str = "time") -> ModuleType | None:
     """Returns ``gevent`` or ``eventlet`` if it has monkey-patched ``"time"`` or ``"thread"``, and otherwise None.
 
     A call that blocks in the extension module stops all greenlets of its thread. If this function returns a library,
@@ -65,4 +65,4 @@ def green_library(patched_module: str = "time") -> ModuleType | None:
 
 def sleep(seconds: float) -> None:
     """Sleeps even if ``time.sleep`` is mocked. Under gevent and eventlet, other greenlets run in the meantime."""
-    (green_library() or _time).sleep(seconds)
+    (active_greenlet_library() or _time).sleep(seconds)

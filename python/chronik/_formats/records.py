@@ -90,11 +90,11 @@ def read_records(chunks: Iterable[bytes], path: str, options: InputOptions) -> I
             (line_number, text.rstrip("\r\n")) for line_number, text in lines if options.keep_empty or text.strip()
         )
     converters: dict[str, Callable[[int, Any, InputOptions], NewRecord]] = {
-        "lines": _from_line,
-        "jsonl": _from_json,
-        "json": _from_json,
-        "csv": _from_row,
-        "records": _from_record,
+        "lines": _record_from_line,
+        "jsonl": _record_from_json_value,
+        "json": _record_from_json_value,
+        "csv": _record_from_row,
+        "records": _record_from_json_fields,
     }
     for line_number, item in items:
         try:
@@ -160,7 +160,7 @@ def _new_record(line_number: int, value: bytes | None, options: InputOptions) ->
     return NewRecord(line_number, timestamp_ms, options.key, value, list(options.headers), options.partition)
 
 
-def _from_line(line_number: int, text: str, options: InputOptions) -> NewRecord:
+def _record_from_line(line_number: int, text: str, options: InputOptions) -> NewRecord:
     if not options.key_separator:
         return _new_record(line_number, text.encode(), options)
     key, separator, value = text.partition(options.key_separator)
@@ -169,20 +169,20 @@ def _from_line(line_number: int, text: str, options: InputOptions) -> NewRecord:
     return _new_record(line_number, value.encode(), options)._replace(key=key.encode())
 
 
-def _from_json(line_number: int, text: str, options: InputOptions) -> NewRecord:
+def _record_from_json_value(line_number: int, text: str, options: InputOptions) -> NewRecord:
     return _apply_key_and_timestamp(
         _new_record(line_number, text.strip().encode(), options), _parse_json(text), options
     )
 
 
-def _from_row(line_number: int, row: Any, options: InputOptions) -> NewRecord:
+def _record_from_row(line_number: int, row: Any, options: InputOptions) -> NewRecord:
     record = _apply_key_and_timestamp(_new_record(line_number, as_bytes(row), options), row, options)
     if options.key_field and not record.key:
         raise ValueError(f"the key {options.key_field!r} is empty; set it, or remove the row")
     return record
 
 
-def _from_record(line_number: int, text: str, options: InputOptions) -> NewRecord:
+def _record_from_json_fields(line_number: int, text: str, options: InputOptions) -> NewRecord:
     record = from_json(
         _parse_json(text), _new_record(line_number, None, options), keep_partition=options.keep_partitions
     )

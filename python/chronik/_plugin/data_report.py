@@ -12,7 +12,7 @@ from typing import Any, Final
 from .._cluster import summaries
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
-from .._cluster.summaries import counted, printable
+from .._cluster.summaries import format_count, printable
 from .._cluster.timeline import events_of
 from .._common import clock
 from .._kafka.client.brokers import Brokers
@@ -114,7 +114,7 @@ def _describe_each(
     lines: list[str] = []
     for index, name in enumerate(names):
         if index >= limit or clock.monotonic() >= deadline:
-            return [*lines, f"and {counted(len(names) - index, f'other {noun}')}"]
+            return [*lines, f"and {format_count(len(names) - index, f'other {noun}')}"]
         try:
             lines += brokers.retry(lambda: describe(name))  # noqa: B023
         except ChronikError as error:
@@ -133,10 +133,10 @@ def _describe_topic(brokers: Brokers, name: str, partitions: list[tuple[str, int
     reader = TopicReader(brokers, name, starts=starts)
     reader.read()
     records = reader.all_records()
-    count = counted(len(records), "record") if is_complete else f"about {size:,} records"
+    count = format_count(len(records), "record") if is_complete else f"about {size:,} records"
     where = f" in {len(ranges)} partitions" if len(ranges) > 1 else ""
     hidden = ", not counting those behind an open transaction" if reader.has_open_transaction else ""
-    shown = summaries.last_records(records)
+    shown = summaries.format_last_records(records)
     suffix = f"; the last {len(shown)}:" if shown and (len(shown) < len(records) or not is_complete) else ""
     return [f"{name}: {count}{where}{hidden}{suffix}", *(f"  {line}" for line in shown)]
 
@@ -153,7 +153,7 @@ def _describe_group(brokers: Brokers, name: str) -> list[str]:
     absent = sorted(topics_of(state) - {topic for topic, _ in progress})
     lines = [*(f"topic {topic!r} does not exist" for topic in absent), *lines]
     total = sum(partition.lag for partition in progress.values())
-    title = f"{printable(name)}: {state.group.state}, {counted(len(state.group.members), 'member')}, lag {total:,}"
+    title = f"{printable(name)}: {state.group.state}, {format_count(len(state.group.members), 'member')}, lag {total:,}"
     return [title, *(f"  {line}" for line in _truncate_lines(lines, PARTITIONS_MAX, "other partition"))]
 
 
@@ -173,4 +173,4 @@ def _errors_of(request: Event) -> Iterator[str]:
 
 
 def _truncate_lines(lines: list[str], limit: int, noun: str) -> list[str]:
-    return lines if len(lines) <= limit else [*lines[:limit], f"and {counted(len(lines) - limit, noun)}"]
+    return lines if len(lines) <= limit else [*lines[:limit], f"and {format_count(len(lines) - limit, noun)}"]

@@ -112,7 +112,7 @@ def _find_or_start(config: pytest.Config, arguments: Namespace, options: dict[st
         return external
     if shared is not None and "PYTEST_XDIST_WORKER" in os.environ:
         return SharedCluster(shared)
-    pool.stop_left_running()
+    pool.free_ports_and_data_dirs()
     cluster = pool.start(**options)
     config.add_cleanup(lambda: pool.leave_running(cluster))
     return cluster

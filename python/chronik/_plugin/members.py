@@ -15,7 +15,7 @@ from ..errors import ChronikError
 MEMBERS_MAX: Final = 50
 
 
-def members_of(cluster: Cluster) -> list[str]:
+def describe_group_members(cluster: Cluster) -> list[str]:
     """Returns a line per member of the consumer and streams groups whose coordinators respond, up to a limit."""
     lines: list[str] = []
     # A node may be stopped or frozen, and a client may have chosen a name that is not UTF-8.

@@ -19,7 +19,7 @@ from .._cluster.settings import LISTENER_SETTINGS
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
-from .members import members_of
+from .members import describe_group_members
 
 if TYPE_CHECKING:
     from .external import ExternalCluster
@@ -68,7 +68,7 @@ class Pool:
             return
         has_clients = _has_clients(cluster)
         if has_clients:
-            self.leaked_members += [f"{test}: {member}" for member in members_of(cluster)]
+            self.leaked_members += [f"{test}: {member}" for member in describe_group_members(cluster)]
         if options.get("data_dir") is not None:
             _delete_topics(cluster)
         if _has_fixed_resources(cluster):
@@ -115,7 +115,7 @@ def start(*, snapshot: str | os.PathLike[str] | None = None, **options: Any) -> 
 
 def start_session_cluster(options: Mapping[str, Any]) -> Cluster:
     """Starts the cluster of ``chronik_session_cluster``."""
-    stop_left_running()
+    free_ports_and_data_dirs()
     try:
         return start(**options)
     except AddressError as error:
@@ -142,7 +142,7 @@ def leave_running(cluster: Cluster) -> None:
         _stop_if_owned(_left_running.popleft())
 
 
-def stop_left_running() -> None:
+def free_ports_and_data_dirs() -> None:
     """Frees the fixed ports and data directories of earlier session clusters, before a new one starts."""
     for cluster in list(filter(_has_fixed_resources, _left_running)):
         _left_running.remove(cluster)

@@ -13,7 +13,7 @@ from ..cluster import Cluster
 from ..errors import ChronikError
 from ..node import LogLine
 from .data_report import DataReport
-from .members import members_of
+from .members import describe_group_members
 
 if TYPE_CHECKING:
     import pytest
@@ -121,7 +121,7 @@ class ClusterWatch:
         return sections
 
     def _state_lines(self) -> list[str]:
-        members = members_of(self.cluster) if self.cluster.is_running else []
+        members = describe_group_members(self.cluster) if self.cluster.is_running else []
         return [repr(self.cluster), *self._counter_lines(), *members]
 
     def _logs(self, since_ms: int) -> dict[int, list[LogLine]]:

@@ -16,7 +16,7 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 from .._common import clock
 from .._common.durations import Duration
 from . import trio_calls
-from .blocking import checked_timeout, is_met, poll_intervals, timeout_error
+from .blocking import is_met, poll_intervals, timeout_error, validate_wait_arguments
 from .predicates import RequireAwait
 from .threads import start_call
 
@@ -105,7 +105,7 @@ async def wait_for(
     predicate: Callable[[], object | Awaitable[object]], timeout: Duration, message: str | None = None
 ) -> None:
     """Like ``blocking.wait_for``, but awaits the predicate's result if it is awaitable."""
-    seconds = checked_timeout(predicate, timeout)
+    seconds = validate_wait_arguments(predicate, timeout)
     deadline = clock.monotonic() + seconds
     for pause in poll_intervals():
         with RequireAwait("pass an async function that awaits the call, because a lambda cannot"):

@@ -29,7 +29,7 @@ def poll_intervals() -> Iterator[float]:
         pause = min(pause * 2, _PAUSE_MAX_SECONDS)
 
 
-def checked_timeout(predicate: object, timeout: Duration) -> float:
+def validate_wait_arguments(predicate: object, timeout: Duration) -> float:
     """Validates the arguments of a wait and returns the timeout in seconds."""
     if not callable(predicate):
         raise InvalidTypeError(
@@ -74,7 +74,7 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
     Example:
         wait_for(lambda: len(received) == 3, timeout=10, message="three orders")
     """
-    seconds = checked_timeout(predicate, timeout)
+    seconds = validate_wait_arguments(predicate, timeout)
     deadline = clock.monotonic() + seconds
     for pause in poll_intervals():
         with RequireAwait(_USE_ASYNC_CLUSTER):

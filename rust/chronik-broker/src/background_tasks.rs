@@ -90,12 +90,12 @@ pub struct BackgroundTasks {
 
 impl BackgroundTasks {
     /// Records that a shard has found `replicas` replicas on the disk to open.
-    pub(crate) fn begin_opening(&self, shard: usize, replicas: u64) {
+    pub(crate) fn begin_opening_replicas(&self, shard: usize, replicas: u64) {
         self.opening.lock().insert(shard, (0, replicas));
     }
 
     /// Records that a shard has finished opening `replicas` more replicas.
-    pub(crate) fn note_opened(&self, shard: usize, replicas: u64) {
+    pub(crate) fn record_opened_replicas(&self, shard: usize, replicas: u64) {
         if let Some((done, total)) = self.opening.lock().get_mut(&shard) {
             *done = done.saturating_add(replicas).min(*total);
         }
@@ -110,7 +110,7 @@ impl BackgroundTasks {
     }
 
     /// Records whether a shard is currently reading logs in order to open them.
-    pub(crate) fn set_reading(&self, shard: usize, is_reading: bool) {
+    pub(crate) fn set_reading_logs(&self, shard: usize, is_reading: bool) {
         let mut reading = self.reading.lock();
         if is_reading {
             reading.insert(shard);
@@ -126,7 +126,7 @@ impl BackgroundTasks {
     }
 
     /// Records the progress of a partition's compaction; `None` when it has finished.
-    pub fn note_compaction(&self, key: PartitionKey, progress: Option<DoneAndTotal>) {
+    pub fn set_compaction_progress(&self, key: PartitionKey, progress: Option<DoneAndTotal>) {
         let mut compactions = self.compactions.lock();
         match progress {
             Some(progress) => compactions.insert(key, progress),

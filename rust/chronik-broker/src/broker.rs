@@ -49,17 +49,23 @@ impl Broker {
         runtime: Rc<dyn Runtime>,
         hosts: Hosts,
     ) -> Result<Rc<Broker>, ReplicaError> {
-        membership::start_as_learner_unless_member(&node.membership, &mut hosts.own().borrow_mut());
-        hosts.own().borrow_mut().set_level(node.membership.level());
+        membership::start_as_learner_unless_member(&node.membership, &mut hosts.own_host().borrow_mut());
+        hosts.own_host().borrow_mut().set_level(node.membership.active_level());
         if shard == 0 {
             let NodeState { config, membership, metadata, undecodable, replicas, .. } = &*node;
-            let disk = Arc::clone(hosts.own().borrow().disk());
-            data_directory::check_identity(&disk).map_err(|source| ReplicaError::Identity { source })?;
+            let disk = Arc::clone(hosts.own_host().borrow().disk());
+            data_directory::check_identity_or_prepare_new_disk(&disk)
+                .map_err(|source| ReplicaError::Identity { source })?;
             membership::open_identity(config.node, membership, &hosts, DirectoryId(random_u128(&*runtime)))?;
-            let sync = hosts.own().borrow().config().sync;
-            replicas.set_registry(data_directory::open(config.node, membership, &disk, sync)?);
+            let sync = hosts.own_host().borrow().config().sync;
+            replicas.set_registry(data_directory::open_replica_registry(
+                config.node,
+                membership,
+                &disk,
+                sync,
+            )?);
             rollback::load_disk_history(config, membership, &hosts)?;
-            replica::open(config, membership, metadata, undecodable, &mut hosts.own().borrow_mut())?;
+            replica::open(config, membership, metadata, undecodable, &mut hosts.own_host().borrow_mut())?;
         }
         let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, local_dispatcher);
         Ok(Rc::new(Broker { parts, shard }))
@@ -89,7 +95,7 @@ impl Broker {
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
             let registration = Registration::new(context, Rc::clone(cluster), Rc::clone(controller));
             runtime.spawn(Box::pin(Rc::clone(&registration).register_with_retries()));
-            runtime.spawn(Box::pin(registration.record_level_forever()));
+            runtime.spawn(Box::pin(registration.raise_metadata_level_forever()));
             runtime.spawn(Box::pin(Rc::clone(cluster).warn_if_disk_unadmitted()));
         }
     }
@@ -120,13 +126,13 @@ impl Broker {
 
     /// Returns the current state of this node's replicas and disk.
     pub async fn inventory(&self) -> Inventory {
-        inspection::inventory(&self.parts.hosts).await
+        inspection::collect_inventory(&self.parts.hosts).await
     }
 
     /// Returns the progress of this node's long-running tasks, including the catch-up of followers of the
     /// partitions that it leads.
-    pub async fn progress(&self) -> Vec<WorkProgress> {
-        inspection::all_progress(&self.parts.node, &self.parts.hosts).await
+    pub async fn background_task_progress(&self) -> Vec<WorkProgress> {
+        inspection::collect_task_and_follower_progress(&self.parts.node, &self.parts.hosts).await
     }
 
     /// Returns how the I/O layer must order a request within its connection. A frame without a readable API
@@ -175,7 +181,7 @@ impl Broker {
     ///
     /// # Errors
     /// [`RaiseError`].
-    pub async fn raise_level(
+    pub async fn raise_cluster_level(
         &self,
         level: Level,
         validate_only: bool,
@@ -195,8 +201,13 @@ impl Broker {
 
     /// Waits until every live node has applied the metadata up to `applied` and knows a leader for every
     /// partition of `topics`. Returns false if a node has not done so by `deadline_ms`.
-    pub async fn await_topics(&self, applied: Offset, topics: &[TopicId], deadline_ms: u64) -> bool {
-        self.parts.controller.await_topics(applied, topics, deadline_ms).await
+    pub async fn await_topic_propagation(
+        &self,
+        applied: Offset,
+        topics: &[TopicId],
+        deadline_ms: u64,
+    ) -> bool {
+        self.parts.controller.await_topics_on_live_nodes(applied, topics, deadline_ms).await
     }
 
     /// Sends heartbeats to the other nodes, detects unresponsive ones and maintains the disk history. Must be
@@ -233,18 +244,18 @@ impl Broker {
     /// and start or stop coordinators. Must be called after each turn.
     pub fn process_replica_reports(&self) {
         self.parts.cluster.check_disk_activity();
-        if !self.parts.hosts.own().borrow().has_reports() {
+        if !self.parts.hosts.own_host().borrow().has_reports() {
             return;
         }
         self.parts.corrupt_replicas.replace_newly_corrupt();
         self.parts.reassignment_reports.report_completed();
-        let changes = self.parts.hosts.own().borrow_mut().take_leader_changes();
+        let changes = self.parts.hosts.own_host().borrow_mut().take_leader_changes();
         if changes.is_empty() {
             return;
         }
         let BrokerParts { node, runtime, cluster, .. } = &*self.parts;
         if let Some(timeline) = &node.config.timeline {
-            timeline.note_leaders(runtime.now_us(), node.config.node, &node.image(), &changes);
+            timeline.record_leader_changes(runtime.now_us(), node.config.node, &node.image(), &changes);
         }
         cluster.announce_leader_changes(&changes);
         changes.iter().for_each(|change| self.parts.own_coordinators.on_leadership(change));

@@ -138,12 +138,12 @@ impl BrokerCounters {
             ErrorCode::KAFKA_STORAGE_ERROR => &self.storage_refusals,
             _ => return,
         };
-        count(counter);
+        increment(counter);
     }
 }
 
 /// Increments a counter by one.
-pub(crate) fn count(counter: &AtomicU64) {
+pub(crate) fn increment(counter: &AtomicU64) {
     add(counter, 1);
 }
 

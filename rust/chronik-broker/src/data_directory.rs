@@ -43,7 +43,7 @@ const METADATA: ReplicaId = (PartitionKey::META, 0);
 ///
 /// # Errors
 /// The identity is missing or corrupt, or the disk fails.
-pub fn check_identity(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
+pub fn check_identity_or_prepare_new_disk(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
     if read_identity(&**disk)?.is_some() {
         return Ok(());
     }
@@ -63,13 +63,13 @@ pub fn check_identity(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
 }
 
 /// Opens the registry and registers the metadata replica. Runs after the identity is opened and before any log is.
-pub(crate) fn open(
+pub(crate) fn open_replica_registry(
     node: NodeId,
     membership: &NodeMembership,
     disk: &Arc<dyn Disk>,
     sync: SyncMode,
 ) -> Result<ReplicaRegistry, ReplicaError> {
-    let registry = DataDirectory { node, membership, disk, sync }.open();
+    let registry = DataDirectory { node, membership, disk, sync }.open_registry();
     registry.map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })
 }
 
@@ -81,13 +81,13 @@ struct DataDirectory<'a> {
 }
 
 impl DataDirectory<'_> {
-    fn open(&self) -> Result<ReplicaRegistry, LogError> {
+    fn open_registry(&self) -> Result<ReplicaRegistry, LogError> {
         let is_registry_stale = self.was_last_used_by_release_0_1()?;
         let accepted = self.read_accepted_loss()?;
         if let Some(accepted) = accepted
-            && (accepted == AcceptedLoss::All || self.count_nodes()? < REPLICAS_MIN)
+            && (accepted == AcceptedLoss::All || self.count_cluster_nodes()? < REPLICAS_MIN)
         {
-            self.salvage(METADATA)?;
+            self.salvage_replica_log(METADATA)?;
         }
         let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
             Err(error) if error.corrupt_file().is_some() => {
@@ -99,7 +99,7 @@ impl DataDirectory<'_> {
             opened => opened?,
         };
         if registry.contains(METADATA) {
-            self.require_metadata()?;
+            self.require_metadata_log()?;
         } else {
             registry.add(&[(METADATA, directory_name(PartitionKey::META, 0))])?;
         }
@@ -143,12 +143,12 @@ impl DataDirectory<'_> {
 
     /// Returns the number of nodes in the cluster, according to the identity and the readable part of the
     /// metadata log.
-    fn count_nodes(&self) -> Result<usize, LogError> {
+    fn count_cluster_nodes(&self) -> Result<usize, LogError> {
         let mut nodes: BTreeSet<_> = self.membership.initial_members().into_keys().collect();
         match read_metadata(self.disk) {
             Ok(image) => {
                 nodes.extend(image.brokers.keys().copied());
-                nodes.retain(|node| !image.has_left(*node));
+                nodes.retain(|node| !image.is_removed_from_cluster(*node));
             }
             Err(error) if error.corrupt_file().is_some() => {}
             Err(error) => return Err(error),
@@ -157,7 +157,7 @@ impl DataDirectory<'_> {
     }
 
     fn is_at_level_1(&self) -> bool {
-        self.membership.with_bootstrap(|bootstrap| bootstrap.levels().active) == Level::V1
+        self.membership.with_bootstrap(|bootstrap| bootstrap.stored_levels().active) == Level::V1
     }
 
     /// Whether release 0.1 was the last to use this directory, which shows in a metadata log without a
@@ -177,7 +177,7 @@ impl DataDirectory<'_> {
         }
     }
 
-    fn require_metadata(&self) -> Result<(), LogError> {
+    fn require_metadata_log(&self) -> Result<(), LogError> {
         let dir = directory_name(PartitionKey::META, 0);
         if self.disk.list(&dir)?.is_empty() {
             return Err(missing_file_error(&dir, "the directory of the metadata log is missing or empty"));
@@ -195,10 +195,10 @@ impl DataDirectory<'_> {
         let local_node = self.node;
         // A disk that has not learned the members of its cluster has never voted.
         if !self.membership.with_bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
-            self.require_metadata()?;
+            self.require_metadata_log()?;
             let image = read_metadata(self.disk)?;
             let is_at_level_1 = self.is_at_level_1();
-            for (key, _, assignment) in image.partitions_of(local_node) {
+            for (key, _, assignment) in image.partitions_on_node(local_node) {
                 let Some(member) = assignment.member(local_node) else { continue };
                 // Release 0.1 creates a directory only at the first write, so a missing one proves no loss. Assume a
                 // loss only where the cluster can replace the replica.
@@ -235,7 +235,7 @@ impl DataDirectory<'_> {
         for (key, generation) in replicas {
             let dir = directory_name(key, generation);
             if !self.disk.list(&dir)?.is_empty() {
-                self.salvage((key, generation))?;
+                self.salvage_replica_log((key, generation))?;
             } else if registry.contains((key, generation)) {
                 tracing::warn!(node = self.node.0, dir, "accepting data loss: the replica restarts empty");
                 lost.push((key, generation));
@@ -245,7 +245,7 @@ impl DataDirectory<'_> {
     }
 
     /// Discards the corrupt part of a replica's log.
-    fn salvage(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
+    fn salvage_replica_log(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
         let dir = directory_name(key, generation);
         // A diverged log needs no salvage: it is intact, and its partition has a majority without it.
         if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
@@ -257,7 +257,7 @@ impl DataDirectory<'_> {
                 opened => return opened.map(drop),
             };
         let salvage = Salvage::plan(self.disk, &dir)?;
-        let kept = salvage.offsets();
+        let kept = salvage.kept_offsets();
         // With empty metadata the node would delete all partitions as those of deleted topics.
         if key == PartitionKey::META && kept.end == Offset::ZERO {
             return Err(cause);

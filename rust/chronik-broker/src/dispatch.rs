@@ -7,13 +7,13 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_security::ANONYMOUS;
 use chronik_wire::api::ApiKey;
 use chronik_wire::codec::Reader;
-use chronik_wire::header::{HeaderError, RequestHeader, unsupported_version_chunks};
+use chronik_wire::header::{HeaderError, RequestHeader, encode_unsupported_version_response};
 
-use crate::apis::fallback_versions;
+use crate::apis::apis_for_unsupported_version;
 use crate::authentication::process_raw_token;
 use crate::authorization::Permissions;
 use crate::connection::{CloseReason, Connection, RequestClass};
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::execution::{EncodedResponse, UNENCODABLE, report_malformed, run, run_intercepted};
 use crate::handlers;
 use crate::interception::check_reachable;
@@ -129,7 +129,7 @@ apis! {
 /// Handles one request frame. Returns the response frame in chunks, or `None` for a Produce with `acks=0`.
 /// Neither frame includes the length prefix.
 pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, frame: Bytes) -> DispatchResult {
-    count(&broker.node.counters.requests);
+    increment(&broker.node.counters.requests);
     connection.wait_until_unmuted(&*broker.runtime).await;
     if connection.auth.expects_raw_token() {
         return process_raw_token(&broker.node.credentials, &*broker.runtime, connection, frame).await;
@@ -142,7 +142,7 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         Ok(header) => header,
         Err(error) => return respond_to_bad_header(&broker.node.counters, release, &error),
     };
-    let is_offered = release.offers(header.api, header.version);
+    let is_offered = release.supports_api_version(header.api, header.version);
     if !is_offered && header.api == ApiKey::ApiVersions {
         return reject_api_versions_request(release, header.correlation_id);
     }
@@ -183,7 +183,11 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     let end_us = broker.runtime.now_us();
     if connection.is_client() {
         let error = encoded.as_ref().map(|(_, error)| *error).unwrap_or_default();
-        broker.node.counters.request_timings.add(api.key, end_us.saturating_sub(arrived_us), error);
+        broker.node.counters.request_timings.record_request(
+            api.key,
+            end_us.saturating_sub(arrived_us),
+            error,
+        );
     }
     if let Some(in_flight) = in_flight {
         in_flight.end(end_us, encoded.as_ref().map(|(_, error)| *error).map_err(CloseReason::to_string));
@@ -205,7 +209,7 @@ fn begin_trace<'a>(
 ) -> Option<InFlightRequest<'a>> {
     let config = &broker.node.config;
     let timeline = config.timeline.as_ref().filter(|_| !connection.is_forwarded)?;
-    if !connection.is_client() && is_lookup(header.api) {
+    if !connection.is_client() && is_lookup_or_setup_api(header.api) {
         return None;
     }
     let mut in_flight =
@@ -214,14 +218,14 @@ fn begin_trace<'a>(
         in_flight.discard_on_failure();
     }
     if connection.auth.principal() != ANONYMOUS {
-        in_flight.trace().note("user", connection.auth.principal());
+        in_flight.trace().add_text_field("user", connection.auth.principal());
     }
     Some(in_flight)
 }
 
 /// Whether the process that runs the node sends this request only to inspect the cluster or to prepare a
 /// write.
-fn is_lookup(api: ApiKey) -> bool {
+fn is_lookup_or_setup_api(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::ApiVersions
@@ -281,7 +285,9 @@ fn respond_to_bad_header(counters: &BrokerCounters, release: Release, error: &He
 
 /// Builds the response that makes a client retry ApiVersions with a lower version.
 fn reject_api_versions_request(release: Release, correlation_id: i32) -> DispatchResult {
-    unsupported_version_chunks(correlation_id, fallback_versions(release)).map(Some).map_err(|_| UNENCODABLE)
+    encode_unsupported_version_response(correlation_id, apis_for_unsupported_version(release))
+        .map(Some)
+        .map_err(|_| UNENCODABLE)
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ const LIST_OFFSETS_KNOWS_OFFSET_NOT_AVAILABLE: i16 = 5;
 
 /// Replaces an error code that is newer than the request's version with the code that clients of that version
 /// handle. Clients treat an unknown code as fatal, even if the cause is transient.
-pub(crate) fn for_version(code: ErrorCode, api: ApiKey, version: i16) -> ErrorCode {
+pub(crate) fn downgrade_for_version(code: ErrorCode, api: ApiKey, version: i16) -> ErrorCode {
     match (code, api, version) {
         (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Produce, ..=3)
         | (ErrorCode::KAFKA_STORAGE_ERROR, ApiKey::Fetch, ..=5)
@@ -39,7 +39,7 @@ pub(crate) fn for_version(code: ErrorCode, api: ApiKey, version: i16) -> ErrorCo
 
 /// Replaces an error code that a release does not have. Kafka reported invalid records as CORRUPT_MESSAGE until 2.4
 /// (KIP-467); later releases use INVALID_RECORD for every version of Produce.
-pub(crate) fn for_release(code: ErrorCode, release: Release) -> ErrorCode {
+pub(crate) fn downgrade_for_release(code: ErrorCode, release: Release) -> ErrorCode {
     if code == ErrorCode::INVALID_RECORD && release < Release(2, 4) {
         ErrorCode::CORRUPT_MESSAGE
     } else {
@@ -79,7 +79,7 @@ pub(crate) fn from_list_offsets_gate_error(kind: GateErrorKind, version: i16) ->
 /// Checks that the replica has applied the index at which the request passed the read gate. If the node left
 /// the partition's Raft group and rejoined it in the meantime, a new, empty replica has replaced the one that
 /// passed.
-pub(crate) fn check_gate_pass(pass: Index, view: &ReadView) -> Result<(), ErrorCode> {
+pub(crate) fn check_gate_index_applied(pass: Index, view: &ReadView) -> Result<(), ErrorCode> {
     // These mutants let readers pass the gate too early, and this check would mask them.
     let is_early_pass_mutant =
         is_injected(Mutant::ApplyNotAwaited) || is_injected(Mutant::CommittedNotApplied);
@@ -217,8 +217,8 @@ mod tests {
             ),
             (ErrorCode::TRANSACTION_ABORTABLE, ApiKey::TxnOffsetCommit, 4, ErrorCode::INVALID_TXN_STATE),
         ] {
-            assert_eq!(for_version(code, api, first - 1), older, "{api}");
-            assert_eq!(for_version(code, api, first), code, "{api}");
+            assert_eq!(downgrade_for_version(code, api, first - 1), older, "{api}");
+            assert_eq!(downgrade_for_version(code, api, first), code, "{api}");
         }
     }
 

@@ -11,11 +11,11 @@ use chronik_wire::api::Request;
 use chronik_wire::codec::{EncodeError, Message, Reader};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::RequestedTopics;
-use chronik_wire::header::{RequestHeader, decode_request, response_chunks};
+use chronik_wire::header::{RequestHeader, decode_request, encode_response_without_length};
 
 use crate::authorization::{AuthorizableRequest, authorize_and_handle};
 use crate::connection::CloseReason;
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::interception::Interceptor;
 use crate::request::{Context, HandlerResult};
 use crate::timeline::RequestTrace;
@@ -88,8 +88,8 @@ fn encode<R: Message + 'static>(
     response: Option<R>,
 ) -> EncodedResponse {
     let Some(response) = response else { return Ok((None, ErrorCode::NONE)) };
-    observer.note_response(&response);
-    let chunks = response_chunks(header.api, header.version, header.correlation_id, &response);
+    observer.record_response_details(&response);
+    let chunks = encode_response_without_length(header.api, header.version, header.correlation_id, &response);
     chunks.map(|(chunks, error)| (Some(chunks), error)).map_err(|error| report_encode_error(header, &error))
 }
 
@@ -99,7 +99,7 @@ fn report_encode_error(header: &RequestHeader, error: &EncodeError) -> CloseReas
 }
 
 pub(crate) fn report_malformed(counters: &BrokerCounters, error: &dyn std::fmt::Display) -> CloseReason {
-    count(&counters.requests_malformed);
+    increment(&counters.requests_malformed);
     CloseReason::Malformed(error.to_string())
 }
 
@@ -116,14 +116,15 @@ impl TimelineObserver {
     ) -> TimelineObserver {
         let trace_and_image = context.trace.clone().map(|trace| (trace, context.broker.node.image()));
         TimelineObserver(
-            trace_and_image.inspect(|(trace, image)| trace.note_request(image, request, requested_topics)),
+            trace_and_image
+                .inspect(|(trace, image)| trace.record_request_details(image, request, requested_topics)),
         )
     }
 
     #[inline(never)]
-    fn note_response(self, response: &dyn Any) {
+    fn record_response_details(self, response: &dyn Any) {
         if let Some((trace, image)) = self.0 {
-            trace.note_response(&image, response);
+            trace.record_response_details(&image, response);
         }
     }
 }

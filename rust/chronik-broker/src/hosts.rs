@@ -1,6 +1,6 @@
 //! Gives a request access to its replica, on whichever shard of this node holds that replica.
 //!
-//! A partition's key determines its shard permanently, so [`Hosts::with`] either runs the task immediately or
+//! A partition's key determines its shard permanently, so [`Hosts::run_on_host`] either runs the task immediately or
 //! crosses threads exactly once in each direction.
 
 use std::cell::RefCell;
@@ -61,7 +61,7 @@ pub struct ShardGone;
 
 impl Hosts {
     /// Creates the handle for a node with one shard.
-    pub fn single(host: Rc<RefCell<Host>>) -> Hosts {
+    pub fn single_shard(host: Rc<RefCell<Host>>) -> Hosts {
         Hosts { own: host, own_shard: 0, senders: Rc::new(Vec::new()) }
     }
 
@@ -85,7 +85,7 @@ impl Hosts {
     /// Runs `task` on the host of partition `key`. When this returns, the task is already queued (or done, if
     /// the partition is on this shard), so tasks run in the order of submission. Awaiting only retrieves the
     /// result.
-    pub fn with<R, F>(&self, key: PartitionKey, task: F) -> HostReply<R>
+    pub fn run_on_host<R, F>(&self, key: PartitionKey, task: F) -> HostReply<R>
     where
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Send + 'static,
@@ -115,7 +115,7 @@ impl Hosts {
     }
 
     /// Runs `task` on the host of every shard of this node, without waiting for the other shards.
-    pub fn for_each<F>(&self, task: F)
+    pub fn run_on_all_shards<F>(&self, task: F)
     where
         F: FnOnce(&mut Host) + Clone + Send + 'static,
     {
@@ -129,7 +129,7 @@ impl Hosts {
 
     /// Runs `task` on the host of every shard of this node, and returns the replies in shard order. All tasks
     /// are queued or done when this returns.
-    pub fn query_each<R, F>(&self, task: F) -> Vec<HostReply<R>>
+    pub fn query_all_shards<R, F>(&self, task: F) -> Vec<HostReply<R>>
     where
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Clone + Send + 'static,
@@ -138,7 +138,7 @@ impl Hosts {
     }
 
     /// Returns this shard's own host.
-    pub fn own(&self) -> &Rc<RefCell<Host>> {
+    pub fn own_host(&self) -> &Rc<RefCell<Host>> {
         &self.own
     }
 }
@@ -173,7 +173,8 @@ mod tests {
         let senders: Vec<Arc<dyn ShardSender>> = vec![sent.clone(), sent.clone()];
         // The metadata is on shard 0.
         let hosts = Hosts::sharded(Rc::new(RefCell::new(host())), 1, senders);
-        let reply = hosts.with(PartitionKey::META, |host| assert!(host.needs_turn(), "deliberate panic"));
+        let reply =
+            hosts.run_on_host(PartitionKey::META, |host| assert!(host.needs_turn(), "deliberate panic"));
         sent.0.lock().unwrap().drain(..).for_each(|task| task(&mut host()));
         let HostReply::Remote(mut reply) = reply else {
             panic!("expected the task to be sent to the other shard")

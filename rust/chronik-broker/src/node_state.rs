@@ -75,7 +75,7 @@ impl NodeState {
             share: Arc::default(),
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),
             quotas: ClientQuotas::default(),
-            release: Release::configured(&config.broker_config),
+            release: Release::from_config(&config.broker_config),
             config,
             counters,
             membership,
@@ -100,7 +100,7 @@ impl NodeState {
     }
 
     /// Reads or changes the view of the other nodes.
-    pub fn view<R>(&self, access: impl FnOnce(&mut ClusterView) -> R) -> R {
+    pub fn with_cluster_view<R>(&self, access: impl FnOnce(&mut ClusterView) -> R) -> R {
         self.view.with(access)
     }
 

@@ -41,14 +41,14 @@ pub(crate) type HandlerResult<T> = Result<Option<T>, CloseReason>;
 
 impl Context {
     /// Returns the Kafka release that the node presents to the sender of this request.
-    pub(crate) fn release(&self) -> Release {
+    pub(crate) fn kafka_release(&self) -> Release {
         self.broker.node.release_for(&self.connection)
     }
 
     /// Adds a step to the request's trace. `text` describes what the request does or waits for from now on.
-    pub(crate) fn trace_step(&self, text: &'static str) {
+    pub(crate) fn add_trace_step(&self, text: &'static str) {
         if let Some(trace) = &self.trace {
-            trace.step(self.broker.runtime.now_us(), text);
+            trace.add_step(self.broker.runtime.now_us(), text);
         }
     }
 
@@ -67,7 +67,7 @@ impl Context {
     /// Returns the deadline at the metadata read gate for requests that describe the cluster. A partitioned
     /// node must fail them quickly, or its clients never turn to the other nodes. Six peer timeouts are ample
     /// for an election. The timeout never exceeds `gate_cap_ms`.
-    pub(crate) fn metadata_deadline_ms(&self) -> u64 {
+    pub(crate) fn metadata_gate_deadline_ms(&self) -> u64 {
         let config = &self.broker.node.config;
         self.arrived_ms + config.gate_cap_ms.min(limits::METADATA_GATE_PEER_TIMEOUTS * config.peer_timeout_ms)
     }

@@ -25,11 +25,11 @@ pub trait Runtime {
     fn wall_ms(&self) -> i64;
     /// Returns the clock for group, transaction and acquisition lock timeouts, in milliseconds: monotonic
     /// time plus the amount by which a test has advanced it. It never goes backwards.
-    fn clock_ms(&self) -> i64 {
+    fn coordinator_clock_ms(&self) -> i64 {
         i64::try_from(self.now_ms()).unwrap_or(i64::MAX)
     }
-    /// Completes when a test next advances [`Runtime::clock_ms`].
-    fn clock_advanced(&self) -> LocalFuture<()> {
+    /// Completes when a test next advances [`Runtime::coordinator_clock_ms`].
+    fn wait_for_clock_advance(&self) -> LocalFuture<()> {
         Box::pin(std::future::pending())
     }
     /// Completes when `now_ms` has reached `at_ms`.
@@ -73,13 +73,13 @@ pub(crate) async fn run_in_task(runtime: &dyn Runtime, future: impl Future<Outpu
     ended.await.is_ok()
 }
 
-/// Completes when [`Runtime::clock_ms`] reaches `at_ms`, including when a test advances that clock. Never
+/// Completes when [`Runtime::coordinator_clock_ms`] reaches `at_ms`, including when a test advances that clock. Never
 /// completes if `at_ms` is `None`.
 pub(crate) async fn sleep_until_clock(runtime: &dyn Runtime, at_ms: Option<i64>) {
     let Some(at_ms) = at_ms else { return std::future::pending().await };
     loop {
-        let advanced = runtime.clock_advanced();
-        let remaining_ms = at_ms.saturating_sub(runtime.clock_ms());
+        let advanced = runtime.wait_for_clock_advance();
+        let remaining_ms = at_ms.saturating_sub(runtime.coordinator_clock_ms());
         let Ok(remaining_ms) = u64::try_from(remaining_ms) else { return };
         if remaining_ms == 0 {
             return;

@@ -31,17 +31,17 @@ pub fn read_metadata(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
     let files = LogFiles::open(disk, &directory_name(PartitionKey::META, 0))?;
     let metadata = Arc::new(MetadataState::default());
     let mut state_machine = MetadataStateMachine { state: Arc::clone(&metadata), max_level: Level::LATEST };
-    let mut restored = files.snapshots().iter().rev().filter_map(|index| {
+    let mut restored = files.snapshot_indexes().iter().rev().filter_map(|index| {
         let snapshot = files.read_snapshot(*index).ok()?;
         let state = state_machine_snapshot(&snapshot).ok()??;
         state_machine.restore(&state).ok().map(|()| snapshot.next_offset)
     });
     let from = restored.next().unwrap_or(Offset::ZERO);
     for position in 0..files.segment_count() {
-        if files.segment(position)?.is_none_or(|segment| segment.end_offset <= from) {
+        if files.describe_segment(position)?.is_none_or(|segment| segment.end_offset <= from) {
             continue;
         }
-        for found in files.entries(position, from)?.into_iter().flatten().flatten() {
+        for found in files.open_segment_entries(position, from)?.into_iter().flatten().flatten() {
             // The controller accepts commands only in increasing offset order.
             if found.entry.kind == EntryKind::Batch && found.entry.base_offset > metadata.image().offset {
                 // Unlike a replica, an offline reader shows everything that it can decode.

@@ -30,7 +30,7 @@ impl Histogram {
     }
 
     /// Returns the count of each bucket, not cumulative. The last is the overflow bucket.
-    pub fn buckets(&self) -> impl Iterator<Item = u64> {
+    pub fn bucket_counts(&self) -> impl Iterator<Item = u64> {
         self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed))
     }
 
@@ -61,7 +61,7 @@ impl Default for RequestTimings {
 
 impl RequestTimings {
     /// Records a completed request. `error` is the first error code in its response.
-    pub(crate) fn add(&self, api: ApiKey, duration_us: u64, error: ErrorCode) {
+    pub(crate) fn record_request(&self, api: ApiKey, duration_us: u64, error: ErrorCode) {
         self.durations(api).add(duration_us);
         if error.is_error() {
             *self.errors.lock().entry((api.name(), error)).or_default() += 1;
@@ -74,7 +74,7 @@ impl RequestTimings {
     }
 
     /// Returns the number of responses with an error, by API name and first error code.
-    pub fn errors(&self) -> BTreeMap<(&'static str, ErrorCode), u64> {
+    pub fn error_counts(&self) -> BTreeMap<(&'static str, ErrorCode), u64> {
         self.errors.lock().clone()
     }
 }
@@ -87,7 +87,7 @@ mod tests {
     fn bucket_upper_bounds_are_inclusive() {
         let histogram = Histogram::default();
         [0, 100, 101, 30_000_001].into_iter().for_each(|duration_us| histogram.add(duration_us));
-        let buckets: Vec<u64> = histogram.buckets().collect();
+        let buckets: Vec<u64> = histogram.bucket_counts().collect();
         assert_eq!((&buckets[..3], buckets.last()), (&[2, 1, 0][..], Some(&1)));
         assert_eq!(histogram.sum_us(), 30_000_202);
     }

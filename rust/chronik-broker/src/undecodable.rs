@@ -19,11 +19,11 @@ impl Undecodable {
     }
 
     /// Wraps a state machine so that its errors are recorded here.
-    pub(crate) fn watch(&self, state_machine: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
+    pub(crate) fn wrap_state_machine(&self, state_machine: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
         Box::new(WatchedStateMachine { state_machine, undecodable: self.clone() })
     }
 
-    fn note(&self, error: &StateMachineError) {
+    fn record_first_error(&self, error: &StateMachineError) {
         self.0.get_or_init(|| error.clone());
     }
 }
@@ -35,7 +35,9 @@ struct WatchedStateMachine {
 
 impl StateMachine for WatchedStateMachine {
     fn apply(&mut self, batch: &Bytes, base_offset: Offset, index: Index) -> Result<(), StateMachineError> {
-        self.state_machine.apply(batch, base_offset, index).inspect_err(|error| self.undecodable.note(error))
+        self.state_machine
+            .apply(batch, base_offset, index)
+            .inspect_err(|error| self.undecodable.record_first_error(error))
     }
 
     fn snapshot(&self) -> Bytes {
@@ -43,6 +45,6 @@ impl StateMachine for WatchedStateMachine {
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
-        self.state_machine.restore(snapshot).inspect_err(|error| self.undecodable.note(error))
+        self.state_machine.restore(snapshot).inspect_err(|error| self.undecodable.record_first_error(error))
     }
 }

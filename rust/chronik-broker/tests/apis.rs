@@ -14,7 +14,7 @@ use chronik_wire::types::NodeId;
 
 const NODE: NodeId = NodeId(1);
 
-fn cluster() -> TestCluster {
+fn cluster_with_topic() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     cluster
@@ -37,8 +37,8 @@ fn call_every_version<R: Request>(
 
 #[test]
 fn every_advertised_api_version_is_served() {
-    let mut cluster = cluster();
-    let topic = cluster.key("t", 0).topic;
+    let mut cluster = cluster_with_topic();
+    let topic = cluster.partition_key("t", 0).topic;
     let mut called_keys = Vec::new();
     let keys = &mut called_keys;
     call_every_version(&mut cluster, keys, |_| {
@@ -145,7 +145,7 @@ fn handle_frame(cluster: &mut TestCluster, frame: Bytes) -> Result<Option<Vec<By
 
 #[test]
 fn unknown_api_versions_version_gets_unsupported_version_in_v0_format() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let mut frame = request_frame(4, 77, None, &ApiVersionsRequest::default()).expect("encodes").concat();
     frame[6..8].copy_from_slice(&99_i16.to_be_bytes());
     let chunks =
@@ -158,7 +158,7 @@ fn unknown_api_versions_version_gets_unsupported_version_in_v0_format() {
 
 #[test]
 fn unknown_keys_and_versions_close_the_connection() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let metadata = request_frame(4, 1, None, &MetadataRequest::default()).expect("encodes").concat();
     let mut unknown_version = metadata.clone();
     unknown_version[6..8].copy_from_slice(&99_i16.to_be_bytes());
@@ -172,7 +172,7 @@ fn unknown_keys_and_versions_close_the_connection() {
 
 #[test]
 fn trailing_bytes_in_a_request_frame_are_ignored() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let metadata = request_frame(4, 1, None, &MetadataRequest::default()).expect("encodes").concat();
     let exact = handle_frame(&mut cluster, Bytes::from(metadata[4..].to_vec()));
     let surplus = handle_frame(&mut cluster, [&metadata[4..], b"!"].concat().into());
@@ -182,7 +182,7 @@ fn trailing_bytes_in_a_request_frame_are_ignored() {
 
 #[test]
 fn metadata_request_with_a_huge_array_length_is_malformed() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let header = request_frame(
         9,
         1,
@@ -199,7 +199,7 @@ fn metadata_request_with_a_huge_array_length_is_malformed() {
 
 #[test]
 fn isolated_node_does_not_report_a_topic_as_unknown() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let unknown = cluster.fetch(NODE, "nope", 0, 0);
     assert_eq!(unknown.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     cluster.isolate(NODE);
@@ -213,9 +213,9 @@ fn isolated_node_does_not_report_a_topic_as_unknown() {
 
 #[test]
 fn fetch_with_the_old_id_of_a_recreated_topic_gets_unknown_topic_id() {
-    let mut cluster = cluster();
-    let old = cluster.key("t", 0).topic;
-    cluster.send("t", "old");
+    let mut cluster = cluster_with_topic();
+    let old = cluster.partition_key("t", 0).topic;
+    cluster.produce_value("t", "old");
     let request =
         DeleteTopicsRequest { topic_names: vec!["t".to_owned()], timeout_ms: 1_000, ..Default::default() };
     let deleted = cluster.call(NODE, 5, &request);
@@ -223,7 +223,7 @@ fn fetch_with_the_old_id_of_a_recreated_topic_gets_unknown_topic_id() {
     cluster.create_topic("t", 1, &[]);
     let mut request = fetch_request("t", 0, 0);
     request.topics[0].topic_id = old;
-    let data = cluster.fetch_version(NODE, 13, request);
+    let data = cluster.fetch_with_version(NODE, 13, request);
     assert_eq!(data.error_code, ErrorCode::UNKNOWN_TOPIC_ID);
     assert_eq!(cluster.fetch(NODE, "t", 0, 0).high_watermark, 0, "the new topic is empty");
 }

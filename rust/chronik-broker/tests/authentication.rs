@@ -13,7 +13,7 @@ use chronik_wire::header::decode_response;
 use chronik_wire::messages::*;
 use chronik_wire::types::NodeId;
 
-use crate::harness::{Options, TestCluster, connection};
+use crate::harness::{Options, TestCluster, new_connection};
 
 const NODE: NodeId = NodeId(1);
 
@@ -28,7 +28,7 @@ pub(crate) fn sasl_settings() -> SaslSettings {
 }
 
 pub(crate) fn sasl_connection(settings: SaslSettings) -> Connection {
-    connection(false).with_sasl(Arc::new(settings))
+    new_connection(false).with_sasl(Arc::new(settings))
 }
 
 pub(crate) fn sasl_handshake(
@@ -51,7 +51,7 @@ pub(crate) fn sasl_authenticate(
     cluster.run(response).map(|response| response.expect("a response"))
 }
 
-pub(crate) fn is_served(cluster: &mut TestCluster, client: &Connection) -> bool {
+pub(crate) fn is_metadata_request_served(cluster: &mut TestCluster, client: &Connection) -> bool {
     let pending = cluster.start_request_on(client, NODE, 12, &MetadataRequest::default());
     match cluster.run(pending) {
         Ok(_) => true,
@@ -64,16 +64,16 @@ pub(crate) fn is_served(cluster: &mut TestCluster, client: &Connection) -> bool 
 fn only_api_versions_and_sasl_are_served_before_authentication() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let client = sasl_connection(sasl_settings());
-    assert!(!is_served(&mut cluster, &client));
+    assert!(!is_metadata_request_served(&mut cluster, &client));
     let versions = cluster.start_request_on(&client, NODE, 4, &ApiVersionsRequest::default());
     assert!(cluster.run(versions).is_ok());
     assert_eq!(sasl_handshake(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::NONE));
-    assert!(!is_served(&mut cluster, &client));
+    assert!(!is_metadata_request_served(&mut cluster, &client));
     assert_eq!(
         sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").map(|response| response.error_code),
         Ok(ErrorCode::NONE)
     );
-    assert!(client.is_authenticated() && is_served(&mut cluster, &client));
+    assert!(client.is_authenticated() && is_metadata_request_served(&mut cluster, &client));
     // The session does not expire, so re-authentication is not allowed.
     assert_eq!(sasl_handshake(&mut cluster, &client, "PLAIN"), Ok(ErrorCode::ILLEGAL_SASL_STATE));
 }
@@ -112,7 +112,7 @@ fn handshake_v0_is_followed_by_raw_sasl_tokens() {
     let (token, connection) = (Bytes::from_static(b"\0alice\0tiger"), old.clone());
     let response = cluster.run(async move { broker.handle(&connection, token).await });
     assert_eq!(response, Ok(Some(vec![Bytes::new()])));
-    assert!(is_served(&mut cluster, &old));
+    assert!(is_metadata_request_served(&mut cluster, &old));
 }
 
 #[test]
@@ -166,9 +166,10 @@ fn oauthbearer_session_expires_with_its_token() {
         ("sasl.oauthbearer.clock.skew.seconds", "0"),
     ];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    let oauth_settings =
-        SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?)))
-            .expect("settings");
+    let oauth_settings = SaslSettings::from_config(&config, "X", &|_| {
+        Ok(Arc::new(KeySet::parse(&issuer.public_jwks_json())?))
+    })
+    .expect("settings");
     let client = sasl_connection(oauth_settings);
     let authenticate = |cluster: &mut TestCluster, seconds: i64| {
         // The simulated wall clock, rounded down because token timestamps are in whole seconds.
@@ -181,11 +182,11 @@ fn oauthbearer_session_expires_with_its_token() {
     };
     let lifetime_ms = authenticate(&mut cluster, 10);
     assert!((9_000..=10_000).contains(&lifetime_ms), "{lifetime_ms}");
-    assert!(is_served(&mut cluster, &client));
+    assert!(is_metadata_request_served(&mut cluster, &client));
     cluster.advance_ms(lifetime_ms as u64);
-    assert!(!is_served(&mut cluster, &client));
+    assert!(!is_metadata_request_served(&mut cluster, &client));
     authenticate(&mut cluster, 10);
-    assert!(is_served(&mut cluster, &client));
+    assert!(is_metadata_request_served(&mut cluster, &client));
 }
 
 #[test]
@@ -204,12 +205,12 @@ fn expired_session_can_reauthenticate_only_as_the_same_user() {
         sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").unwrap().session_lifetime_ms,
         1_000
     );
-    assert!(is_served(&mut cluster, &client));
+    assert!(is_metadata_request_served(&mut cluster, &client));
     cluster.advance_ms(1_000);
-    assert!(!is_served(&mut cluster, &client));
+    assert!(!is_metadata_request_served(&mut cluster, &client));
     sasl_handshake(&mut cluster, &client, "PLAIN").unwrap();
     sasl_authenticate(&mut cluster, &client, b"\0alice\0tiger").unwrap();
-    assert!(is_served(&mut cluster, &client));
+    assert!(is_metadata_request_served(&mut cluster, &client));
     sasl_handshake(&mut cluster, &client, "PLAIN").unwrap();
     assert!(matches!(
         sasl_authenticate(&mut cluster, &client, b"\0carol\0bear"),

@@ -11,7 +11,7 @@ use chronik_wire::messages::*;
 use chronik_wire::types::NodeId;
 
 use crate::harness::client::{fetch_request, produce_request, single_record};
-use crate::harness::{Options, TestCluster, connection, each_request};
+use crate::harness::{Options, TestCluster, each_request, new_connection};
 
 use Operation::{Create, Describe, Read, Write};
 use ResourceType::{Cluster, Group, Topic};
@@ -24,7 +24,7 @@ const ALLOW: i8 = 3;
 
 type Permission = (Operation, ResourceType);
 
-fn cluster(config: &[(&str, &str)]) -> TestCluster {
+fn cluster_with_authorizer(config: &[(&str, &str)]) -> TestCluster {
     let authorizer = ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     let config = config.iter().chain([&authorizer]);
     let config: BTreeMap<_, _> =
@@ -35,13 +35,13 @@ fn cluster(config: &[(&str, &str)]) -> TestCluster {
     cluster
 }
 
-fn mallory() -> Connection {
-    connection(false).with_certificate_principal("User:mallory")
+fn mallory_connection() -> Connection {
+    new_connection(false).with_certificate_principal("User:mallory")
 }
 
 /// Creates a literal ACL for `User:mallory`. The request comes from the harness's anonymous client, which is
 /// a super user.
-fn add_acl(cluster: &mut TestCluster, permission: Permission, name: &str, permission_type: i8) {
+fn add_acl_for_mallory(cluster: &mut TestCluster, permission: Permission, name: &str, permission_type: i8) {
     add_acl_for(cluster, "User:mallory", permission, name, permission_type);
 }
 
@@ -92,7 +92,12 @@ fn has_authorization_error(response: impl std::fmt::Debug) -> bool {
 
 /// Whether `User:mallory` gets an authorization error for the newest version of the request.
 fn is_denied<R: Request>(cluster: &mut TestCluster, request: &R) -> bool {
-    has_authorization_error(call_as(cluster, &mallory(), *R::KEY.decodable_versions().end(), request))
+    has_authorization_error(call_as(
+        cluster,
+        &mallory_connection(),
+        *R::KEY.decodable_versions().end(),
+        request,
+    ))
 }
 
 /// Returns the required permissions of `api` whose absence causes the request to be denied, omitting one at a
@@ -105,7 +110,7 @@ fn enforced_permissions(
     let mut is_denied_without = |missing: Option<&Permission>| {
         delete_all_acls(cluster);
         for permission in required_permissions(api).iter().filter(|permission| Some(*permission) != missing) {
-            add_acl(cluster, *permission, "*", ALLOW);
+            add_acl_for_mallory(cluster, *permission, "*", ALLOW);
         }
         is_denied(cluster)
     };
@@ -121,8 +126,8 @@ fn key_of<R: Request>(_: &R) -> ApiKey {
 
 #[test]
 fn every_api_requires_exactly_the_permissions_in_the_table() {
-    let mut cluster = cluster(&[("delegation.token.secret.key", "tiger")]);
-    let topic_id = cluster.key("orders", 0).topic;
+    let mut cluster = cluster_with_authorizer(&[("delegation.token.secret.key", "tiger")]);
+    let topic_id = cluster.partition_key("orders", 0).topic;
     let mut enforced = BTreeSet::new();
     macro_rules! act {
         ($request:expr) => {{
@@ -160,7 +165,7 @@ fn every_api_requires_exactly_the_permissions_in_the_table() {
     let mut offsets = OffsetFetchRequest::default();
     push_default(&mut push_default(offsets.topics.get_or_insert_default()).partition_indexes);
     enforced.extend(enforced_permissions(&mut cluster, ApiKey::OffsetFetch, &|cluster| {
-        has_authorization_error(call_as(cluster, &mallory(), 7, &offsets))
+        has_authorization_error(call_as(cluster, &mallory_connection(), 7, &offsets))
     }));
     let mut deleted = OffsetDeleteRequest::default();
     push_default(&mut push_default(&mut deleted.topics).partitions);
@@ -188,7 +193,7 @@ fn every_api_requires_exactly_the_permissions_in_the_table() {
     push_default(&mut push_default(&mut acknowledge.topics).partitions);
     acknowledge.topics[0].topic_id = topic_id;
     enforced.extend(enforced_permissions(&mut cluster, ApiKey::ShareAcknowledge, &|cluster| {
-        let member = mallory();
+        let member = mallory_connection();
         call_as(cluster, &member, 1, &fetch);
         has_authorization_error(call_as(cluster, &member, 1, &acknowledge))
     }));
@@ -196,7 +201,7 @@ fn every_api_requires_exactly_the_permissions_in_the_table() {
     let mut added = AddPartitionsToTxnRequest::default();
     push_default(&mut push_default(&mut added.v3_and_below_topics).partitions);
     enforced.extend(enforced_permissions(&mut cluster, ApiKey::AddPartitionsToTxn, &|cluster| {
-        has_authorization_error(call_as(cluster, &mallory(), 3, &added))
+        has_authorization_error(call_as(cluster, &mallory_connection(), 3, &added))
     }));
     each_request!(act, topic_id);
     let table = ApiKey::ALL
@@ -214,13 +219,14 @@ fn push_default<T: Default>(items: &mut Vec<T>) -> &mut T {
 
 #[test]
 fn produce_to_several_topics_fails_only_for_unauthorized_topics() {
-    let mut cluster = cluster(&[]);
-    add_acl(&mut cluster, (Write, Topic), "orders", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[]);
+    add_acl_for_mallory(&mut cluster, (Write, Topic), "orders", ALLOW);
     let mut request = produce_request("orders", 0, single_record("mine"), -1, 1_000);
     request.topic_data.extend(produce_request("plans", 0, single_record("not mine"), -1, 1_000).topic_data);
-    let leaders = ["orders", "plans"].map(|topic| cluster.leader(cluster.key(topic, 0)).expect("a leader"));
+    let leaders =
+        ["orders", "plans"].map(|topic| cluster.leader(cluster.partition_key(topic, 0)).expect("a leader"));
     for leader in leaders {
-        let response = cluster.start_request_on(&mallory(), leader, 12, &request);
+        let response = cluster.start_request_on(&mallory_connection(), leader, 12, &request);
         let response = cluster.run(response).expect("open").expect("a response");
         let error_code_of = |name: &str| {
             let topic = response
@@ -240,19 +246,19 @@ fn produce_to_several_topics_fails_only_for_unauthorized_topics() {
 
 #[test]
 fn transactional_id_is_not_checked_without_a_transactional_batch() {
-    let mut cluster = cluster(&[]);
-    add_acl(&mut cluster, (Write, Topic), "orders", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[]);
+    add_acl_for_mallory(&mut cluster, (Write, Topic), "orders", ALLOW);
     let mut request = produce_request("orders", 0, single_record("v"), -1, 1_000);
     request.transactional_id = Some("not mine".to_owned());
-    assert!(!has_authorization_error(call_as(&mut cluster, &mallory(), 12, &request)));
+    assert!(!has_authorization_error(call_as(&mut cluster, &mallory_connection(), 12, &request)));
 }
 
 #[test]
 fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     use streams_common::{Subtopology, TopicInfo, Topology};
-    let mut cluster = cluster(&[("offsets.topic.num.partitions", "1")]);
-    add_acl(&mut cluster, (Read, Group), "*", ALLOW);
-    add_acl(&mut cluster, (Describe, Topic), "orders", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[("offsets.topic.num.partitions", "1")]);
+    add_acl_for_mallory(&mut cluster, (Read, Group), "*", ALLOW);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "orders", ALLOW);
     let join_request = |subtopology: Subtopology| StreamsGroupHeartbeatRequest {
         group_id: "app".to_owned(),
         member_id: "member".to_owned(),
@@ -274,10 +280,10 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     assert!(is_denied(&mut cluster, &with_sink) && is_denied(&mut cluster, &join));
 
     // On a pinned address, requests are forwarded to the coordinator.
-    let client = connection(true).with_certificate_principal("User:mallory");
+    let client = new_connection(true).with_certificate_principal("User:mallory");
     let find = FindCoordinatorRequest { coordinator_keys: vec!["app".to_owned()], ..Default::default() };
     cluster.call(NODE, 4, &find);
-    add_acl(&mut cluster, (Describe, Topic), "changelog", ALLOW);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "changelog", ALLOW);
     let joined = call_as(&mut cluster, &client, 0, &join);
     assert_eq!(joined.error_code, ErrorCode::NONE);
     assert!(
@@ -288,7 +294,7 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
         |cluster: &TestCluster| cluster.node(NODE).broker.node().image().topic("changelog").is_some();
     assert!(!exists(&cluster));
 
-    add_acl(&mut cluster, (Create, Topic), "changelog", ALLOW);
+    add_acl_for_mallory(&mut cluster, (Create, Topic), "changelog", ALLOW);
     let heartbeat = StreamsGroupHeartbeatRequest {
         group_id: join.group_id,
         member_id: join.member_id,
@@ -298,13 +304,14 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
     assert_eq!(call_as(&mut cluster, &client, 0, &heartbeat).error_code, ErrorCode::NONE);
     let describe = StreamsGroupDescribeRequest { group_ids: vec!["app".to_owned()], ..Default::default() };
     assert!(!has_authorization_error(call_as(&mut cluster, &client, 0, &describe)));
-    add_acl(&mut cluster, (Describe, Topic), "changelog", DENY);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "changelog", DENY);
     assert!(exists(&cluster) && has_authorization_error(call_as(&mut cluster, &client, 0, &describe)));
 }
 
 #[test]
 fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
-    let mut cluster = cluster(&[("offsets.topic.num.partitions", "1"), ("super.users", "User:OU=a=b")]);
+    let mut cluster =
+        cluster_with_authorizer(&[("offsets.topic.num.partitions", "1"), ("super.users", "User:OU=a=b")]);
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".to_owned()], ..Default::default() };
     cluster.call(NODE, 4, &find);
     // Two of the three nodes forward the request to the coordinator.
@@ -312,7 +319,7 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
         let request = HeartbeatRequest { group_id: group.to_owned(), ..Default::default() };
         [1, 2, 3].map(|node| {
             let pending = cluster.start_request_on(
-                &connection(true).with_certificate_principal(principal),
+                &new_connection(true).with_certificate_principal(principal),
                 NodeId(node),
                 4,
                 &request,
@@ -337,9 +344,10 @@ fn acls_in_the_form_of_release_0_1_apply_at_every_node() {
 
 #[test]
 fn incremental_fetch_is_denied_after_read_permission_is_revoked() {
-    let mut cluster = cluster(&[]);
-    add_acl(&mut cluster, (Read, Topic), "orders", ALLOW);
-    let (client, leader) = (mallory(), cluster.leader(cluster.key("orders", 0)).expect("a leader"));
+    let mut cluster = cluster_with_authorizer(&[]);
+    add_acl_for_mallory(&mut cluster, (Read, Topic), "orders", ALLOW);
+    let (client, leader) =
+        (mallory_connection(), cluster.leader(cluster.partition_key("orders", 0)).expect("a leader"));
     let mut request = fetch_request("orders", 0, 0);
     (request.session_epoch, request.max_wait_ms) = (0, 0);
     let fetch = |cluster: &mut TestCluster, request: &FetchRequest| {
@@ -357,16 +365,20 @@ fn incremental_fetch_is_denied_after_read_permission_is_revoked() {
 
 #[test]
 fn metadata_needs_describe_to_list_a_topic_and_create_to_auto_create_it() {
-    let mut cluster = cluster(&[("auto.create.topics.enable", "true")]);
-    add_acl(&mut cluster, (Read, Topic), "orders", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[("auto.create.topics.enable", "true")]);
+    add_acl_for_mallory(&mut cluster, (Read, Topic), "orders", ALLOW);
     let request_metadata = |cluster: &mut TestCluster, names: Option<&[&str]>| {
         let topic = |name: &&str| metadata::MetadataRequestTopic {
             name: Some((*name).to_owned()),
             ..Default::default()
         };
         let topics = names.map(|names| names.iter().map(topic).collect());
-        let response =
-            cluster.start_request_on(&mallory(), NODE, 12, &MetadataRequest { topics, ..Default::default() });
+        let response = cluster.start_request_on(
+            &mallory_connection(),
+            NODE,
+            12,
+            &MetadataRequest { topics, ..Default::default() },
+        );
         let response = cluster.run(response).expect("open").expect("a response");
         assert_eq!(response.brokers.len(), 3);
         response
@@ -381,22 +393,22 @@ fn metadata_needs_describe_to_list_a_topic_and_create_to_auto_create_it() {
     let expected = [("orders", allowed), ("plans", denied), ("new", denied)];
     assert_eq!(named, expected.map(|(name, code)| (name.to_owned(), code)));
     assert!(cluster.node(NODE).broker.node().image().topic("new").is_none());
-    add_acl(&mut cluster, (Create, Topic), "new", ALLOW);
+    add_acl_for_mallory(&mut cluster, (Create, Topic), "new", ALLOW);
     assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), denied)]);
     assert!(
         cluster.node(NODE).broker.node().image().topic("new").is_none(),
         "the topic was created despite the denial"
     );
-    add_acl(&mut cluster, (Describe, Topic), "new", ALLOW);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "new", ALLOW);
     assert_eq!(request_metadata(&mut cluster, Some(&["new"])), [("new".to_owned(), allowed)]);
 }
 
 #[test]
 fn describe_topic_partitions_cursor_does_not_reveal_unauthorized_topics() {
-    let mut cluster = cluster(&[]);
-    add_acl(&mut cluster, (Describe, Topic), "orders", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[]);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "orders", ALLOW);
     let request = DescribeTopicPartitionsRequest { response_partition_limit: 1, ..Default::default() };
-    let page = cluster.start_request_on(&mallory(), NODE, 0, &request);
+    let page = cluster.start_request_on(&mallory_connection(), NODE, 0, &request);
     let page = cluster.run(page).expect("open").expect("a response");
     assert_eq!(page.topics.len(), 1);
     assert_eq!(page.next_cursor, None, "the cursor names a topic that the client may not describe");
@@ -404,12 +416,12 @@ fn describe_topic_partitions_cursor_does_not_reveal_unauthorized_topics() {
 
 #[test]
 fn lagging_node_does_not_delete_a_topic_by_id_without_permission() {
-    let mut cluster = cluster(&[]);
-    add_acl(&mut cluster, (Describe, Topic), "new", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[]);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "new", ALLOW);
     let lagging = NodeId(3);
     cluster.isolate(lagging);
     cluster.create_topic("new", 1, &[]);
-    let topic_id = cluster.key("new", 0).topic;
+    let topic_id = cluster.partition_key("new", 0).topic;
     let named = delete_topics::DeleteTopicState { name: None, topic_id };
     let request =
         DeleteTopicsRequest { topics: vec![named], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
@@ -417,7 +429,7 @@ fn lagging_node_does_not_delete_a_topic_by_id_without_permission() {
         cluster.node(lagging).broker.node().image().topic("new").is_none(),
         "the isolated node already knows the topic"
     );
-    let response = cluster.start_request_on(&mallory(), lagging, 6, &request);
+    let response = cluster.start_request_on(&mallory_connection(), lagging, 6, &request);
     cluster.heal_links();
     let response = cluster.run(response).expect("open").expect("a response");
     assert_eq!(response.responses[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
@@ -427,33 +439,33 @@ fn lagging_node_does_not_delete_a_topic_by_id_without_permission() {
 #[test]
 fn allow_everyone_and_super_users_settings_are_applied() {
     let allow_everyone = [("allow.everyone.if.no.acl.found", "true")];
-    let mut open = cluster(&allow_everyone);
+    let mut open = cluster_with_authorizer(&allow_everyone);
     let can_read = |cluster: &mut TestCluster| {
         let mut request = fetch_request("orders", 0, 0);
-        (request.topics[0].topic_id, request.max_wait_ms) = (cluster.key("orders", 0).topic, 0);
+        (request.topics[0].topic_id, request.max_wait_ms) = (cluster.partition_key("orders", 0).topic, 0);
         !is_denied(cluster, &request)
     };
     assert!(can_read(&mut open));
-    add_acl(&mut open, (Read, Topic), "orders", DENY);
+    add_acl_for_mallory(&mut open, (Read, Topic), "orders", DENY);
     assert!(!can_read(&mut open));
     // A cluster ACL withholds IDEMPOTENT_WRITE, but topics without ACLs are still writable, so InitProducerId
     // is allowed.
-    add_acl(&mut open, (Describe, Cluster), "", ALLOW);
+    add_acl_for_mallory(&mut open, (Describe, Cluster), "", ALLOW);
     assert!(!is_denied(&mut open, &InitProducerIdRequest::default()));
-    assert!(can_read(&mut cluster(&[("super.users", "User:root;User:mallory")])));
-    let description = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.describe();
+    assert!(can_read(&mut cluster_with_authorizer(&[("super.users", "User:root;User:mallory")])));
+    let description = |cluster: &TestCluster| cluster.node(NODE).broker.node().access.acl_scope_summary();
     assert!(
         description(&open)
             .is_some_and(|text| text.starts_with("ACLs (2 defined) apply to authenticated clients"))
     );
-    assert_eq!(description(&cluster(&[])), None);
+    assert_eq!(description(&cluster_with_authorizer(&[])), None);
 }
 
 #[test]
 fn regex_subscription_matches_only_describable_topics_through_any_node() {
-    let mut cluster = cluster(&[("offsets.topic.num.partitions", "1")]);
-    add_acl(&mut cluster, (Read, Group), "*", ALLOW);
-    add_acl(&mut cluster, (Read, Topic), "orders", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[("offsets.topic.num.partitions", "1")]);
+    add_acl_for_mallory(&mut cluster, (Read, Group), "*", ALLOW);
+    add_acl_for_mallory(&mut cluster, (Read, Topic), "orders", ALLOW);
     cluster.call(
         NODE,
         4,
@@ -472,7 +484,7 @@ fn regex_subscription_matches_only_describable_topics_through_any_node() {
                 ..Default::default()
             };
             let response = cluster.start_request_on(
-                &connection(true).with_certificate_principal("User:mallory"),
+                &new_connection(true).with_certificate_principal("User:mallory"),
                 NodeId(node),
                 1,
                 &request,
@@ -483,25 +495,25 @@ fn regex_subscription_matches_only_describable_topics_through_any_node() {
         })
     };
     assert_eq!(assigned(&mut cluster), [1; 3]);
-    add_acl(&mut cluster, (Describe, Topic), "plans", ALLOW);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "plans", ALLOW);
     assert_eq!(assigned(&mut cluster), [2; 3]);
 }
 
 #[test]
 fn restarted_node_does_not_authorize_with_stale_acls() {
-    let mut cluster = cluster(&[]);
-    add_acl(&mut cluster, (Describe, Topic), "orders", ALLOW);
+    let mut cluster = cluster_with_authorizer(&[]);
+    add_acl_for_mallory(&mut cluster, (Describe, Topic), "orders", ALLOW);
     let late = NodeId(3);
     cluster.isolate(late);
     cluster.kill(late);
     delete_all_acls(&mut cluster);
     cluster.restart(late);
     let all = MetadataRequest { topics: None, ..Default::default() };
-    let pending = cluster.start_request_on(&mallory(), late, 12, &all);
+    let pending = cluster.start_request_on(&mallory_connection(), late, 12, &all);
     assert_eq!(cluster.run(pending).err(), Some(CloseReason::NotCaughtUp));
     cluster.heal_links();
     cluster
         .wait_for("the registration", |cluster| cluster.node(late).broker.node().membership.is_registered());
-    let pending = cluster.start_request_on(&mallory(), late, 12, &all);
+    let pending = cluster.start_request_on(&mallory_connection(), late, 12, &all);
     assert_eq!(cluster.run(pending).expect("open").expect("a response").topics, []);
 }

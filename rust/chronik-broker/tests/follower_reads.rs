@@ -1,7 +1,7 @@
 //! Tests of linearizable reads at leaders and followers. They check the guarantees of the read gate, and use
 //! counters to confirm which replica served a read and that it passed the gate.
 
-use crate::harness::client::{FETCH_VERSION, fetch_request, values};
+use crate::harness::client::{FETCH_VERSION, fetch_request, record_values};
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::PartitionData;
@@ -9,10 +9,10 @@ use chronik_wire::types::NodeId;
 
 const LATEST: i64 = -1;
 
-fn cluster(options: &Options) -> (TestCluster, NodeId, Vec<NodeId>) {
+fn cluster_with_topic(options: &Options) -> (TestCluster, NodeId, Vec<NodeId>) {
     let mut cluster = TestCluster::start(3, options);
     cluster.create_topic("t", 1, &[]);
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     let followers = cluster.nodes.keys().copied().filter(|node| *node != leader).collect();
     (cluster, leader, followers)
 }
@@ -28,12 +28,12 @@ fn assert_no_records_or_watermarks(data: &PartitionData) {
 
 #[test]
 fn every_replica_serves_acknowledged_records_and_counts_the_fetches() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
     for round in 0..50 {
-        let offset = cluster.send("t", &format!("v{round}"));
+        let offset = cluster.produce_value("t", &format!("v{round}"));
         for node in [leader, followers[0], followers[1]] {
             let data = cluster.fetch(node, "t", offset, 0);
-            assert_eq!(values(&data), vec![format!("v{round}")], "at {node:?}");
+            assert_eq!(record_values(&data), vec![format!("v{round}")], "at {node:?}");
             assert_eq!(data.high_watermark, offset + 1);
             assert_eq!(data.preferred_read_replica, -1);
             assert_eq!(cluster.list_offset(node, "t", LATEST), (ErrorCode::NONE, offset + 1));
@@ -41,10 +41,14 @@ fn every_replica_serves_acknowledged_records_and_counts_the_fetches() {
     }
     for follower in followers {
         let node = cluster.node(follower);
-        assert_eq!((node.served_as_follower(), node.served_as_leader()), (50, 0));
-        assert!(node.gate_rounds() >= 100, "every fetch and list passed the gate: {}", node.gate_rounds());
+        assert_eq!((node.fetches_served_as_follower(), node.fetches_served_as_leader()), (50, 0));
+        assert!(
+            node.read_index_rounds() >= 100,
+            "every fetch and list passed the gate: {}",
+            node.read_index_rounds()
+        );
     }
-    assert_eq!(cluster.node(leader).served_as_leader(), 50);
+    assert_eq!(cluster.node(leader).fetches_served_as_leader(), 50);
 }
 
 /// Fetches the newest record at a follower that has not received it. Returns the response and the record's
@@ -52,11 +56,11 @@ fn every_replica_serves_acknowledged_records_and_counts_the_fetches() {
 ///
 /// With the read gate the fetch fails; without it, the follower returns a stale, empty response.
 fn read_at_lagging_follower(options: &Options) -> (PartitionData, i64) {
-    let (mut cluster, leader, followers) = cluster(options);
-    cluster.send("t", "old");
+    let (mut cluster, leader, followers) = cluster_with_topic(options);
+    cluster.produce_value("t", "old");
     cluster.advance_ms(200);
     cluster.cut_link(leader, followers[0]);
-    let offset = cluster.send("t", "new");
+    let offset = cluster.produce_value("t", "new");
     let data = cluster.fetch(followers[0], "t", offset, 0);
     (data, offset)
 }
@@ -73,11 +77,11 @@ fn partitioned_follower_returns_an_error_instead_of_an_empty_response() {
 
 #[test]
 fn offset_ahead_of_a_lagging_follower_is_not_reported_out_of_range() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
-    cluster.send("t", "old");
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
+    cluster.produce_value("t", "old");
     cluster.advance_ms(200);
     cluster.cut_link(leader, followers[0]);
-    let end = cluster.send("t", "new") + 1;
+    let end = cluster.produce_value("t", "new") + 1;
     let rejected = cluster.fetch(followers[0], "t", end, 0);
     assert!(
         [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&rejected.error_code),
@@ -85,7 +89,7 @@ fn offset_ahead_of_a_lagging_follower_is_not_reported_out_of_range() {
     );
     let mut committed = fetch_request("t", end - 1, 0);
     committed.isolation_level = 1;
-    let rejected = cluster.fetch_version(followers[0], FETCH_VERSION, committed);
+    let rejected = cluster.fetch_with_version(followers[0], FETCH_VERSION, committed);
     assert_ne!(rejected.error_code, ErrorCode::NONE, "the last stable offset is behind, too: {rejected:?}");
 }
 
@@ -97,10 +101,10 @@ fn without_the_read_gate_a_partitioned_follower_returns_a_stale_response() {
 }
 
 fn read_at_deposed_leader(options: &Options) -> (PartitionData, (ErrorCode, i64)) {
-    let (mut cluster, old, followers) = cluster(options);
-    cluster.send("t", "old");
+    let (mut cluster, old, followers) = cluster_with_topic(options);
+    cluster.produce_value("t", "old");
     cluster.isolate(old);
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     let others = followers.clone();
     cluster.wait_for("a new leader", |cluster| {
         others.iter().any(|node| {
@@ -139,22 +143,22 @@ fn without_the_read_gate_a_deposed_leader_returns_a_stale_response() {
 
 #[test]
 fn old_fetch_versions_get_not_leader_or_follower_when_the_read_gate_fails() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
-    cluster.send("t", "old");
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
+    cluster.produce_value("t", "old");
     cluster.cut_link(leader, followers[0]);
     cluster.cut_link(followers[0], leader);
-    let data = cluster.fetch_version(followers[0], 10, fetch_request("t", 1, 0));
+    let data = cluster.fetch_with_version(followers[0], 10, fetch_request("t", 1, 0));
     assert_eq!(data.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_no_records_or_watermarks(&data);
 }
 
 #[test]
 fn a_thousand_parked_fetches_need_at_most_two_read_index_rounds() {
-    let (mut cluster, _, followers) = cluster(&Options::default());
-    let offset = cluster.send("t", "v");
+    let (mut cluster, _, followers) = cluster_with_topic(&Options::default());
+    let offset = cluster.produce_value("t", "v");
     let follower = followers[0];
     cluster.fetch(follower, "t", offset, 0);
-    let before = cluster.node(follower).gate_rounds();
+    let before = cluster.node(follower).read_index_rounds();
     let fetches: Vec<_> = (0..1_000)
         .map(|_| {
             cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", offset + 1, 5_000))
@@ -172,16 +176,16 @@ fn a_thousand_parked_fetches_need_at_most_two_read_index_rounds() {
             && cluster.node(follower).counters.fetches_parked.load(std::sync::atomic::Ordering::Relaxed)
                 >= 1_000
     });
-    let rounds = cluster.node(follower).gate_rounds() - before;
+    let rounds = cluster.node(follower).read_index_rounds() - before;
     assert!((1..=2).contains(&rounds), "{rounds} rounds for 1,000 fetches");
     assert!(responses.is_empty());
-    cluster.send("t", "wake");
+    cluster.produce_value("t", "wake");
     cluster.wait_for("all fetches to complete", |_| {
         poll_all(&mut fetches, &mut responses);
         fetches.is_empty()
     });
     assert_eq!(responses.len(), 1_000);
-    let rounds = cluster.node(follower).gate_rounds() - before;
+    let rounds = cluster.node(follower).read_index_rounds() - before;
     assert!(rounds <= 2, "waking them cost no round: {rounds}");
 }
 
@@ -198,61 +202,61 @@ fn poll_all<F: std::future::Future<Output = T> + Unpin, T>(pending: &mut Vec<F>,
 
 #[test]
 fn leader_redirects_to_the_follower_in_the_clients_rack_without_watermarks() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
-    let offset = cluster.send("t", "v");
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
+    let offset = cluster.produce_value("t", "v");
     let follower = followers[0];
     let mut request = fetch_request("t", offset, 500);
     request.rack_id = format!("rack-{follower}");
-    let hint = cluster.fetch_version(leader, FETCH_VERSION, request.clone());
+    let hint = cluster.fetch_with_version(leader, FETCH_VERSION, request.clone());
     assert_eq!((hint.error_code, hint.preferred_read_replica), (ErrorCode::NONE, follower.0));
     assert_no_records_or_watermarks(&hint);
-    let served = cluster.fetch_version(follower, FETCH_VERSION, request.clone());
-    assert_eq!((values(&served), served.preferred_read_replica), (vec!["v".to_owned()], -1));
-    assert_eq!(cluster.node(leader).served_as_leader(), 0, "a hint is not a served fetch");
+    let served = cluster.fetch_with_version(follower, FETCH_VERSION, request.clone());
+    assert_eq!((record_values(&served), served.preferred_read_replica), (vec!["v".to_owned()], -1));
+    assert_eq!(cluster.node(leader).fetches_served_as_leader(), 0, "a hint is not a served fetch");
     // A fetch on the pinned address is never redirected.
     let pinned = cluster.start_request(leader, true, FETCH_VERSION, &request);
     let pinned = cluster.run(pinned).expect("open").expect("a response");
-    assert_eq!(values(&pinned.responses[0].partitions[0]), vec!["v".to_owned()]);
+    assert_eq!(record_values(&pinned.responses[0].partitions[0]), vec!["v".to_owned()]);
 }
 
 #[test]
 fn leader_does_not_redirect_to_an_unresponsive_follower() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
-    let offset = cluster.send("t", "v");
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
+    let offset = cluster.produce_value("t", "v");
     cluster.freeze(followers[0]);
     cluster.advance_ms(1_000);
     let mut request = fetch_request("t", offset, 0);
     request.rack_id = format!("rack-{}", followers[0]);
-    let data = cluster.fetch_version(leader, FETCH_VERSION, request);
-    assert_eq!((values(&data), data.preferred_read_replica), (vec!["v".to_owned()], -1));
+    let data = cluster.fetch_with_version(leader, FETCH_VERSION, request);
+    assert_eq!((record_values(&data), data.preferred_read_replica), (vec!["v".to_owned()], -1));
 }
 
 /// Fetches offset 1, the end of the log, as a client in `rack`. Returns the response and the elapsed
 /// milliseconds.
-fn fetch_from_rack(cluster: &mut TestCluster, node: NodeId, rack: &str) -> (PartitionData, u64) {
+fn fetch_as_client_in_rack(cluster: &mut TestCluster, node: NodeId, rack: &str) -> (PartitionData, u64) {
     let mut request = fetch_request("t", 1, 500);
     request.rack_id = rack.to_owned();
     let started_ms = cluster.now_ms();
-    let data = cluster.fetch_version(node, FETCH_VERSION, request);
+    let data = cluster.fetch_with_version(node, FETCH_VERSION, request);
     (data, cluster.now_ms() - started_ms)
 }
 
 #[test]
 fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
     let follower = followers[0];
-    cluster.send("t", "v");
+    cluster.produce_value("t", "v");
     cluster.advance_ms(200);
     cluster.cut_link(leader, follower);
     cluster.cut_link(follower, leader);
-    let before = cluster.node(follower).served_as_follower();
-    let (data, took_ms) = fetch_from_rack(&mut cluster, follower, &format!("rack-{follower}"));
+    let before = cluster.node(follower).fetches_served_as_follower();
+    let (data, took_ms) = fetch_as_client_in_rack(&mut cluster, follower, &format!("rack-{follower}"));
     assert_eq!((data.error_code, data.preferred_read_replica), (ErrorCode::NONE, leader.0));
     assert_no_records_or_watermarks(&data);
     assert!(took_ms >= 500, "the redirect waits for the gate's deadline: {took_ms}");
-    assert_eq!(cluster.node(follower).served_as_follower(), before, "nothing was served");
+    assert_eq!(cluster.node(follower).fetches_served_as_follower(), before, "nothing was served");
     // A client without a rack was not redirected to this replica, so it gets an error instead of a redirect.
-    let (data, _) = fetch_from_rack(&mut cluster, follower, "");
+    let (data, _) = fetch_as_client_in_rack(&mut cluster, follower, "");
     assert!(
         [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&data.error_code),
         "{data:?}"
@@ -260,7 +264,7 @@ fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails()
     assert_eq!(data.preferred_read_replica, -1);
     cluster.heal_links();
     cluster.advance_ms(1_000);
-    let (data, _) = fetch_from_rack(&mut cluster, follower, &format!("rack-{follower}"));
+    let (data, _) = fetch_as_client_in_rack(&mut cluster, follower, &format!("rack-{follower}"));
     assert_eq!(
         (data.error_code, data.high_watermark),
         (ErrorCode::NONE, 1),
@@ -270,12 +274,12 @@ fn follower_redirects_rack_aware_client_to_the_leader_when_the_read_gate_fails()
 
 #[test]
 fn deposed_leader_does_not_redirect_clients_to_itself() {
-    let (mut cluster, old, _) = cluster(&Options::default());
-    cluster.send("t", "v");
+    let (mut cluster, old, _) = cluster_with_topic(&Options::default());
+    cluster.produce_value("t", "v");
     cluster.isolate(old);
     // Fetch once while the node still considers itself the leader, and once after it has stepped down.
     for _ in 0..2 {
-        let (data, _) = fetch_from_rack(&mut cluster, old, &format!("rack-{old}"));
+        let (data, _) = fetch_as_client_in_rack(&mut cluster, old, &format!("rack-{old}"));
         assert!(
             [ErrorCode::OFFSET_NOT_AVAILABLE, ErrorCode::NOT_LEADER_OR_FOLLOWER].contains(&data.error_code),
             "{data:?}"
@@ -289,18 +293,18 @@ fn deposed_leader_does_not_redirect_clients_to_itself() {
 #[test]
 fn followers_reject_fetches_when_follower_fetching_is_disabled() {
     let (mut cluster, leader, followers) =
-        cluster(&Options { followers_reject_fetches: true, ..Options::default() });
-    let offset = cluster.send("t", "v");
+        cluster_with_topic(&Options { followers_reject_fetches: true, ..Options::default() });
+    let offset = cluster.produce_value("t", "v");
     let rejected = cluster.fetch(followers[0], "t", offset, 0);
     assert_eq!(rejected.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_no_records_or_watermarks(&rejected);
-    assert_eq!(values(&cluster.fetch(leader, "t", offset, 0)), vec!["v".to_owned()]);
+    assert_eq!(record_values(&cluster.fetch(leader, "t", offset, 0)), vec!["v".to_owned()]);
 }
 
 #[test]
 fn current_leader_is_returned_only_together_with_its_endpoint() {
     let (mut cluster, leader, followers) =
-        cluster(&Options { followers_reject_fetches: true, ..Options::default() });
+        cluster_with_topic(&Options { followers_reject_fetches: true, ..Options::default() });
     // Version 12 has no node endpoints, so the client might have no address for the leader.
     let old = cluster.call(followers[0], FETCH_VERSION, &fetch_request("t", 0, 0));
     assert_eq!(old.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -308,7 +312,7 @@ fn current_leader_is_returned_only_together_with_its_endpoint() {
     assert_eq!(old.node_endpoints, []);
 
     let mut by_id = fetch_request("t", 0, 0);
-    by_id.topics[0].topic_id = cluster.key("t", 0).topic;
+    by_id.topics[0].topic_id = cluster.partition_key("t", 0).topic;
     let new = cluster.call(followers[0], 16, &by_id);
     assert_eq!(new.responses[0].partitions[0].error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(new.responses[0].partitions[0].current_leader.leader_id, leader.0);
@@ -317,8 +321,8 @@ fn current_leader_is_returned_only_together_with_its_endpoint() {
 
 #[test]
 fn only_offsets_beyond_the_log_end_are_out_of_range() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
-    let offset = cluster.send("t", "v");
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
+    let offset = cluster.produce_value("t", "v");
     for node in [leader, followers[0]] {
         let beyond = cluster.fetch(node, "t", offset + 2, 0);
         assert_eq!(beyond.error_code, ErrorCode::OFFSET_OUT_OF_RANGE);
@@ -330,10 +334,16 @@ fn only_offsets_beyond_the_log_end_are_out_of_range() {
 
 #[test]
 fn older_leader_epoch_is_fenced_and_newer_one_is_unknown() {
-    let (mut cluster, leader, followers) = cluster(&Options::default());
-    let offset = cluster.send("t", "v");
-    let epoch =
-        cluster.node(leader).broker.node().view(|view| view.leader(cluster.key("t", 0))).expect("leader").1.0;
+    let (mut cluster, leader, followers) = cluster_with_topic(&Options::default());
+    let offset = cluster.produce_value("t", "v");
+    let epoch = cluster
+        .node(leader)
+        .broker
+        .node()
+        .with_cluster_view(|view| view.live_leader(cluster.partition_key("t", 0)))
+        .expect("leader")
+        .1
+        .0;
     for (client_epoch, code) in [
         (epoch - 1, ErrorCode::FENCED_LEADER_EPOCH),
         (epoch, ErrorCode::NONE),
@@ -342,7 +352,7 @@ fn older_leader_epoch_is_fenced_and_newer_one_is_unknown() {
         let mut request = fetch_request("t", offset, 0);
         request.topics[0].partitions[0].current_leader_epoch = client_epoch;
         assert_eq!(
-            cluster.fetch_version(followers[0], FETCH_VERSION, request).error_code,
+            cluster.fetch_with_version(followers[0], FETCH_VERSION, request).error_code,
             code,
             "epoch {client_epoch}"
         );
@@ -353,8 +363,8 @@ fn older_leader_epoch_is_fenced_and_newer_one_is_unknown() {
 
 #[test]
 fn a_parked_fetch_at_a_follower_is_woken_by_data() {
-    let (mut cluster, _, followers) = cluster(&Options::default());
-    let offset = cluster.send("t", "first");
+    let (mut cluster, _, followers) = cluster_with_topic(&Options::default());
+    let offset = cluster.produce_value("t", "first");
     let mut parked = Box::pin(cluster.start_request(
         followers[1],
         false,
@@ -367,16 +377,16 @@ fn a_parked_fetch_at_a_follower_is_woken_by_data() {
         cluster.advance_ms(1);
     }
     let started_ms = cluster.now_ms();
-    cluster.send("t", "second");
+    cluster.produce_value("t", "second");
     let response = cluster.run(parked).expect("open").expect("a response");
-    assert_eq!(values(&response.responses[0].partitions[0]), vec!["second".to_owned()]);
+    assert_eq!(record_values(&response.responses[0].partitions[0]), vec!["second".to_owned()]);
     assert!(cluster.now_ms() - started_ms < 100, "woken, not timed out");
 }
 
 #[test]
 fn incremental_fetch_omits_unchanged_partitions() {
-    let (mut cluster, _, followers) = cluster(&Options::default());
-    let offset = cluster.send("t", "v");
+    let (mut cluster, _, followers) = cluster_with_topic(&Options::default());
+    let offset = cluster.produce_value("t", "v");
     let mut first = fetch_request("t", offset + 1, 0);
     first.session_epoch = 0;
     let opened = cluster.call(followers[0], FETCH_VERSION, &first);
@@ -386,25 +396,25 @@ fn incremental_fetch_omits_unchanged_partitions() {
     (next.session_id, next.session_epoch) = (opened.session_id, 1);
     next.topics.clear();
     assert_eq!(cluster.call(followers[0], FETCH_VERSION, &next).responses.len(), 0, "nothing changed");
-    cluster.send("t", "w");
+    cluster.produce_value("t", "w");
     next.session_epoch = 2;
     let moved = cluster.call(followers[0], FETCH_VERSION, &next);
-    assert_eq!(values(&moved.responses[0].partitions[0]), vec!["w".to_owned()]);
+    assert_eq!(record_values(&moved.responses[0].partitions[0]), vec!["w".to_owned()]);
 }
 
 #[test]
 fn tail_mode_skips_the_read_gate_only_below_the_log_end() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[("chronik.read.consistency", "tail")]);
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     let follower = *cluster.nodes.keys().find(|node| **node != leader).expect("a follower");
-    let offset = cluster.send("t", "v");
+    let offset = cluster.produce_value("t", "v");
     cluster.advance_ms(200);
     cluster.isolate(follower);
-    let rounds = cluster.node(follower).gate_rounds();
+    let rounds = cluster.node(follower).read_index_rounds();
     let below = cluster.fetch(follower, "t", offset, 0);
-    assert_eq!(values(&below), vec!["v".to_owned()]);
-    assert_eq!(cluster.node(follower).gate_rounds(), rounds, "no gate for records below the end");
+    assert_eq!(record_values(&below), vec!["v".to_owned()]);
+    assert_eq!(cluster.node(follower).read_index_rounds(), rounds, "no gate for records below the end");
     let at_end = cluster.fetch(follower, "t", offset + 1, 0);
     assert_ne!(at_end.error_code, ErrorCode::NONE, "a read at the log end requires the gate: {at_end:?}");
 }

@@ -24,7 +24,7 @@ const JOIN_VERSION: i16 = 5;
 const COMMIT_VERSION: i16 = 8;
 const OFFSET_FETCH_VERSION: i16 = 8;
 
-fn cluster() -> TestCluster {
+fn start_cluster() -> TestCluster {
     let config = [
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.min.session.timeout.ms", "1"),
@@ -62,7 +62,9 @@ impl TestCluster {
             let node = NodeId(self.find_group_coordinator(via, false).node_id);
             let retriable = [ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, ErrorCode::NOT_COORDINATOR];
             // FindCoordinator may still return a node that has just been killed.
-            if self.nodes.contains_key(&node) && !retriable.contains(&self.fetch_offset(node, "t", 0).0) {
+            if self.nodes.contains_key(&node)
+                && !retriable.contains(&self.fetch_committed_offset(node, "t", 0).0)
+            {
                 return node;
             }
             self.advance_ms(10);
@@ -88,7 +90,7 @@ impl TestCluster {
     }
 
     /// Joins the group as its only member and completes SyncGroup. Returns the member id and the generation.
-    fn join_alone(&mut self, node: NodeId, pinned: bool) -> (String, i32) {
+    fn join_and_sync_alone(&mut self, node: NodeId, pinned: bool) -> (String, i32) {
         let first = self.join_group(node, pinned, "");
         assert_eq!(first.error_code, ErrorCode::MEMBER_ID_REQUIRED, "{first:?}");
         let joined = self.join_group(node, pinned, &first.member_id);
@@ -149,7 +151,7 @@ impl TestCluster {
     }
 
     /// Returns the group-level error code and the committed offset of a partition, or -1 if there is none.
-    fn fetch_offset(&mut self, node: NodeId, topic: &str, partition: i32) -> (ErrorCode, i64) {
+    fn fetch_committed_offset(&mut self, node: NodeId, topic: &str, partition: i32) -> (ErrorCode, i64) {
         let request = OffsetFetchRequest {
             groups: vec![OffsetFetchRequestGroup {
                 group_id: GROUP.to_owned(),
@@ -171,23 +173,23 @@ impl TestCluster {
 
 #[test]
 fn every_node_finds_the_coordinator_and_others_return_not_coordinator() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
     for via in [1, 2, 3].map(NodeId) {
         assert_eq!(cluster.find_group_coordinator(via, false).node_id, node.0);
     }
-    let member = cluster.join_alone(node, false);
+    let member = cluster.join_and_sync_alone(node, false);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE);
     assert_eq!(cluster.commit_offset(node, Some(&member), "t", 7), ErrorCode::NONE);
-    assert_eq!(cluster.fetch_offset(node, "t", 0), (ErrorCode::NONE, 7));
-    assert_eq!(cluster.fetch_offset(node, "t", 1), (ErrorCode::NONE, -1), "never committed");
+    assert_eq!(cluster.fetch_committed_offset(node, "t", 0), (ErrorCode::NONE, 7));
+    assert_eq!(cluster.fetch_committed_offset(node, "t", 1), (ErrorCode::NONE, -1), "never committed");
     assert_eq!(
         cluster.commit_offset(node, Some(&member), "absent", 1),
         ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
     );
     for other in [1, 2, 3].map(NodeId).into_iter().filter(|other| *other != node) {
         assert_eq!(cluster.heartbeat(other, &member), ErrorCode::NOT_COORDINATOR);
-        assert_eq!(cluster.fetch_offset(other, "t", 0).0, ErrorCode::NOT_COORDINATOR);
+        assert_eq!(cluster.fetch_committed_offset(other, "t", 0).0, ErrorCode::NOT_COORDINATOR);
     }
     let listed = cluster.call(node, 4, &ListGroupsRequest::default());
     let groups: Vec<_> =
@@ -197,9 +199,9 @@ fn every_node_finds_the_coordinator_and_others_return_not_coordinator() {
 
 #[test]
 fn group_and_offsets_survive_coordinator_failover() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
-    let member = cluster.join_alone(node, false);
+    let member = cluster.join_and_sync_alone(node, false);
     for offset in 1..=5 {
         assert_eq!(cluster.commit_offset(node, Some(&member), "t", offset), ErrorCode::NONE);
     }
@@ -207,17 +209,17 @@ fn group_and_offsets_survive_coordinator_failover() {
     let via = *cluster.nodes.keys().next().expect("a running node");
     let next = cluster.await_group_coordinator(via);
     assert_ne!(next, node);
-    assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 5));
+    assert_eq!(cluster.fetch_committed_offset(next, "t", 0), (ErrorCode::NONE, 5));
     assert_eq!(cluster.heartbeat(next, &member), ErrorCode::NONE, "the generation is still valid");
     assert_eq!(cluster.commit_offset(next, Some(&member), "t", 6), ErrorCode::NONE);
     let stale = (member.0.clone(), member.1 - 1);
     assert_eq!(cluster.commit_offset(next, Some(&stale), "t", 1), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 6));
+    assert_eq!(cluster.fetch_committed_offset(next, "t", 0), (ErrorCode::NONE, 6));
 }
 
 #[test]
 fn deposed_coordinator_does_not_return_stale_offsets() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
     assert_eq!(cluster.commit_offset(node, None, "t", 1), ErrorCode::NONE);
     cluster.isolate(node);
@@ -228,17 +230,17 @@ fn deposed_coordinator_does_not_return_stale_offsets() {
         next = cluster.await_group_coordinator(via);
     }
     assert_eq!(cluster.commit_offset(next, None, "t", 2), ErrorCode::NONE);
-    let (code, offset) = cluster.fetch_offset(node, "t", 0);
+    let (code, offset) = cluster.fetch_committed_offset(node, "t", 0);
     assert_ne!(code, ErrorCode::NONE, "returned offset {offset} while 2 was acknowledged elsewhere");
-    assert_eq!(cluster.fetch_offset(next, "t", 0), (ErrorCode::NONE, 2));
+    assert_eq!(cluster.fetch_committed_offset(next, "t", 0), (ErrorCode::NONE, 2));
     cluster.heal_links();
     let again = cluster.await_group_coordinator(node);
-    assert_eq!(cluster.fetch_offset(again, "t", 0), (ErrorCode::NONE, 2));
+    assert_eq!(cluster.fetch_committed_offset(again, "t", 0), (ErrorCode::NONE, 2));
 }
 
 #[test]
 fn offset_fetch_reports_an_unknown_topic_id_only_with_current_metadata() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
     let topic = OffsetFetchRequestTopics {
         topic_id: TopicId(0xabc),
@@ -253,7 +255,7 @@ fn offset_fetch_reports_an_unknown_topic_id_only_with_current_metadata() {
     let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
     let confirmed = cluster.call(node, 10, &request).groups.remove(0);
     assert_eq!(confirmed.topics[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
-    cluster.cut_group(PartitionKey::META);
+    cluster.cut_raft_group(PartitionKey::META);
     let unconfirmed = cluster.call(node, 10, &request).groups.remove(0);
     assert_eq!(unconfirmed.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     assert!(unconfirmed.topics.is_empty(), "{unconfirmed:?}");
@@ -261,7 +263,7 @@ fn offset_fetch_reports_an_unknown_topic_id_only_with_current_metadata() {
 
 #[test]
 fn isolated_coordinator_does_not_acknowledge_offset_commits() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
     assert_eq!(cluster.commit_offset(node, None, "t", 1), ErrorCode::NONE);
     cluster.isolate(node);
@@ -270,7 +272,7 @@ fn isolated_coordinator_does_not_acknowledge_offset_commits() {
 
 #[test]
 fn pinned_address_forwards_requests_to_the_coordinator() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
     let other = [1, 2, 3].map(NodeId).into_iter().find(|other| *other != node).expect("another node");
     assert_eq!(
@@ -278,7 +280,7 @@ fn pinned_address_forwards_requests_to_the_coordinator() {
         other.0,
         "a pinned client sees only one node"
     );
-    let member = cluster.join_alone(other, true);
+    let member = cluster.join_and_sync_alone(other, true);
     let forwards = |cluster: &TestCluster| cluster.node(other).counter_values()["coordinator_forwards"];
     assert_eq!(forwards(&cluster), 3, "two joins and a sync");
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE, "the coordinator knows the member");
@@ -290,9 +292,9 @@ fn pinned_address_forwards_requests_to_the_coordinator() {
 
 #[test]
 fn member_without_heartbeats_is_removed_after_the_session_timeout() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_group_coordinator(NodeId(1));
-    let member = cluster.join_alone(node, false);
+    let member = cluster.join_and_sync_alone(node, false);
     cluster.advance_ms(900);
     assert_eq!(cluster.heartbeat(node, &member), ErrorCode::NONE);
     cluster.advance_ms(900);
@@ -307,7 +309,7 @@ fn member_without_heartbeats_is_removed_after_the_session_timeout() {
 
 #[test]
 fn clients_cannot_create_or_produce_to_consumer_offsets() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let create = CreateTopicsRequest {
         topics: vec![CreatableTopic {
             name: "__consumer_offsets".to_owned(),
@@ -321,7 +323,7 @@ fn clients_cannot_create_or_produce_to_consumer_offsets() {
     let rejected = cluster.call(NodeId(1), 5, &create);
     assert_eq!(rejected.topics[0].error_code, ErrorCode::INVALID_TOPIC_EXCEPTION);
     cluster.await_group_coordinator(NodeId(1));
-    let leader = cluster.leader(cluster.key("__consumer_offsets", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("__consumer_offsets", 0)).expect("a leader");
     let request = produce_request("__consumer_offsets", 0, single_record("v"), -1, 1_000);
     let rejected = cluster.call(leader, PRODUCE_VERSION, &request);
     let result = &rejected.responses[0].partition_responses[0];
@@ -346,7 +348,7 @@ fn scenarios_kill_their_mutants() {
 /// immediately, get no error.
 #[test]
 fn the_first_requests_wait_for_the_coordinator() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     cluster.slow_down_disks(20);
     let request = FindCoordinatorRequest { coordinator_keys: vec![GROUP.to_owned()], ..Default::default() };
     let mut responses: Vec<_> =
@@ -365,7 +367,7 @@ fn the_first_requests_wait_for_the_coordinator() {
 /// election of a new coordinator partition, which FindCoordinator waits for.
 #[test]
 fn a_node_that_restarts_isolated_does_not_wait_for_a_coordinator() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = NodeId(1);
     cluster.await_group_coordinator(node);
     cluster.create_topic("later", 1, &[]);

@@ -1,9 +1,9 @@
 //! Tests of interception rules, which count, delay or reject requests, or fail their responses. A request of
 //! any API can be rejected, and a rejected request has no effect.
 
-use crate::harness::client::{fetch_request, produce_request, single_record, values};
+use crate::harness::client::{fetch_request, produce_request, record_values, single_record};
 use crate::harness::each_request;
-use crate::harness::{Options, TestCluster, connection};
+use crate::harness::{Options, TestCluster, new_connection};
 use chronik_broker::InterceptionAction::{DropResponse, FailAfterServing, Reject};
 use chronik_broker::{CloseReason, Interception, InterceptionRule};
 use chronik_wire::api::{ApiKey, Request};
@@ -13,7 +13,7 @@ use chronik_wire::types::NodeId;
 
 const NODE: NodeId = NodeId(1);
 
-fn cluster() -> (TestCluster, Options) {
+fn cluster_with_two_topics() -> (TestCluster, Options) {
     let options = Options::default();
     let mut cluster = TestCluster::start(3, &options);
     cluster.create_topic("orders", 1, &[]);
@@ -21,50 +21,52 @@ fn cluster() -> (TestCluster, Options) {
     (cluster, options)
 }
 
-fn rule(api: ApiKey) -> InterceptionRule {
+fn rule_for_api(api: ApiKey) -> InterceptionRule {
     InterceptionRule { api: Some(api), ..InterceptionRule::default() }
 }
 
-fn intercept(options: &Options, rule: InterceptionRule) -> Interception {
-    options.interceptions.add(rule).expect("a valid rule")
+fn add_interception(options: &Options, rule: InterceptionRule) -> Interception {
+    options.interceptions.add_rule(rule).expect("a valid rule")
 }
 
 fn leader(cluster: &TestCluster, topic: &str) -> NodeId {
-    cluster.leader(cluster.key(topic, 0)).expect("a leader")
+    cluster.leader(cluster.partition_key(topic, 0)).expect("a leader")
 }
 
 /// Returns the values in partition 0, fetched from its leader through the read gate.
 fn stored_values(cluster: &mut TestCluster, topic: &str) -> Vec<String> {
     let leader = leader(cluster, topic);
-    values(&cluster.fetch(leader, topic, 0, 0))
+    record_values(&cluster.fetch(leader, topic, 0, 0))
 }
 
 #[test]
 fn rejected_produce_appends_nothing_and_the_next_one_is_served() {
-    let (mut cluster, options) = cluster();
+    let (mut cluster, options) = cluster_with_two_topics();
     let action = Reject(ErrorCode::NOT_ENOUGH_REPLICAS);
     let topic = Some("orders".to_owned());
-    let interception =
-        intercept(&options, InterceptionRule { action, topic, times: Some(1), ..rule(ApiKey::Produce) });
+    let interception = add_interception(
+        &options,
+        InterceptionRule { action, topic, times: Some(1), ..rule_for_api(ApiKey::Produce) },
+    );
     let leader = leader(&cluster, "orders");
     let response = cluster.produce(leader, "orders", single_record("refused"));
     assert_eq!((response.error_code, response.base_offset), (ErrorCode::NOT_ENOUGH_REPLICAS, -1));
-    assert_eq!((interception.count(), interception.is_active()), (1, false));
+    assert_eq!((interception.intercepted_count(), interception.is_active()), (1, false));
     assert_eq!(cluster.produce(leader, "orders", single_record("served")).error_code, ErrorCode::NONE);
     assert_eq!(stored_values(&mut cluster, "orders"), ["served"]);
-    assert_eq!(interception.count(), 1);
+    assert_eq!(interception.intercepted_count(), 1);
 }
 
 #[test]
 fn topic_rule_does_not_affect_other_topics_in_the_request() {
-    let (mut cluster, options) = cluster();
+    let (mut cluster, options) = cluster_with_two_topics();
     let node = leader(&cluster, "orders");
-    cluster.send("orders", "a");
-    cluster.send("other", "b");
+    cluster.produce_value("orders", "a");
+    cluster.produce_value("other", "b");
     let topic = Some("orders".to_owned());
     let action = Reject(ErrorCode::UNKNOWN_SERVER_ERROR);
     for api in [ApiKey::Fetch, ApiKey::Metadata] {
-        intercept(&options, InterceptionRule { topic: topic.clone(), action, ..rule(api) });
+        add_interception(&options, InterceptionRule { topic: topic.clone(), action, ..rule_for_api(api) });
     }
     // Version 12 identifies topics by name and version 13 by id. In each, the second request is an
     // incremental fetch that lists no topics.
@@ -72,7 +74,7 @@ fn topic_rule_does_not_affect_other_topics_in_the_request() {
         let mut request = fetch_request("orders", 0, 100);
         request.topics.extend(fetch_request("other", 0, 100).topics);
         for topic in &mut request.topics {
-            topic.topic_id = cluster.key(&topic.topic, 0).topic;
+            topic.topic_id = cluster.partition_key(&topic.topic, 0).topic;
         }
         (request.session_id, request.session_epoch) = (0, 0);
         let first = cluster.call(node, version, &request);
@@ -96,27 +98,31 @@ fn topic_rule_does_not_affect_other_topics_in_the_request() {
 
 #[test]
 fn node_rule_matches_only_at_that_node() {
-    let (mut cluster, options) = cluster();
+    let (mut cluster, options) = cluster_with_two_topics();
     let node = Some(NodeId(2));
     let action = Reject(ErrorCode::NOT_CONTROLLER);
-    let interception =
-        intercept(&options, InterceptionRule { node, action, ..rule(ApiKey::DescribeCluster) });
+    let interception = add_interception(
+        &options,
+        InterceptionRule { node, action, ..rule_for_api(ApiKey::DescribeCluster) },
+    );
     let request = DescribeClusterRequest { endpoint_type: 1, ..DescribeClusterRequest::default() };
     assert_eq!(cluster.call(NODE, 0, &request).error_code, ErrorCode::NONE);
     assert_eq!(cluster.call(NodeId(2), 0, &request).error_code, ErrorCode::NOT_CONTROLLER);
     interception.remove();
     assert_eq!(cluster.call(NodeId(2), 0, &request).error_code, ErrorCode::NONE);
-    assert_eq!(interception.count(), 1);
+    assert_eq!(interception.intercepted_count(), 1);
 }
 
 #[test]
 fn produces_behind_a_delayed_one_do_not_overtake_it() {
-    let (mut cluster, options) = cluster();
+    let (mut cluster, options) = cluster_with_two_topics();
     let leader = leader(&cluster, "orders");
-    let delayed =
-        intercept(&options, InterceptionRule { delay_ms: 2_000, times: Some(1), ..rule(ApiKey::Produce) });
+    let delayed = add_interception(
+        &options,
+        InterceptionRule { delay_ms: 2_000, times: Some(1), ..rule_for_api(ApiKey::Produce) },
+    );
     let began_ms = cluster.now_ms();
-    let connection = connection(false);
+    let connection = new_connection(false);
     let pending = ["first", "second"].map(|value| {
         cluster.start_request_on(
             &connection,
@@ -131,32 +137,32 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
         assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
     }
     assert!(cluster.now_ms() >= began_ms + 2_000, "{} ms", cluster.now_ms() - began_ms);
-    assert_eq!(delayed.count(), 1);
+    assert_eq!(delayed.intercepted_count(), 1);
     assert_eq!(stored_values(&mut cluster, "orders"), ["first", "second"]);
 }
 
 #[test]
 fn forwarded_request_is_intercepted_only_once() {
-    let (mut cluster, options) = cluster();
-    let counted = intercept(&options, rule(ApiKey::OffsetFetch));
+    let (mut cluster, options) = cluster_with_two_topics();
+    let counted = add_interception(&options, rule_for_api(ApiKey::OffsetFetch));
     for node in [NodeId(1), NodeId(2), NodeId(3)] {
         let request = OffsetFetchRequest { group_id: "g".to_owned(), ..OffsetFetchRequest::default() };
         // `__consumer_offsets` is created on first use, so the response may be a retriable error.
         let response = cluster.start_request(node, true, 5, &request);
         cluster.run(response).expect("open").expect("a response");
     }
-    assert_eq!(counted.count(), 3);
+    assert_eq!(counted.intercepted_count(), 3);
 }
 
 #[test]
 fn a_produce_is_appended_although_its_response_fails_or_is_dropped() {
-    let (mut cluster, options) = cluster();
+    let (mut cluster, options) = cluster_with_two_topics();
     let leader = leader(&cluster, "orders");
-    let once = |action| InterceptionRule { action, times: Some(1), ..rule(ApiKey::Produce) };
-    intercept(&options, once(FailAfterServing(ErrorCode::REQUEST_TIMED_OUT)));
+    let once = |action| InterceptionRule { action, times: Some(1), ..rule_for_api(ApiKey::Produce) };
+    add_interception(&options, once(FailAfterServing(ErrorCode::REQUEST_TIMED_OUT)));
     let response = cluster.produce(leader, "orders", single_record("failed"));
     assert_eq!((response.error_code, response.base_offset), (ErrorCode::REQUEST_TIMED_OUT, -1));
-    intercept(&options, once(DropResponse));
+    add_interception(&options, once(DropResponse));
     let response = cluster.start_request(
         leader,
         false,
@@ -176,22 +182,23 @@ fn reject_every_version<R: Request>(
     request: impl Fn(i16) -> R,
 ) {
     let code = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
-    let interception = intercept(options, InterceptionRule { action: Reject(code), ..rule(R::KEY) });
+    let interception =
+        add_interception(options, InterceptionRule { action: Reject(code), ..rule_for_api(R::KEY) });
     let versions = R::KEY.decodable_versions();
     let count = versions.clone().count() as u64;
     for version in versions {
         let response = format!("{:?}", cluster.call(NODE, version, &request(version)));
         assert!(response.contains("THROTTLING_QUOTA_EXCEEDED"), "{} version {version}: {response}", R::KEY);
     }
-    assert_eq!(interception.count(), count, "{}", R::KEY);
+    assert_eq!(interception.intercepted_count(), count, "{}", R::KEY);
     interception.remove();
     rejected_keys.push(R::KEY as i16);
 }
 
 #[test]
 fn every_api_can_be_rejected_in_every_version() {
-    let (mut cluster, options) = cluster();
-    let topic_id = cluster.key("orders", 0).topic;
+    let (mut cluster, options) = cluster_with_two_topics();
+    let topic_id = cluster.partition_key("orders", 0).topic;
     let mut rejected_keys = Vec::new();
     macro_rules! reject {
         ($request:expr) => {

@@ -43,7 +43,7 @@ fn append_raw_record(cluster: &mut TestCluster, partition: PartitionKey, key: Op
     let _ = cluster.run(appended);
 }
 
-fn with_old_nodes(nodes: &[NodeId]) -> Options {
+fn options_with_old_nodes(nodes: &[NodeId]) -> Options {
     Options { old_nodes: BTreeSet::from_iter(nodes.iter().copied()), ..Options::default() }
 }
 
@@ -53,17 +53,17 @@ fn a_new_cluster_starts_at_the_highest_level_that_all_its_nodes_support() {
         assert!(is_at_level(&TestCluster::start(count, &Options::default()), Level::LATEST));
     }
     for old in [ONE, THREE] {
-        assert!(is_at_level(&TestCluster::start(3, &with_old_nodes(&[old])), Level::V1));
+        assert!(is_at_level(&TestCluster::start(3, &options_with_old_nodes(&[old])), Level::V1));
     }
 }
 
 #[test]
 fn level_is_restored_before_metadata_replay_and_adopted_by_new_disks() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    cluster.restart_with(TWO, Level::LATEST);
+    cluster.restart_with_max_level(TWO, Level::LATEST);
     assert_eq!(cluster.node(TWO).host.borrow().level(), Level::LATEST);
     cluster.kill(THREE);
-    cluster.wipe(THREE);
+    cluster.wipe_disk(THREE);
     cluster.restart(THREE);
     cluster.add_node(NodeId(4));
     cluster.wait_for("all nodes to be at the level", |cluster| is_at_level(cluster, Level::LATEST));
@@ -76,16 +76,16 @@ fn level_is_raised_only_on_request_and_with_current_support_from_every_node() {
     assert!(is_at_level(&cluster, Level::V1));
     // The last heartbeat of node 3 announced level 2, and the node still counts as alive.
     cluster.kill(THREE);
-    let error = cluster.raise_level(ONE).unwrap_err().to_string();
+    let error = cluster.raise_level_to_latest(ONE).unwrap_err().to_string();
     assert!(error.contains("level 2: node 3 is not reachable. "), "{error}");
-    cluster.restart_with(THREE, Level::V1);
-    let error = cluster.raise_level(ONE).unwrap_err().to_string();
+    cluster.restart_with_max_level(THREE, Level::V1);
+    let error = cluster.raise_level_to_latest(ONE).unwrap_err().to_string();
     assert!(error.contains("node 3 runs release 0.1.0, which supports only level 1"), "{error}");
     assert!(is_at_level(&cluster, Level::V1));
-    cluster.restart_with(THREE, Level::LATEST);
-    cluster.raise_level(TWO).unwrap();
+    cluster.restart_with_max_level(THREE, Level::LATEST);
+    cluster.raise_level_to_latest(TWO).unwrap();
     cluster.wait_for("all nodes to be at level 2", |cluster| is_at_level(cluster, Level::V2));
-    assert_eq!(cluster.raise_level(THREE), Ok(()), "a repeated request changes nothing");
+    assert_eq!(cluster.raise_level_to_latest(THREE), Ok(()), "a repeated request changes nothing");
 }
 
 /// Counts the errors that the module `cluster::levels` logs.
@@ -120,7 +120,7 @@ fn failure_to_store_the_level_is_logged_once() {
     // reaches it, which may be that of another test.
     let _second = Dispatch::new(LevelErrorCounter(Arc::default()));
     tracing::subscriber::with_default(LevelErrorCounter(Arc::clone(&errors)), || {
-        assert_eq!(cluster.raise_level(ONE), Err(RaiseError::TimedOut(Level::V2)));
+        assert_eq!(cluster.raise_level_to_latest(ONE), Err(RaiseError::TimedOut(Level::V2)));
     });
     assert_eq!(errors.load(Ordering::Relaxed), 1);
 }
@@ -151,16 +151,16 @@ fn node_downgrade_during_a_level_raise_delays_it_until_the_next_upgrade() {
     cluster.advance_ms(500);
     cluster.cut_link(ONE, THREE);
     cluster.cut_link(TWO, THREE);
-    assert_eq!(cluster.raise_level(ONE), Err(RaiseError::TimedOut(Level::V2)));
-    cluster.restart_with(THREE, Level::V1);
+    assert_eq!(cluster.raise_level_to_latest(ONE), Err(RaiseError::TimedOut(Level::V2)));
+    cluster.restart_with_max_level(THREE, Level::V1);
     cluster.heal_links();
-    cluster.restart_with(ONE, Level::LATEST);
+    cluster.restart_with_max_level(ONE, Level::LATEST);
     cluster.advance_ms(2_000);
     for node in [ONE, TWO] {
         assert_eq!(stored_levels(&cluster, node), StoredLevels { required: Level::V2, active: Level::V1 });
         assert_eq!(cluster.node(node).broker.node().image().level, Level::V1);
     }
-    cluster.restart_with(THREE, Level::LATEST);
+    cluster.restart_with_max_level(THREE, Level::LATEST);
     cluster.wait_for("the raise to complete", |cluster| is_at_level(cluster, Level::V2));
 }
 
@@ -176,7 +176,7 @@ fn a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart() {
         assert_eq!(node.broker.node().image().offset, offset);
         assert!(node.broker.node().undecodable.error().is_some());
         assert!(node.host.borrow_mut().take_corrupt_replicas().is_empty(), "it is not corruption");
-        cluster.restart_with(ONE, Level::LATEST);
+        cluster.restart_with_max_level(ONE, Level::LATEST);
     }
 }
 
@@ -184,7 +184,7 @@ fn a_node_stops_at_a_command_that_it_cannot_decode_and_again_after_a_restart() {
 fn a_coordinator_stops_at_a_record_of_an_unknown_kind() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.call(ONE, 0, &FindCoordinatorRequest { key: "group".to_owned(), ..Default::default() });
-    let partition = cluster.key("__consumer_offsets", 0);
+    let partition = cluster.partition_key("__consumer_offsets", 0);
     cluster.wait_for("a leader", |cluster| cluster.leader(partition).is_some());
     append_raw_record(&mut cluster, partition, Some(&[0, 200]), b"from a later release");
     for _ in 0..2 {
@@ -194,7 +194,7 @@ fn a_coordinator_stops_at_a_record_of_an_unknown_kind() {
         assert!(error.contains("cannot decode the coordinator batch at offset 0"), "{error}");
         assert!(node.host.borrow().replica(partition).unwrap().stop_reason().is_some());
         assert!(node.host.borrow_mut().take_corrupt_replicas().is_empty(), "it is not corruption");
-        cluster.restart_with(ONE, Level::LATEST);
+        cluster.restart_with_max_level(ONE, Level::LATEST);
     }
 }
 
@@ -207,8 +207,8 @@ fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgra
     let string = vec![b'x'; chronik_metadata::limits::STRING_BYTES_MAX + 1];
     let command = [&empty[..empty.len() - 4], &(string.len() as u32).to_be_bytes()[..], &string[..]].concat();
     append_raw_record(&mut cluster, PartitionKey::META, None, &command);
-    cluster.raise_level(ONE).unwrap();
-    cluster.restart_with(ONE, Level::LATEST);
+    cluster.raise_level_to_latest(ONE).unwrap();
+    cluster.restart_with_max_level(ONE, Level::LATEST);
     cluster.wait_for("the replay", |cluster| cluster.node(ONE).broker.node().membership.has_caught_up());
 }
 

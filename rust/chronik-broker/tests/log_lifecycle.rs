@@ -24,7 +24,7 @@ fn keyed_record(key: &str, value: Option<&str>) -> BatchBuilder {
 }
 
 fn produce_keyed_records(cluster: &mut TestCluster, from: usize, count: usize) -> KeyValueTable {
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     let mut written = KeyValueTable::new();
     for number in from..from + count {
         let key = format!("key {}", number % 9);
@@ -52,12 +52,12 @@ fn apply_records(table: &mut KeyValueTable, data: &PartitionData) -> Option<i64>
 }
 
 /// Consumes the whole log in small fetches. Returns the latest value of each key and the number of fetches.
-fn read_table(cluster: &mut TestCluster, node: NodeId) -> (KeyValueTable, usize) {
+fn consume_into_table(cluster: &mut TestCluster, node: NodeId) -> (KeyValueTable, usize) {
     let (mut table, mut offset, mut fetches) = (KeyValueTable::new(), 0, 0);
     loop {
         let mut request = fetch_request("t", offset, 0);
         request.topics[0].partitions[0].partition_max_bytes = 700;
-        let data = cluster.fetch_version(node, FETCH_VERSION, request);
+        let data = cluster.fetch_with_version(node, FETCH_VERSION, request);
         assert_eq!(data.error_code, ErrorCode::NONE, "{data:?}");
         fetches += 1;
         match apply_records(&mut table, &data) {
@@ -95,7 +95,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
     cluster.create_topic("t", 1, &COMPACTED);
     let mut written = produce_keyed_records(&mut cluster, 0, 150);
     let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
-    let (_, fetches_before) = read_table(&mut cluster, nodes[1]);
+    let (_, fetches_before) = consume_into_table(&mut cluster, nodes[1]);
     run_retention(&mut cluster, NOW_MS + HOUR_MS);
     let mut tasks: BTreeMap<NodeId, LogTask> = BTreeMap::new();
     for node in &nodes {
@@ -117,7 +117,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
         written.extend(produce_keyed_records(&mut cluster, 150 + rounds * 2, 2));
         for node in &nodes {
             assert_eq!(
-                without_tombstones(&read_table(&mut cluster, *node).0),
+                without_tombstones(&consume_into_table(&mut cluster, *node).0),
                 without_tombstones(&written),
                 "at {node:?} in round {rounds}"
             );
@@ -126,12 +126,13 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
     assert!(rounds > 5, "compaction took only {rounds} rounds");
     for node in &nodes {
         assert_eq!(cluster.node(*node).replica_counters.to_map()["compactions"], 1);
-        let (table, fetches) = read_table(&mut cluster, *node);
+        let (table, fetches) = consume_into_table(&mut cluster, *node);
         assert_eq!(table, written, "tombstones are still there");
         assert!(fetches < fetches_before / 2, "{fetches} fetches instead of {fetches_before}");
     }
     assert!(
-        cluster.node(nodes[1]).served_as_follower() > 0 || cluster.node(nodes[2]).served_as_follower() > 0
+        cluster.node(nodes[1]).fetches_served_as_follower() > 0
+            || cluster.node(nodes[2]).fetches_served_as_follower() > 0
     );
 }
 
@@ -139,7 +140,7 @@ fn readers_at_leader_and_followers_see_every_key_while_the_log_is_compacted() {
 fn timestamp_lookup_works_in_a_compacted_log() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &COMPACTED);
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     for number in 0..60_i64 {
         let key = format!("key {}", number % 6);
         let value = "x".repeat(100);
@@ -188,7 +189,7 @@ fn retention_uses_the_largest_timestamp_of_a_segment_and_the_log_size() {
     }
 
     cluster.create_topic("u", 1, &[("retention.ms", "-1"), ("internal.segment.bytes", "2000")]);
-    let leader = cluster.leader(cluster.key("u", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("u", 0)).expect("a leader");
     for _ in 0..40 {
         cluster.produce(leader, "u", single_record(&"x".repeat(100)));
     }
@@ -196,7 +197,7 @@ fn retention_uses_the_largest_timestamp_of_a_segment_and_the_log_size() {
     assert_eq!(cluster.list_offset(nodes[0], "u", -2), (ErrorCode::NONE, 0), "-1 keeps everything");
 
     cluster.create_topic("v", 1, &[("retention.bytes", "4000"), ("internal.segment.bytes", "2000")]);
-    let leader = cluster.leader(cluster.key("v", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("v", 0)).expect("a leader");
     for _ in 0..60 {
         cluster.produce(leader, "v", single_record(&"x".repeat(100)));
     }
@@ -235,11 +236,11 @@ fn uncached_records_are_served_after_a_cold_read() {
     produce_keyed_records(&mut cluster, 0, 5);
     // The Raft group hibernates, and its log keeps no entries in memory.
     cluster.advance_ms(3_000);
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     let scope = FileScope::everywhere().with_suffix(".log");
     let cold = FaultPlan { fault: DiskFault::ColdRead, scope, skip: 0, times: 3 };
-    cluster.node(leader).disk.inject(cold);
-    let (_, fetches) = read_table(&mut cluster, leader);
+    cluster.node(leader).disk.inject_fault(cold);
+    let (_, fetches) = consume_into_table(&mut cluster, leader);
     assert!(fetches > 0);
     assert_eq!(cluster.node(leader).counter_values()["cold_reads"], 3);
 }

@@ -49,7 +49,7 @@ fn single_topic(response: MetadataResponse) -> MetadataResponseTopic {
     response.topics.into_iter().next().expect("one topic")
 }
 
-fn auto_create_off() -> Options {
+fn options_without_auto_create() -> Options {
     let config = BTreeMap::from([("auto.create.topics.enable".to_owned(), "false".to_owned())]);
     Options { config, ..Options::default() }
 }
@@ -139,16 +139,16 @@ fn concurrent_metadata_requests_share_read_index_rounds() {
         .map(NodeId)
         .find(|node| Some(*node) != cluster.leader(metadata_partition()))
         .expect("a follower");
-    let before = cluster.node(follower).gate_rounds();
+    let before = cluster.node(follower).read_index_rounds();
     cluster.call(follower, VERSION, &all_topics_request());
-    let rounds = cluster.node(follower).gate_rounds() - before;
+    let rounds = cluster.node(follower).read_index_rounds() - before;
     assert_eq!(rounds, 1, "the gate is passed");
 
-    let before = cluster.node(follower).gate_rounds();
+    let before = cluster.node(follower).read_index_rounds();
     let pending =
         (0..100).map(|_| cluster.start_request(follower, false, VERSION, &all_topics_request())).collect();
     assert!(cluster.run_all(pending).iter().all(Result::is_ok));
-    let shared_rounds = cluster.node(follower).gate_rounds() - before;
+    let shared_rounds = cluster.node(follower).read_index_rounds() - before;
     assert!((1..=2).contains(&shared_rounds), "{shared_rounds} rounds for 100 requests");
 }
 
@@ -169,7 +169,7 @@ fn unknown_topic_names_and_ids_get_distinct_errors_and_create_nothing() {
     assert_eq!(codes, [unknown, ErrorCode::INVALID_TOPIC_EXCEPTION, unknown]);
 
     cluster.create_topic("t", 1, &[]);
-    let id = cluster.key("t", 0).topic;
+    let id = cluster.partition_key("t", 0).topic;
     let by_id = |id| MetadataRequest {
         topics: Some(vec![MetadataRequestTopic { name: None, topic_id: id }]),
         ..MetadataRequest::default()
@@ -228,7 +228,7 @@ fn concurrent_auto_creation_at_two_nodes_creates_one_topic() {
 
 #[test]
 fn no_topic_is_created_when_auto_creation_is_disabled() {
-    let mut cluster = TestCluster::start(1, &auto_create_off());
+    let mut cluster = TestCluster::start(1, &options_without_auto_create());
     let topic = single_topic(cluster.call(NodeId(1), 1, &topics_request(&["t"], true)));
     assert_eq!(topic.error_code, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     assert_eq!(cluster.node(NodeId(1)).broker.node().image().topic_count(), 0);
@@ -240,8 +240,9 @@ fn a_dead_node_is_dropped_and_its_replicas_are_offline() {
     cluster.create_topic("t", 3, &[]);
     cluster.freeze(NodeId(3));
     cluster.wait_for("the others to lead everything", |cluster| {
-        (0..3).all(|index| cluster.leader(cluster.key("t", index)).is_some_and(|leader| leader != NodeId(3)))
-            && cluster.node(NodeId(1)).broker.node().view(|view| !view.is_alive(NodeId(3)))
+        (0..3).all(|index| {
+            cluster.leader(cluster.partition_key("t", index)).is_some_and(|leader| leader != NodeId(3))
+        }) && cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| !view.is_alive(NodeId(3)))
     });
     let response = cluster.call(NodeId(1), VERSION, &topics_request(&["t"], false));
     assert_eq!(broker_ids(&response), [1, 2]);
@@ -260,7 +261,7 @@ fn a_dead_node_is_dropped_and_its_replicas_are_offline() {
 
     cluster.thaw(NodeId(3));
     cluster.wait_for("node 3 to be back", |cluster| {
-        cluster.node(NodeId(1)).broker.node().view(|view| view.is_alive(NodeId(3)))
+        cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| view.is_alive(NodeId(3)))
     });
     assert_eq!(broker_ids(&cluster.call(NodeId(1), VERSION, &all_topics_request())), [1, 2, 3]);
 }
@@ -271,7 +272,7 @@ fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
     cluster.create_topic("t", 1, &[]);
     cluster.isolate(NodeId(2));
     cluster.wait_for("node 2 to be considered down", |cluster| {
-        cluster.node(NodeId(1)).broker.node().view(|view| !view.is_alive(NodeId(2)))
+        cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| !view.is_alive(NodeId(2)))
     });
     let response = cluster.call(NodeId(2), VERSION, &topics_request(&["t", "absent"], true));
     assert_eq!(broker_ids(&response), [1, 3]);
@@ -297,7 +298,7 @@ fn isolated_node_lists_the_other_brokers_and_returns_no_topic_metadata() {
     );
     cluster.heal_links();
     cluster.wait_for("node 2 to be back", |cluster| {
-        cluster.node(NodeId(1)).broker.node().view(|view| view.is_alive(NodeId(2)))
+        cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| view.is_alive(NodeId(2)))
     });
     assert_eq!(broker_ids(&cluster.call(NodeId(2), VERSION, &all_topics_request())), [1, 2, 3]);
 }
@@ -352,7 +353,11 @@ fn describe_cluster_serves_brokers_and_rejects_other_endpoint_types() {
     assert_eq!(cluster.call(NodeId(2), 1, &kind(3)).error_code, ErrorCode::UNSUPPORTED_ENDPOINT_TYPE);
 }
 
-fn page_request(names: &[&str], limit: i32, cursor: Option<(&str, i32)>) -> DescribeTopicPartitionsRequest {
+fn describe_partitions_request(
+    names: &[&str],
+    limit: i32,
+    cursor: Option<(&str, i32)>,
+) -> DescribeTopicPartitionsRequest {
     DescribeTopicPartitionsRequest {
         topics: names.iter().map(|name| TopicRequest { name: (*name).to_owned() }).collect(),
         response_partition_limit: limit,
@@ -372,8 +377,10 @@ fn pagination_returns_every_partition_exactly_once() {
         let mut seen: Vec<(String, i32)> = Vec::new();
         let mut cursor: Option<Cursor> = None;
         loop {
-            let request =
-                DescribeTopicPartitionsRequest { cursor: cursor.clone(), ..page_request(&[], limit, None) };
+            let request = DescribeTopicPartitionsRequest {
+                cursor: cursor.clone(),
+                ..describe_partitions_request(&[], limit, None)
+            };
             let response = cluster.call(NodeId(1), 0, &request);
             let got: usize = response.topics.iter().map(|topic| topic.partitions.len()).sum();
             assert!(got <= limit as usize && got > 0, "limit {limit}: {got}");
@@ -400,20 +407,20 @@ fn pagination_resumes_after_a_deleted_topic_and_does_not_count_unknown_topics() 
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("a", 1, &[]);
     cluster.create_topic("c", 1, &[]);
-    let resumed = cluster.call(NodeId(1), 0, &page_request(&[], 10, Some(("b", 4))));
+    let resumed = cluster.call(NodeId(1), 0, &describe_partitions_request(&[], 10, Some(("b", 4))));
     assert_eq!(resumed.topics.len(), 1);
     assert_eq!(resumed.topics[0].name.as_deref(), Some("c"));
 
-    let mixed = cluster.call(NodeId(1), 0, &page_request(&["c", "x", "a"], 1, None));
+    let mixed = cluster.call(NodeId(1), 0, &describe_partitions_request(&["c", "x", "a"], 1, None));
     let got: Vec<_> = mixed.topics.iter().map(|topic| (topic.name.as_deref(), topic.error_code)).collect();
     assert_eq!(got, [(Some("a"), ErrorCode::NONE)]);
     let next = mixed.next_cursor.expect("more to come");
     assert_eq!((next.topic_name.as_str(), next.partition_index), ("c", 0));
-    let rest = cluster.call(NodeId(1), 0, &page_request(&["c", "x", "a"], 1, Some(("c", 0))));
+    let rest = cluster.call(NodeId(1), 0, &describe_partitions_request(&["c", "x", "a"], 1, Some(("c", 0))));
     let got: Vec<_> = rest.topics.iter().map(|topic| (topic.name.as_deref(), topic.error_code)).collect();
     assert_eq!(got, [(Some("c"), ErrorCode::NONE), (Some("x"), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)]);
     assert!(rest.next_cursor.is_none());
 
-    let negative = cluster.call(NodeId(1), 0, &page_request(&["a"], 1, Some(("a", -1))));
+    let negative = cluster.call(NodeId(1), 0, &describe_partitions_request(&["a"], 1, Some(("a", -1))));
     assert_eq!(negative.topics[0].error_code, ErrorCode::INVALID_REQUEST);
 }

@@ -8,36 +8,40 @@ use chronik_replica::LogTaskKind;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
 
-use crate::harness::client::{single_record, values};
+use crate::harness::client::{record_values, single_record};
 use crate::harness::{Options, TestCluster};
 
 /// Longer than any election, and longer than the delay before a replica is replaced.
 const LONG_MS: u64 = 5_000;
 
 /// Starts a cluster whose topic `t` has small segments and, if there are several nodes, is led by node 2.
-fn cluster(nodes: i32) -> (TestCluster, PartitionKey) {
-    with_topics(TestCluster::start(nodes, &Options::default()))
+fn cluster_with_small_segments(nodes: i32) -> (TestCluster, PartitionKey) {
+    create_test_topics(TestCluster::start(nodes, &Options::default()))
 }
 
-fn with_topics(mut cluster: TestCluster) -> (TestCluster, PartitionKey) {
+fn create_test_topics(mut cluster: TestCluster) -> (TestCluster, PartitionKey) {
     cluster.create_topic("first", 1, &[]);
     cluster.create_topic("t", 1, &[("internal.segment.bytes", "1000")]);
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     (cluster, key)
 }
 
 fn send_values(cluster: &mut TestCluster, count: i64) {
     for number in 0..count {
-        cluster.send("t", &format!("value {number}"));
+        cluster.produce_value("t", &format!("value {number}"));
     }
 }
 
-fn directory(key: PartitionKey) -> String {
+fn replica_directory(key: PartitionKey) -> String {
     format!("{}-{}", key.topic, key.partition)
 }
 
-fn segments(disk: &MemDisk, key: PartitionKey) -> Vec<String> {
-    disk.list(&directory(key)).expect("files").into_iter().filter(|name| name.ends_with(".log")).collect()
+fn segment_file_names(disk: &MemDisk, key: PartitionKey) -> Vec<String> {
+    disk.list(&replica_directory(key))
+        .expect("files")
+        .into_iter()
+        .filter(|name| name.ends_with(".log"))
+        .collect()
 }
 
 fn accept_data_loss(disk: &MemDisk) {
@@ -46,12 +50,13 @@ fn accept_data_loss(disk: &MemDisk) {
 
 fn await_repair(cluster: &mut TestCluster, node: NodeId, key: PartitionKey, end: i64) {
     cluster.wait_for("the new replica to be in sync", |cluster| {
-        let leadership = cluster.node(NodeId(1)).broker.node().view(|view| view.leadership(key).cloned());
+        let leadership =
+            cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| view.leadership(key).cloned());
         cluster.node(node).counter_values()["replicas_replaced"] == 1
             && leadership.is_some_and(|leadership| leadership.isr.len() == 3)
             && cluster.node(node).host.borrow().view(key).is_ok_and(|view| view.high_watermark.0 == end)
     });
-    assert_eq!(values(&cluster.fetch(node, "t", 0, 500))[0], "value 0");
+    assert_eq!(record_values(&cluster.fetch(node, "t", 0, 500))[0], "value 0");
 }
 
 /// Checks that no acknowledged record is lost when `delete` removes files from the disk of node 3.
@@ -59,7 +64,7 @@ fn await_repair(cluster: &mut TestCluster, node: NodeId, key: PartitionKey, end:
 /// Nodes 2 and 3 acknowledge records that node 1 lacks, and node 3 loses its files while node 2 is down. No
 /// leader may be elected until node 2 returns.
 fn assert_no_data_loss(delete: impl FnOnce(&MemDisk, PartitionKey)) {
-    assert_no_data_loss_in(cluster(3), delete);
+    assert_no_data_loss_in(cluster_with_small_segments(3), delete);
 }
 
 fn assert_no_data_loss_in(
@@ -83,25 +88,25 @@ fn assert_no_data_loss_in(
 
 #[test]
 fn a_replica_without_its_directory_does_not_vote_and_is_replaced() {
-    assert_no_data_loss(|disk, key| disk.remove_dir(&directory(key)).expect("removed"));
+    assert_no_data_loss(|disk, key| disk.remove_dir(&replica_directory(key)).expect("removed"));
 }
 
 #[test]
 fn a_missing_directory_is_detected_at_level_1_and_after_the_level_is_raised() {
     for raises_level in [false, true] {
-        let (mut cluster, key) = with_topics(TestCluster::start_at_level_1(3, &Options::default()));
+        let (mut cluster, key) = create_test_topics(TestCluster::start_at_level_1(3, &Options::default()));
         if raises_level {
-            cluster.raise_level(NodeId(1)).expect("the level is raised");
+            cluster.raise_level_to_latest(NodeId(1)).expect("the level is raised");
         }
         assert_no_data_loss_in((cluster, key), |disk, key| {
-            disk.remove_dir(&directory(key)).expect("removed")
+            disk.remove_dir(&replica_directory(key)).expect("removed")
         });
     }
 }
 
 /// Makes a disk look as if the node had not yet created the replica of `key`.
 fn remove_and_unregister(disk: &MemDisk, key: PartitionKey) {
-    disk.remove_dir(&directory(key)).expect("removed");
+    disk.remove_dir(&replica_directory(key)).expect("removed");
     let registry = ReplicaRegistry::open(Arc::new(disk.clone())).expect("a registry");
     registry.remove([(key, 0)]).expect("unregistered");
 }
@@ -109,11 +114,11 @@ fn remove_and_unregister(disk: &MemDisk, key: PartitionKey) {
 #[test]
 fn loss_of_a_replica_created_after_a_downgrade_is_detected_on_the_next_upgrade() {
     assert_no_data_loss_in(
-        with_topics(TestCluster::start_at_level_1(3, &Options::default())),
+        create_test_topics(TestCluster::start_at_level_1(3, &Options::default())),
         |disk, key| {
             remove_and_unregister(disk, key);
             // Release 0.1 truncates the state file after its second slot.
-            let state = disk.open(&directory(PartitionKey::META), "state").expect("a state file");
+            let state = disk.open(&replica_directory(PartitionKey::META), "state").expect("a state file");
             state.truncate(512 + 72).expect("truncated");
         },
     );
@@ -123,7 +128,8 @@ fn loss_of_a_replica_created_after_a_downgrade_is_detected_on_the_next_upgrade()
 fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
     // Two cases: a crash just after the replica was assigned, and the first upgrade of a single node.
     for (nodes, is_first_upgrade) in [(3, false), (1, true)] {
-        let (mut cluster, key) = with_topics(TestCluster::start_at_level_1(nodes, &Options::default()));
+        let (mut cluster, key) =
+            create_test_topics(TestCluster::start_at_level_1(nodes, &Options::default()));
         let node = NodeId(nodes);
         cluster.kill(node);
         remove_and_unregister(cluster.stopped_disk(node), key);
@@ -135,32 +141,33 @@ fn at_level_1_a_replica_that_was_never_created_is_not_reported_as_lost() {
         assert!(
             cluster.node(node).host.borrow().replica(key).is_some_and(|new| new.member_id().generation == 0)
         );
-        assert!(!cluster.node(node).disk.list(&directory(key)).expect("files").is_empty());
+        assert!(!cluster.node(node).disk.list(&replica_directory(key)).expect("files").is_empty());
     }
 }
 
 #[test]
 fn a_replica_without_its_last_segment_does_not_vote_and_is_replaced() {
     assert_no_data_loss(|disk, key| {
-        disk.remove(&directory(key), &segments(disk, key).pop().expect("a segment")).expect("removed");
+        disk.remove(&replica_directory(key), &segment_file_names(disk, key).pop().expect("a segment"))
+            .expect("removed");
     });
 }
 
 #[test]
 fn a_missing_or_corrupt_registry_does_not_hide_a_missing_replica() {
     assert_no_data_loss(|disk, key| {
-        disk.remove_dir(&directory(key)).expect("removed");
+        disk.remove_dir(&replica_directory(key)).expect("removed");
         disk.remove("node", "replicas").expect("removed");
     });
     assert_no_data_loss(|disk, key| {
-        disk.remove_dir(&directory(key)).expect("removed");
+        disk.remove_dir(&replica_directory(key)).expect("removed");
         assert!(disk.flip_bit("node", "replicas", 40, 0));
     });
 }
 
 #[test]
 fn a_node_without_a_registry_keeps_its_replicas() {
-    let (mut cluster, key) = cluster(3);
+    let (mut cluster, key) = cluster_with_small_segments(3);
     let node = NodeId(3);
     send_values(&mut cluster, 3);
     cluster.kill(node);
@@ -174,7 +181,7 @@ fn a_node_without_a_registry_keeps_its_replicas() {
 
 #[test]
 fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() {
-    let metadata = directory(PartitionKey::META);
+    let metadata = replica_directory(PartitionKey::META);
     let losses: [(&[&str], &[&str], &str); 5] = [
         (&[], &["identity"], "node/identity"),
         (&["node"], &[], "node/identity"),
@@ -185,17 +192,17 @@ fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() 
     for (nodes, (directories, files, expected)) in
         [1, 3].into_iter().flat_map(|n| losses.map(|loss| (n, loss)))
     {
-        let ((mut cluster, key), node) = (cluster(nodes), NodeId(nodes));
+        let ((mut cluster, key), node) = (cluster_with_small_segments(nodes), NodeId(nodes));
         cluster.kill(node);
         let disk = cluster.stopped_disk(node).clone();
         accept_data_loss(&disk);
         directories.iter().for_each(|dir| disk.remove_dir(dir).expect("removed"));
         files.iter().for_each(|name| disk.remove("node", name).expect("removed"));
         for _ in 0..2 {
-            let error = cluster.start_error(node).to_string();
+            let error = cluster.expect_start_error(node).to_string();
             assert!(error.contains(expected), "{error}");
         }
-        assert!(!segments(&disk, key).is_empty());
+        assert!(!segment_file_names(&disk, key).is_empty());
     }
 }
 
@@ -203,10 +210,10 @@ fn a_node_without_its_identity_or_metadata_does_not_start_and_deletes_nothing() 
 fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
     // A single node loses the records. With two replicas, the other replica has every committed record.
     for (nodes, end) in [(1, 0), (2, 10)] {
-        let ((mut cluster, key), node) = (cluster(nodes), NodeId(nodes));
+        let ((mut cluster, key), node) = (cluster_with_small_segments(nodes), NodeId(nodes));
         send_values(&mut cluster, 10);
         cluster.kill(node);
-        cluster.stopped_disk(node).remove_dir(&directory(key)).expect("removed");
+        cluster.stopped_disk(node).remove_dir(&replica_directory(key)).expect("removed");
         cluster.restart(node);
         cluster.advance_ms(LONG_MS);
         assert_eq!(cluster.fetch(node, "t", 0, 100).error_code, ErrorCode::KAFKA_STORAGE_ERROR);
@@ -226,7 +233,7 @@ fn with_fewer_than_three_replicas_the_operator_can_accept_the_loss() {
 #[test]
 fn empty_accept_data_loss_file_does_not_apply_to_a_repairable_replica() {
     assert_no_data_loss(|disk, key| {
-        disk.remove_dir(&directory(key)).expect("removed");
+        disk.remove_dir(&replica_directory(key)).expect("removed");
         accept_data_loss(disk);
     });
 }
@@ -234,13 +241,13 @@ fn empty_accept_data_loss_file_does_not_apply_to_a_repairable_replica() {
 #[test]
 fn the_metadata_of_three_nodes_is_salvaged_only_if_all_losses_are_accepted() {
     for nodes in [1, 3] {
-        let ((mut cluster, _), node) = (cluster(nodes), NodeId(nodes));
+        let ((mut cluster, _), node) = (cluster_with_small_segments(nodes), NodeId(nodes));
         cluster.kill(node);
         let disk = cluster.stopped_disk(node).clone();
-        disk.remove(&directory(PartitionKey::META), "state").expect("removed");
+        disk.remove(&replica_directory(PartitionKey::META), "state").expect("removed");
         accept_data_loss(&disk);
         if nodes == 3 {
-            cluster.start_error(node);
+            cluster.expect_start_error(node);
             disk.create_or_replace("node", "accept-data-loss")
                 .expect("created")
                 .write_at(0, b"all\n")
@@ -265,12 +272,12 @@ fn restart_and_elect(cluster: &mut TestCluster, key: PartitionKey) -> NodeId {
 
 #[test]
 fn leader_that_finds_a_segment_missing_during_replication_is_replaced() {
-    let (mut cluster, key) = cluster(3);
+    let (mut cluster, key) = cluster_with_small_segments(3);
     cluster.kill(NodeId(3));
     send_values(&mut cluster, 30);
     let leader = restart_and_elect(&mut cluster, key);
     let disk = &cluster.node(leader).disk;
-    disk.remove(&directory(key), &segments(disk, key)[1]).expect("removed");
+    disk.remove(&replica_directory(key), &segment_file_names(disk, key)[1]).expect("removed");
     cluster.restart(NodeId(3));
     await_repair(&mut cluster, leader, key, 30);
 }
@@ -278,11 +285,11 @@ fn leader_that_finds_a_segment_missing_during_replication_is_replaced() {
 #[test]
 fn replica_is_replaced_when_a_fetch_or_timestamp_lookup_finds_a_segment_missing() {
     for by_timestamp in [false, true] {
-        let (mut cluster, key) = cluster(3);
+        let (mut cluster, key) = cluster_with_small_segments(3);
         send_values(&mut cluster, 30);
         let id = restart_and_elect(&mut cluster, key);
         let disk = &cluster.node(id).disk;
-        disk.remove(&directory(key), &segments(disk, key)[0]).expect("removed");
+        disk.remove(&replica_directory(key), &segment_file_names(disk, key)[0]).expect("removed");
         let error_code = if by_timestamp {
             cluster.list_offset(id, "t", 0).0
         } else {

@@ -2,7 +2,7 @@
 //! delays the others only briefly, and size limits and deadlines apply to the whole request.
 
 use crate::harness::client::{
-    FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, single_record, values,
+    FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, record_values, single_record,
 };
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
@@ -17,12 +17,12 @@ const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 
 /// Starts a cluster in which node 1 leads the metadata group and topic `a`, and node 2 leads topic `b`.
-fn cluster(configs: &[(&str, &str)]) -> TestCluster {
+fn cluster_with_two_topics(configs: &[(&str, &str)]) -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("a", 1, configs);
     cluster.create_topic("b", 1, configs);
-    assert_eq!(cluster.leader(cluster.key("a", 0)), Some(ONE));
-    assert_eq!(cluster.leader(cluster.key("b", 0)), Some(TWO));
+    assert_eq!(cluster.leader(cluster.partition_key("a", 0)), Some(ONE));
+    assert_eq!(cluster.leader(cluster.partition_key("b", 0)), Some(TWO));
     cluster
 }
 
@@ -50,7 +50,7 @@ fn fetch(cluster: &mut TestCluster, node: NodeId, request: &FetchRequest) -> Vec
 
 #[test]
 fn preferred_replica_hint_is_not_delayed_by_another_partitions_stuck_read_gate() {
-    let mut cluster = cluster(&[]);
+    let mut cluster = cluster_with_two_topics(&[]);
     cluster.advance_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
     let mut request = multi_fetch_request(&[("a", 0), ("b", 0)], 5_000);
@@ -64,33 +64,33 @@ fn preferred_replica_hint_is_not_delayed_by_another_partitions_stuck_read_gate()
 
 #[test]
 fn tail_mode_records_are_not_delayed_by_another_partitions_stuck_read_gate() {
-    let mut cluster = cluster(&[("chronik.read.consistency", "tail")]);
-    cluster.send("a", "v");
+    let mut cluster = cluster_with_two_topics(&[("chronik.read.consistency", "tail")]);
+    cluster.produce_value("a", "v");
     cluster.advance_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
     let started_ms = cluster.now_ms();
     let responses = fetch(&mut cluster, ONE, &multi_fetch_request(&[("a", 0), ("b", 0)], 5_000));
-    assert_eq!(values(partition_data(&responses, "a")), vec!["v".to_owned()]);
+    assert_eq!(record_values(partition_data(&responses, "a")), vec!["v".to_owned()]);
     assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
     assert!(cluster.now_ms() - started_ms <= 300, "responded after {} ms", cluster.now_ms() - started_ms);
 }
 
 #[test]
 fn partition_still_at_its_read_gate_gets_an_error_when_another_has_records() {
-    let mut cluster = cluster(&[]);
-    cluster.send("a", "v");
-    cluster.send("b", "v");
+    let mut cluster = cluster_with_two_topics(&[]);
+    cluster.produce_value("a", "v");
+    cluster.produce_value("b", "v");
     cluster.advance_ms(200);
     cut_both_ways(&mut cluster, ONE, TWO);
     let responses = fetch(&mut cluster, ONE, &multi_fetch_request(&[("a", 0), ("b", 1)], 5_000));
-    assert_eq!(values(partition_data(&responses, "a")), vec!["v".to_owned()]);
+    assert_eq!(record_values(partition_data(&responses, "a")), vec!["v".to_owned()]);
     assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
 }
 
 #[test]
 fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
-    let mut cluster = cluster(&[("chronik.read.consistency", "tail")]);
-    cluster.send("b", "first");
+    let mut cluster = cluster_with_two_topics(&[("chronik.read.consistency", "tail")]);
+    cluster.produce_value("b", "first");
     cluster.advance_ms(50);
     // Node 1 receives from the leader but cannot send to it, so it gets records but no ReadIndex responses.
     cluster.cut_link(ONE, TWO);
@@ -100,14 +100,19 @@ fn a_failed_gate_in_tail_mode_does_not_lift_the_size_limit() {
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(std::future::Future::poll(fetch.as_mut(), &mut context).is_pending());
     for _ in 0..5 {
-        cluster.send("b", &"x".repeat(600));
+        cluster.produce_value("b", &"x".repeat(600));
     }
-    let key = cluster.key("b", 0);
+    let key = cluster.partition_key("b", 0);
     let applied = cluster.node(ONE).host.borrow().view(key).expect("hosted").high_watermark.0;
     assert!(applied >= 5, "the records were replicated: {applied}");
     let response = cluster.run(fetch).expect("open").expect("a response");
     let data = &response.responses[0].partitions[0];
-    assert_eq!((data.error_code, values(data).len()), (ErrorCode::NONE, 1), "{} bytes", data.records.len());
+    assert_eq!(
+        (data.error_code, record_values(data).len()),
+        (ErrorCode::NONE, 1),
+        "{} bytes",
+        data.records.len()
+    );
 }
 
 #[test]
@@ -116,7 +121,7 @@ fn fetch_session_rotates_partitions_when_one_fills_most_of_each_response() {
     cluster.create_topic("t", 2, &[]);
     for partition in 0..2 {
         for _ in 0..4 {
-            let leader = cluster.leader(cluster.key("t", partition)).expect("a leader");
+            let leader = cluster.leader(cluster.partition_key("t", partition)).expect("a leader");
             let request = produce_request("t", partition, single_record(&"x".repeat(600)), -1, 1_000);
             let response = cluster.call(leader, PRODUCE_VERSION, &request);
             assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
@@ -138,7 +143,7 @@ fn fetch_session_rotates_partitions_when_one_fills_most_of_each_response() {
         (request.session_id, request.session_epoch) = (response.session_id, epoch);
         let mut moved = Vec::new();
         for data in response.responses.iter().flat_map(|topic| &topic.partitions) {
-            let count = values(data).len() as i64;
+            let count = record_values(data).len() as i64;
             if count > 0 {
                 next[data.partition_index as usize] += count;
                 moved.push(fetch_partition(data.partition_index, next[data.partition_index as usize]));
@@ -151,8 +156,8 @@ fn fetch_session_rotates_partitions_when_one_fills_most_of_each_response() {
 
 #[test]
 fn failed_topic_lookup_does_not_affect_other_topics_in_the_request() {
-    let mut cluster = cluster(&[]);
-    cluster.send("b", "v");
+    let mut cluster = cluster_with_two_topics(&[]);
+    cluster.produce_value("b", "v");
     cluster.advance_ms(200);
     // Node 2 still has a quorum for topic `b` with node 3, but cannot reach the metadata leader.
     cut_both_ways(&mut cluster, ONE, TWO);
@@ -164,13 +169,13 @@ fn failed_topic_lookup_does_not_affect_other_topics_in_the_request() {
     let code = |topic: usize| response.responses[topic].partition_responses[0].error_code;
     assert_eq!((code(0), code(1)), (ErrorCode::NONE, ErrorCode::NOT_LEADER_OR_FOLLOWER));
     let responses = fetch(&mut cluster, TWO, &multi_fetch_request(&[("b", 1), ("unknown", 0)], 0));
-    assert_eq!(values(partition_data(&responses, "b")), vec!["w".to_owned()]);
+    assert_eq!(record_values(partition_data(&responses, "b")), vec!["w".to_owned()]);
     assert_eq!(partition_data(&responses, "unknown").error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
 
 #[test]
 fn produce_that_includes_an_unknown_topic_keeps_its_pipeline_order() {
-    let mut cluster = cluster(&[]);
+    let mut cluster = cluster_with_two_topics(&[]);
     let mut first = produce_request("b", 0, single_record("first").producer(9_000, 0, 0), -1, 2_000);
     first.topic_data.push(produce_request("unknown", 0, single_record("x"), -1, 2_000).topic_data.remove(0));
     let second = produce_request("b", 0, single_record("second").producer(9_000, 0, 1), -1, 2_000);
@@ -225,7 +230,7 @@ fn pinned_address_returns_no_current_leader_hint() {
     let follower = TWO;
     for (pinned, hinted) in [(false, 1), (true, 0)] {
         let mut request = fetch_request("t", 0, 0);
-        request.topics[0].topic_id = cluster.key("t", 0).topic;
+        request.topics[0].topic_id = cluster.partition_key("t", 0).topic;
         let pending = cluster.start_request(follower, pinned, 16, &request);
         let response = cluster.run(pending).expect("open").expect("a response");
         let data = &response.responses[0].partitions[0];

@@ -14,7 +14,7 @@ use crate::harness::{Options, TestCluster};
 fn future_leader_epoch_has_no_end_offset() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    cluster.send("t", "v");
+    cluster.produce_value("t", "v");
     let mut end_of = |leader_epoch| {
         let partitions =
             vec![OffsetForLeaderPartition { leader_epoch, ..OffsetForLeaderPartition::default() }];

@@ -1,17 +1,17 @@
 //! Tests of Produce: an acknowledged batch is committed, a retried idempotent batch is appended only once,
 //! and a rejected batch is not appended.
 
-use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
-use crate::harness::{Options, TestCluster, connection};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, record_values, single_record};
+use crate::harness::{Options, TestCluster, new_connection};
 use chronik_broker::{Broker, CloseReason, RequestClass};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
-fn cluster(configs: &[(&str, &str)]) -> (TestCluster, NodeId, NodeId) {
+fn cluster_with_topic(configs: &[(&str, &str)]) -> (TestCluster, NodeId, NodeId) {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, configs);
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     let follower = *cluster.nodes.keys().find(|node| **node != leader).expect("a follower");
     (cluster, leader, follower)
 }
@@ -22,7 +22,7 @@ fn idempotent_batch(sequence: i32, value: &str) -> BatchBuilder {
 
 #[test]
 fn follower_rejects_produce_and_returns_the_current_leader() {
-    let (mut cluster, leader, follower) = cluster(&[]);
+    let (mut cluster, leader, follower) = cluster_with_topic(&[]);
     let request = produce_request("t", 0, single_record("v"), -1, 1_000);
     let response = cluster.call(follower, 10, &request);
     let result = &response.responses[0].partition_responses[0];
@@ -33,7 +33,7 @@ fn follower_rejects_produce_and_returns_the_current_leader() {
 
 #[test]
 fn pinned_address_forwards_produce_to_the_leader() {
-    let (mut cluster, leader, follower) = cluster(&[]);
+    let (mut cluster, leader, follower) = cluster_with_topic(&[]);
     let pending = cluster.start_request(
         follower,
         true,
@@ -43,7 +43,7 @@ fn pinned_address_forwards_produce_to_the_leader() {
     let response = cluster.run(pending).expect("open").expect("a response");
     let result = &response.responses[0].partition_responses[0];
     assert_eq!((result.error_code, result.base_offset), (ErrorCode::NONE, 0), "{result:?}");
-    assert_eq!(values(&cluster.fetch(follower, "t", 0, 0)), vec!["v".to_owned()]);
+    assert_eq!(record_values(&cluster.fetch(follower, "t", 0, 0)), vec!["v".to_owned()]);
     assert_eq!(
         cluster.node(follower).counters.produces_forwarded.load(std::sync::atomic::Ordering::Relaxed),
         1
@@ -53,7 +53,7 @@ fn pinned_address_forwards_produce_to_the_leader() {
 
 #[test]
 fn duplicate_idempotent_batch_returns_its_original_offset() {
-    let (mut cluster, leader, _) = cluster(&[]);
+    let (mut cluster, leader, _) = cluster_with_topic(&[]);
     for sequence in 0..5 {
         assert_eq!(
             cluster.produce(leader, "t", idempotent_batch(sequence, "v")).base_offset,
@@ -71,7 +71,7 @@ fn duplicate_idempotent_batch_returns_its_original_offset() {
 
 #[test]
 fn malformed_or_oversized_batches_are_rejected_and_not_appended() {
-    let (mut cluster, leader, _) = cluster(&[("max.message.bytes", "200")]);
+    let (mut cluster, leader, _) = cluster_with_topic(&[("max.message.bytes", "200")]);
     let large = cluster.produce(leader, "t", single_record(&"x".repeat(300)));
     assert_eq!(large.error_code, ErrorCode::MESSAGE_TOO_LARGE);
     let mut corrupt = produce_request("t", 0, single_record("v"), -1, 1_000);
@@ -92,7 +92,7 @@ fn malformed_or_oversized_batches_are_rejected_and_not_appended() {
 
 #[test]
 fn without_a_quorum_nothing_is_acknowledged() {
-    let (mut cluster, leader, _) = cluster(&[]);
+    let (mut cluster, leader, _) = cluster_with_topic(&[]);
     cluster.isolate(leader);
     let result = cluster.produce(leader, "t", single_record("v"));
     assert_eq!(result.error_code, ErrorCode::REQUEST_TIMED_OUT, "the batch is appended but not committed");
@@ -104,7 +104,7 @@ fn produce_is_rejected_before_the_append_once_the_isr_is_too_small() {
     options.config.insert("replica.lag.time.max.ms".to_owned(), "500".to_owned());
     let mut cluster = TestCluster::start(3, &options);
     cluster.create_topic("t", 1, &[("min.insync.replicas", "3")]);
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     let follower = *cluster.nodes.keys().find(|node| **node != leader).expect("a follower");
     assert_eq!(cluster.produce(leader, "t", single_record("v")).error_code, ErrorCode::NONE);
     cluster.freeze(follower);
@@ -122,7 +122,7 @@ fn produce_is_rejected_before_the_append_once_the_isr_is_too_small() {
 
 #[test]
 fn acks_0_gets_no_response_and_a_failure_closes_the_connection() {
-    let (mut cluster, leader, follower) = cluster(&[]);
+    let (mut cluster, leader, follower) = cluster_with_topic(&[]);
     let pending = cluster.start_request(
         leader,
         false,
@@ -142,7 +142,7 @@ fn acks_0_gets_no_response_and_a_failure_closes_the_connection() {
 
 #[test]
 fn batches_of_every_codec_are_fetched_byte_for_byte() {
-    let (mut cluster, leader, follower) = cluster(&[]);
+    let (mut cluster, leader, follower) = cluster_with_topic(&[]);
     for compression in chronik_wire::batch::Compression::ALL {
         let batch = single_record("compressed").compression(compression);
         let sent = batch.build().expect("builds");
@@ -159,7 +159,7 @@ fn batches_of_every_codec_are_fetched_byte_for_byte() {
 
 #[test]
 fn a_produce_appends_before_its_first_suspension() {
-    let (mut cluster, leader, _) = cluster(&[]);
+    let (mut cluster, leader, _) = cluster_with_topic(&[]);
     let mut first = Box::pin(cluster.start_request(
         leader,
         false,
@@ -188,7 +188,7 @@ fn a_produce_appends_before_its_first_suspension() {
 fn produce_waiting_for_topic_metadata_is_not_overtaken() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let (node, key) = (NodeId(1), cluster.key("t", 0));
+    let (node, key) = (NodeId(1), cluster.partition_key("t", 0));
     assert_eq!(cluster.produce(node, "t", idempotent_batch(0, "a")).error_code, ErrorCode::NONE);
     cluster.kill(node);
     cluster.restart(node);
@@ -196,7 +196,7 @@ fn produce_waiting_for_topic_metadata_is_not_overtaken() {
         cluster.node(node).broker.node().image().topic("t").is_none(),
         "the metadata is not replayed yet"
     );
-    let connection = connection(false);
+    let connection = new_connection(false);
     let [mut first, mut second] = [1, 2].map(|sequence| {
         let request = produce_request("t", 0, idempotent_batch(sequence, "b"), -1, 1_000);
         Box::pin(cluster.start_request_on(&connection, node, PRODUCE_VERSION, &request))
@@ -205,7 +205,7 @@ fn produce_waiting_for_topic_metadata_is_not_overtaken() {
     assert!(std::future::Future::poll(first.as_mut(), &mut context).is_pending());
     cluster.wait_for("the topic and its leader to be known", |cluster| {
         let node = cluster.node(node).broker.node();
-        node.image().topic("t").is_some() && node.view(|view| view.leader(key)).is_some()
+        node.image().topic("t").is_some() && node.with_cluster_view(|view| view.live_leader(key)).is_some()
     });
     // The second request arrives before the first one is polled again.
     assert!(std::future::Future::poll(second.as_mut(), &mut context).is_pending());

@@ -4,7 +4,7 @@
 //! Meanwhile leadership moves, links are cut in one direction and nodes freeze. A read may fail with a
 //! retriable error, but must never return a stale end offset or omit the record.
 
-use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, record_values, single_record};
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -71,7 +71,12 @@ fn maybe_change_faults(
 
 /// Retries a produce until it is acknowledged, and returns its offset. Heals all faults after six failed
 /// attempts.
-fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, stats: &mut RunStats) -> i64 {
+fn produce_until_acknowledged(
+    cluster: &mut TestCluster,
+    key: PartitionKey,
+    value: &str,
+    stats: &mut RunStats,
+) -> i64 {
     for attempt in 0..PRODUCE_ATTEMPTS_MAX {
         if attempt == 6 {
             cluster.heal_links();
@@ -106,7 +111,7 @@ fn send_acknowledged(cluster: &mut TestCluster, key: PartitionKey, value: &str, 
     )
 }
 
-fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, stats: &mut RunStats) {
+fn check_read_on_every_node(cluster: &mut TestCluster, offset: i64, value: &str, stats: &mut RunStats) {
     for (index, node) in NODES.into_iter().enumerate() {
         if cluster.is_frozen(node) {
             continue;
@@ -114,7 +119,8 @@ fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, stats: &
         let data = cluster.fetch(node, "t", offset, 0);
         match data.error_code {
             ErrorCode::NONE
-                if data.high_watermark > offset && values(&data).first().is_some_and(|v| v == value) =>
+                if data.high_watermark > offset
+                    && record_values(&data).first().is_some_and(|v| v == value) =>
             {
                 stats.served[index] += 1;
             }
@@ -132,14 +138,14 @@ fn read_everywhere(cluster: &mut TestCluster, offset: i64, value: &str, stats: &
 fn run(seed: u64, rounds: usize, rounds_per_change: u64, options: &Options) -> RunStats {
     let mut cluster = TestCluster::start(3, options);
     cluster.create_topic("t", 1, &[]);
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     let mut random = Random(seed);
     let mut stats = RunStats::default();
     for round in 0..rounds {
         maybe_change_faults(&mut cluster, &mut random, key, rounds_per_change);
         let value = format!("v{round}");
-        let offset = send_acknowledged(&mut cluster, key, &value, &mut stats);
-        read_everywhere(&mut cluster, offset, &value, &mut stats);
+        let offset = produce_until_acknowledged(&mut cluster, key, &value, &mut stats);
+        check_read_on_every_node(&mut cluster, offset, &value, &mut stats);
         if !stats.stale.is_empty() {
             break;
         }

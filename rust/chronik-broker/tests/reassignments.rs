@@ -1,7 +1,7 @@
 //! Tests of partition reassignment, of adding and removing nodes, and of readmitting a node whose disk was
 //! replaced.
 
-use crate::harness::client::values;
+use crate::harness::client::record_values;
 use crate::harness::{Options, TestCluster};
 use chronik_metadata::{Action, Assignment, DrainBroker, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
@@ -29,7 +29,7 @@ fn four_node_cluster() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     for value in 0..5 {
-        assert_eq!(cluster.send("t", &value.to_string()), value);
+        assert_eq!(cluster.produce_value("t", &value.to_string()), value);
     }
     cluster.add_node(FOUR);
     cluster
@@ -92,7 +92,7 @@ fn has_vote(cluster: &TestCluster, node: i32) -> bool {
 #[test]
 fn partition_moves_to_a_new_node_and_the_reassignment_is_listed() {
     let mut cluster = four_node_cluster();
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     assert_eq!(reassign(&mut cluster, "t", Some(&[4, 1, 2])), ErrorCode::NONE);
     let seen = list_reassignments(&mut cluster, 1);
     if !seen.is_empty() {
@@ -102,16 +102,18 @@ fn partition_moves_to_a_new_node_and_the_reassignment_is_listed() {
     assert!(list_reassignments(&mut cluster, 3).is_empty());
     assert_eq!(assignment(&cluster).replicas, [4, 1, 2].map(NodeId));
     cluster.wait_for("node 3 to remove its replica", |cluster| !hosts_replica(cluster, 3, key));
-    let remaining = cluster.node(NodeId(3)).host.borrow().directories().expect("the disk works");
+    let remaining = cluster.node(NodeId(3)).host.borrow().list_disk_directories().expect("the disk works");
     assert!(remaining.iter().all(|name| !name.starts_with(&key.topic.to_string())), "{remaining:?}");
-    assert_eq!(cluster.send("t", "5"), 5);
+    assert_eq!(cluster.produce_value("t", "5"), 5);
     let data = cluster.fetch(FOUR, "t", 0, 1_000);
     assert_eq!(data.error_code, ErrorCode::NONE);
-    assert_eq!(values(&data), ["0", "1", "2", "3", "4", "5"]);
+    assert_eq!(record_values(&data), ["0", "1", "2", "3", "4", "5"]);
     // The partition now tolerates the failure of any one of its three replicas.
     cluster.kill(NodeId(1));
     cluster.wait_for("a leader without node 1", |cluster| {
-        let view = |node: i32| cluster.node(NodeId(node)).broker.node().view(|view| view.leader(key));
+        let view = |node: i32| {
+            cluster.node(NodeId(node)).broker.node().with_cluster_view(|view| view.live_leader(key))
+        };
         view(2).is_some_and(|(leader, _)| leader != NodeId(1))
     });
     // Node 4 keeps its replica across a restart.
@@ -147,13 +149,13 @@ fn reassignments_are_validated_listed_by_partition_and_cancellable() {
     assert!(list_reassignments(&mut cluster, 1).is_empty());
     assert_eq!(assignment(&cluster).replicas, [1, 2, 3].map(NodeId));
     cluster.heal_links();
-    assert_eq!(cluster.send("t", "5"), 5);
+    assert_eq!(cluster.produce_value("t", "5"), 5);
 }
 
 #[test]
 fn added_node_becomes_a_metadata_voter_and_drained_node_leaves_the_quorum() {
     let mut cluster = four_node_cluster();
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     cluster.wait_for("four voters", |cluster| metadata_voters(cluster) == [1, 2, 3, 4]);
     assert!(has_vote(&cluster, 4));
     let three = NodeId(3);
@@ -162,17 +164,18 @@ fn added_node_becomes_a_metadata_voter_and_drained_node_leaves_the_quorum() {
     await_reassignment(&mut cluster);
     assert!(hosts_replica(&cluster, 4, key));
     cluster.wait_for("three voters", |cluster| metadata_voters(cluster) == [1, 2, 4]);
-    cluster.wait_for("node 3 to be empty", |cluster| image(cluster, 1).partitions_of(three).count() == 0);
+    cluster
+        .wait_for("node 3 to be empty", |cluster| image(cluster, 1).partitions_on_node(three).count() == 0);
     assert_eq!(cluster.call_controller(NodeId(1), Action::UnregisterBroker { id: three }), ReplyBody::Done);
     cluster.kill(three);
-    assert_eq!(cluster.send("t", "5"), 5);
+    assert_eq!(cluster.produce_value("t", "5"), 5);
     // Node 4 counts toward the quorum, so the cluster survives the failure of another initial member.
     cluster.kill(NodeId(1));
     cluster.wait_for("a controller", |cluster| {
         cluster.nodes.values().all(|node| {
             node.broker
                 .node()
-                .view(|view| view.leader(PartitionKey::META))
+                .with_cluster_view(|view| view.live_leader(PartitionKey::META))
                 .is_some_and(|(leader, _)| leader != NodeId(1))
         })
     });
@@ -181,7 +184,7 @@ fn added_node_becomes_a_metadata_voter_and_drained_node_leaves_the_quorum() {
             .node(NodeId(2))
             .broker
             .node()
-            .view(|view| view.leader(key))
+            .with_cluster_view(|view| view.live_leader(key))
             .is_some_and(|(leader, _)| leader != NodeId(1))
     });
 }
@@ -191,12 +194,12 @@ fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     for value in 0..5 {
-        assert_eq!(cluster.send("t", &value.to_string()), value);
+        assert_eq!(cluster.produce_value("t", &value.to_string()), value);
     }
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     let three = NodeId(3);
     cluster.kill(three);
-    cluster.wipe(three);
+    cluster.wipe_disk(three);
     cluster.restart(three);
     cluster.wait_for("the wiped node to register", |cluster| {
         image(cluster, 1).brokers.get(&three).is_some_and(|broker| !broker.votes)
@@ -222,7 +225,7 @@ fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
             .node(survivor)
             .broker
             .node()
-            .view(|view| view.leader(key))
+            .with_cluster_view(|view| view.live_leader(key))
             .is_some_and(|(leader, _)| leader != dead)
     });
     cluster.wait_for("a controller without the dead node", |cluster| {
@@ -230,27 +233,27 @@ fn readmitted_wiped_node_votes_again_so_another_node_may_fail() {
             .node(survivor)
             .broker
             .node()
-            .view(|view| view.leader(PartitionKey::META))
+            .with_cluster_view(|view| view.live_leader(PartitionKey::META))
             .is_some_and(|(leader, _)| leader != dead)
     });
-    assert_eq!(cluster.send("t", "5"), 5);
+    assert_eq!(cluster.produce_value("t", "5"), 5);
     cluster.advance_ms(500);
     let data = cluster.fetch(three, "t", 0, 1_000);
-    assert_eq!(values(&data), ["0", "1", "2", "3", "4", "5"]);
+    assert_eq!(record_values(&data), ["0", "1", "2", "3", "4", "5"]);
     // Node 3 remains a voter after a restart, based on the metadata on its disk.
     cluster.kill(three);
     cluster.restart(three);
     cluster.wait_for("node 3 to reopen its replica", |cluster| hosts_replica(cluster, 3, key));
     cluster.wait_for("a leader again", |cluster| {
-        cluster.node(survivor).broker.node().view(|view| view.leader(key)).is_some()
+        cluster.node(survivor).broker.node().with_cluster_view(|view| view.live_leader(key)).is_some()
     });
-    assert_eq!(cluster.send("t", "6"), 6);
+    assert_eq!(cluster.produce_value("t", "6"), 6);
 }
 
 #[test]
 fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
     let mut cluster = four_node_cluster();
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     let three = NodeId(3);
     cluster.kill(three);
     cluster.advance_ms(500);
@@ -258,30 +261,30 @@ fn a_node_that_was_down_when_its_replica_moved_away_cleans_up() {
     cluster.wait_for("the end of the reassignment", |cluster| !assignment(cluster).is_reassigning());
     cluster.restart(three);
     cluster.wait_for("node 3 to remove its replica", |cluster| {
-        let remaining = cluster.node(three).host.borrow().directories().expect("the disk works");
+        let remaining = cluster.node(three).host.borrow().list_disk_directories().expect("the disk works");
         !hosts_replica(cluster, 3, key)
             && remaining.iter().all(|name| !name.starts_with(&key.topic.to_string()))
     });
     // Node 3 rejoins the partition as a new Raft member.
     assert_eq!(reassign(&mut cluster, "t", Some(&[1, 3, 4])), ErrorCode::NONE);
     await_reassignment(&mut cluster);
-    assert_eq!(cluster.send("t", "5"), 5);
+    assert_eq!(cluster.produce_value("t", "5"), 5);
     cluster.advance_ms(500);
-    assert_eq!(values(&cluster.fetch(three, "t", 0, 1_000)).len(), 6);
+    assert_eq!(record_values(&cluster.fetch(three, "t", 0, 1_000)).len(), 6);
 }
 
 /// Starts to remove a node through node 1.
-fn start_removal(cluster: &mut TestCluster, node: i32) -> Result<Vec<String>, String> {
+fn start_node_removal(cluster: &mut TestCluster, node: i32) -> Result<Vec<String>, String> {
     let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
     cluster.run(broker.start_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
 }
 
-fn finish_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
+fn finish_node_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
     let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
     cluster.run(broker.finish_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
 }
 
-fn cancel_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
+fn cancel_node_removal(cluster: &mut TestCluster, node: i32) -> Result<(), String> {
     let (broker, deadline_ms) = (cluster.node(NodeId(1)).broker.clone(), cluster.now_ms() + 5_000);
     cluster.run(broker.cancel_removal(NodeId(node), deadline_ms)).map_err(|error| error.to_string())
 }
@@ -296,40 +299,42 @@ fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
         assert_eq!(response.error_code, ErrorCode::INVALID_REQUEST);
         assert!(response.error_message.is_some_and(|message| message.contains("the metadata quorum")));
         cluster.create_topic("t", 1, &[]);
-        let error = start_removal(&mut cluster, 2).expect_err("node 3 is down");
+        let error = start_node_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("partition t-0") && error.contains("node 3 is down"), "{error}");
         // Act as if node 3 had failed after the check. The Raft leaders must then delay the membership
         // changes.
         cluster.call_controller(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
-        let error = finish_removal(&mut cluster, 2).expect_err("node 3 is down");
+        let error = finish_node_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("waiting for partition t-0 to move; node 3 is down"), "{error}");
-        assert_eq!(cluster.send("t", "0"), 0);
+        assert_eq!(cluster.produce_value("t", "0"), 0);
         cluster.restart(NodeId(3));
-        assert_eq!(finish_removal(&mut cluster, 2), Ok(()));
+        assert_eq!(finish_node_removal(&mut cluster, 2), Ok(()));
     }
 }
 
 #[test]
 fn a_removal_is_cancelled_after_the_node_has_left_every_group() {
     let mut cluster = four_node_cluster();
-    assert_eq!(start_removal(&mut cluster, 3), Ok(vec![]));
+    assert_eq!(start_node_removal(&mut cluster, 3), Ok(vec![]));
     cluster.wait_for("node 3 to leave the quorum", |cluster| metadata_voters(cluster) == [1, 2, 4]);
-    assert_eq!(cancel_removal(&mut cluster, 3), Ok(()));
-    assert_eq!(finish_removal(&mut cluster, 3), Err("the removal of node 3 was cancelled".to_owned()));
+    assert_eq!(cancel_node_removal(&mut cluster, 3), Ok(()));
+    assert_eq!(finish_node_removal(&mut cluster, 3), Err("the removal of node 3 was cancelled".to_owned()));
     cluster.wait_for("node 3 to return", |cluster| metadata_voters(cluster) == [1, 2, 3, 4]);
     await_reassignment(&mut cluster);
     assert!(
         assignment(&cluster).replicas.contains(&NodeId(3)) && !assignment(&cluster).replicas.contains(&FOUR)
     );
-    assert_eq!(values(&cluster.fetch(NodeId(3), "t", 0, 1_000)).len(), 5);
+    assert_eq!(record_values(&cluster.fetch(NodeId(3), "t", 0, 1_000)).len(), 5);
 }
 
 #[test]
 fn a_removal_at_level_1_warns_of_the_old_rules_and_cannot_be_cancelled() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    assert!(start_removal(&mut cluster, 3).is_ok_and(|warnings| warnings[0].contains("drops permanently")));
-    assert!(cancel_removal(&mut cluster, 3).is_err_and(|error| error.contains("needs cluster level 2")));
-    assert_eq!(finish_removal(&mut cluster, 3), Ok(()));
+    assert!(
+        start_node_removal(&mut cluster, 3).is_ok_and(|warnings| warnings[0].contains("drops permanently"))
+    );
+    assert!(cancel_node_removal(&mut cluster, 3).is_err_and(|error| error.contains("needs cluster level 2")));
+    assert_eq!(finish_node_removal(&mut cluster, 3), Ok(()));
     assert_eq!(assignment(&cluster).replication_factor(), 2);
 }

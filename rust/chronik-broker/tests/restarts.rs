@@ -1,7 +1,7 @@
 //! Tests of node restarts. Messages for an earlier incarnation must have no effect, the data of deleted
 //! topics is removed, and corrupt replicas are replaced.
 
-use crate::harness::client::{FETCH_VERSION, fetch_request, single_record, values};
+use crate::harness::client::{FETCH_VERSION, fetch_request, record_values, single_record};
 use crate::harness::{Options, TestCluster};
 use chronik_broker::PeerMessage;
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, MemDisk};
@@ -12,27 +12,27 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
 /// Starts a cluster whose topic `t` is led by node 2, which is neither the controller nor node 3, the node
 /// that the tests restart.
-fn cluster() -> TestCluster {
+fn cluster_with_topic_led_by_node_2() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("first", 1, &[]);
     cluster.create_topic("t", 1, &[]);
-    assert_eq!(cluster.leader(cluster.key("t", 0)), Some(NodeId(2)));
+    assert_eq!(cluster.leader(cluster.partition_key("t", 0)), Some(NodeId(2)));
     cluster
 }
 
 #[test]
 fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic_led_by_node_2();
     let (leader, follower) = (NodeId(2), NodeId(3));
-    let key = cluster.key("t", 0);
-    cluster.send("t", "old");
+    let key = cluster.partition_key("t", 0);
+    cluster.produce_value("t", "old");
     cluster.advance_ms(100);
     let is_read_index_response = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(message_key, ReplicaMessage::ReadIndexResponse { .. }) if *message_key == key);
     // Hold a heartbeat in flight, followed by the response to the first ReadIndex request of the follower's
     // first incarnation.
     cluster.hold_link(leader, follower);
     cluster.wait_for("a heartbeat", |cluster| {
-        cluster.count_held(
+        cluster.count_held_messages(
             leader,
             follower,
             |message| matches!(message, PeerMessage::Replica(message_key, _) if *message_key == key),
@@ -46,30 +46,30 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     };
     cluster.wait_for("the ReadIndex response to be in flight", |cluster| {
         poll();
-        cluster.count_held(leader, follower, is_read_index_response) > 0
+        cluster.count_held_messages(leader, follower, is_read_index_response) > 0
     });
     cluster.kill(follower);
     cluster.restart(follower);
     // A restarted node ignores a peer's Raft messages until that peer has checked its disk history. That
     // reply would be stuck on the held link, so skip the check.
-    cluster.node(follower).host.borrow_mut().release_peer(leader);
+    cluster.node(follower).host.borrow_mut().release_peer_messages(leader);
     cluster.wait_for("the replica to be reopened", |cluster| {
         cluster.node(follower).host.borrow().view(key).is_ok()
     });
-    let offset = cluster.send("t", "new");
+    let offset = cluster.produce_value("t", "new");
     // The heartbeat identifies the current leader, the second incarnation sends its ReadIndex request, and
     // then the old response arrives.
-    cluster.release_before(leader, follower, is_read_index_response);
+    cluster.release_messages_before(leader, follower, is_read_index_response);
     let fetch = cluster.start_request(follower, false, FETCH_VERSION, &fetch_request("t", offset, 0));
     let mut fetch = Box::pin(fetch);
-    let rounds = cluster.node(follower).gate_rounds();
+    let rounds = cluster.node(follower).read_index_rounds();
     cluster.wait_for("the ReadIndex request of the second incarnation", |cluster| {
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         assert!(std::future::Future::poll(fetch.as_mut(), &mut context).is_pending());
-        cluster.node(follower).gate_rounds() > rounds
+        cluster.node(follower).read_index_rounds() > rounds
     });
     let mut seen = 0;
-    cluster.release_before(leader, follower, |_| {
+    cluster.release_messages_before(leader, follower, |_| {
         seen += 1;
         seen > 1
     });
@@ -78,7 +78,7 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     assert_ne!(data.error_code, ErrorCode::NONE, "a stale, empty success: {data:?}");
 }
 
-fn directory(key: PartitionKey) -> String {
+fn replica_directory(key: PartitionKey) -> String {
     format!("{}-{}", key.topic, key.partition)
 }
 
@@ -92,10 +92,10 @@ fn directories(disk: &impl Disk) -> Vec<String> {
 /// This happens when a topic was deleted so long ago that the node receives a metadata snapshot instead of
 /// the deletion.
 fn kill_and_leave_an_orphan(cluster: &mut TestCluster) -> String {
-    cluster.send("t", "v");
+    cluster.produce_value("t", "v");
     cluster.advance_ms(100);
     cluster.kill(NodeId(3));
-    let orphan = directory(PartitionKey::new(TopicId(0xdead), PartitionIndex(0)));
+    let orphan = replica_directory(PartitionKey::new(TopicId(0xdead), PartitionIndex(0)));
     let disk = cluster.stopped_disk(NodeId(3));
     for name in [orphan.as_str(), "lost+found"] {
         disk.create_dir(name).and_then(|()| disk.sync_dir(name)).expect("a directory");
@@ -105,7 +105,7 @@ fn kill_and_leave_an_orphan(cluster: &mut TestCluster) -> String {
 
 #[test]
 fn data_of_a_topic_deleted_during_downtime_is_removed_after_metadata_catch_up() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic_led_by_node_2();
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
     cluster.isolate(node);
@@ -118,56 +118,57 @@ fn data_of_a_topic_deleted_during_downtime_is_removed_after_metadata_catch_up() 
         !directories(&cluster.node(node).disk).contains(&orphan)
     });
     cluster.advance_ms(500);
-    let kept = ["first", "t"].map(|topic| directory(cluster.key(topic, 0)));
+    let kept = ["first", "t"].map(|topic| replica_directory(cluster.partition_key(topic, 0)));
     let present = directories(&cluster.node(node).disk);
-    for kept in kept.into_iter().chain([directory(PartitionKey::META), "lost+found".to_owned()]) {
+    for kept in kept.into_iter().chain([replica_directory(PartitionKey::META), "lost+found".to_owned()]) {
         assert!(present.contains(&kept), "{kept} is missing from {present:?}");
     }
-    let offset = cluster.send("t", "w");
+    let offset = cluster.produce_value("t", "w");
     assert_eq!(cluster.fetch(node, "t", offset, 500).high_watermark, offset + 1);
 }
 
 #[test]
 fn a_node_serves_while_a_slow_disk_removes_a_deleted_topic() {
-    let mut cluster = cluster();
-    let (node, key) = (NodeId(3), cluster.key("t", 0));
+    let mut cluster = cluster_with_topic_led_by_node_2();
+    let (node, key) = (NodeId(3), cluster.partition_key("t", 0));
     cluster.slow_down_disks(2_000);
     let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
     cluster.call(NodeId(1), 6, &DeleteTopicsRequest { topics, timeout_ms: 100, ..Default::default() });
     cluster.wait_for("the replica to be removed", |cluster| {
         cluster.node(node).host.borrow().replica(key).is_none()
     });
-    let offset = cluster.send("first", "meanwhile");
+    let offset = cluster.produce_value("first", "meanwhile");
     assert_eq!(cluster.fetch(node, "first", offset, 0).high_watermark, offset + 1);
-    let is_present = |cluster: &TestCluster| directories(&cluster.node(node).disk).contains(&directory(key));
+    let is_present =
+        |cluster: &TestCluster| directories(&cluster.node(node).disk).contains(&replica_directory(key));
     assert!(is_present(&cluster), "the directory was removed on the shard thread");
     cluster.wait_for("the directory to be removed", |cluster| !is_present(cluster));
 }
 
 #[test]
 fn a_node_that_lost_its_metadata_deletes_nothing() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic_led_by_node_2();
     let node = NodeId(3);
     let orphan = kill_and_leave_an_orphan(&mut cluster);
-    cluster.stopped_disk(node).remove_dir(&directory(PartitionKey::META)).expect("removed");
-    assert!(cluster.start_error(node).is_corruption());
+    cluster.stopped_disk(node).remove_dir(&replica_directory(PartitionKey::META)).expect("removed");
+    assert!(cluster.expect_start_error(node).is_corruption());
     let present = directories(cluster.stopped_disk(node));
     assert!(present.contains(&orphan), "{present:?}");
 }
 
 /// Kills node 3, calls `break_disk` with its disk and the directory of topic `t`, and restarts the node.
 fn restart_with_broken_disk(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
-    let mut cluster = kill_and_break(break_disk);
+    let mut cluster = cluster_with_broken_disk_on_node_3(break_disk);
     cluster.restart(NodeId(3));
     cluster
 }
 
-fn kill_and_break(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
-    let mut cluster = cluster();
-    cluster.send("t", "v");
+fn cluster_with_broken_disk_on_node_3(break_disk: impl FnOnce(&MemDisk, FileScope)) -> TestCluster {
+    let mut cluster = cluster_with_topic_led_by_node_2();
+    cluster.produce_value("t", "v");
     cluster.advance_ms(500);
     cluster.kill(NodeId(3));
-    let dir = directory(cluster.key("t", 0));
+    let dir = replica_directory(cluster.partition_key("t", 0));
     break_disk(cluster.stopped_disk(NodeId(3)), FileScope::everywhere().in_dir(&dir));
     cluster
 }
@@ -179,7 +180,7 @@ fn corrupt_segment(disk: &MemDisk, scope: FileScope) {
 
 #[test]
 fn node_with_a_corrupt_replica_rejects_that_partition_and_serves_the_others() {
-    let mut cluster = kill_and_break(corrupt_segment);
+    let mut cluster = cluster_with_broken_disk_on_node_3(corrupt_segment);
     let node = NodeId(3);
     // While the node is isolated, the replica cannot be replaced.
     cluster.isolate(node);
@@ -188,24 +189,25 @@ fn node_with_a_corrupt_replica_rejects_that_partition_and_serves_the_others() {
     let rejected = cluster.fetch(node, "t", 0, 100);
     assert_eq!(rejected.error_code, ErrorCode::KAFKA_STORAGE_ERROR, "{rejected:?}");
     assert_eq!(cluster.list_offset(node, "t", -1).0, ErrorCode::KAFKA_STORAGE_ERROR);
-    let offset = cluster.send("t", "w");
+    let offset = cluster.produce_value("t", "w");
     assert_eq!(
         cluster.fetch(NodeId(1), "t", offset, 500).high_watermark,
         offset + 1,
         "the other two replicas continue"
     );
     cluster.heal_links();
-    let offset = cluster.send("first", "x");
+    let offset = cluster.produce_value("first", "x");
     assert_eq!(cluster.fetch(node, "first", offset, 500).high_watermark, offset + 1);
 }
 
 #[test]
 fn corrupt_replica_is_replaced_by_a_new_voter() {
     let mut cluster = restart_with_broken_disk(corrupt_segment);
-    let (node, key) = (NodeId(3), cluster.key("t", 0));
-    let offset = cluster.send("t", "w");
+    let (node, key) = (NodeId(3), cluster.partition_key("t", 0));
+    let offset = cluster.produce_value("t", "w");
     cluster.wait_for("the new replica to be in sync", |cluster| {
-        let leadership = cluster.node(NodeId(1)).broker.node().view(|view| view.leadership(key).cloned());
+        let leadership =
+            cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| view.leadership(key).cloned());
         leadership.is_some_and(|leadership| leadership.isr.len() == 3 && leadership.leader.is_some())
             && cluster.node(node).host.borrow().replica(key).is_some()
     });
@@ -215,10 +217,15 @@ fn corrupt_replica_is_replaced_by_a_new_voter() {
     // corruption.
     cluster.kill(NodeId(1));
     cluster.wait_for("another leader", |cluster| {
-        let leader = cluster.node(NodeId(2)).broker.node().view(|view| view.leader(key));
+        let leader = cluster.node(NodeId(2)).broker.node().with_cluster_view(|view| view.live_leader(key));
         leader.is_some_and(|(leader, _)| leader != NodeId(1))
     });
-    let (leader, _) = cluster.node(NodeId(2)).broker.node().view(|view| view.leader(key)).expect("a leader");
+    let (leader, _) = cluster
+        .node(NodeId(2))
+        .broker
+        .node()
+        .with_cluster_view(|view| view.live_leader(key))
+        .expect("a leader");
     let produced = cluster.produce(leader, "t", single_record("x"));
     assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::NONE, offset + 1));
     let fetched = cluster.fetch(node, "t", 0, 500);
@@ -235,13 +242,13 @@ fn logs_of_small_topics_open_without_waiting_for_large_topics() {
         cluster.create_topic(topic, partitions, &[]);
     }
     cluster.advance_ms(500);
-    let small = ["a", "b", "c"].map(|topic| cluster.key(topic, 0));
+    let small = ["a", "b", "c"].map(|topic| cluster.partition_key(topic, 0));
     cluster.kill(node);
     cluster.slow_down_disks(100);
     cluster.restart(node);
     let is_open = |cluster: &TestCluster, key| cluster.node(node).host.borrow().replica(key).is_some();
     cluster.wait_for("the small topics", |cluster| small.iter().all(|key| is_open(cluster, *key)));
-    let open = cluster.node(node).host.borrow().keys().count();
+    let open = cluster.node(node).host.borrow().partition_keys().count();
     assert!(open < 20, "{open} logs were opened by then");
 }
 
@@ -260,33 +267,35 @@ fn run_log_tasks(cluster: &TestCluster, node: NodeId) {
 fn corruption_missed_at_startup_is_detected_later_and_repaired() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[("internal.segment.bytes", "1000")]);
-    let (node, key) = (NodeId(3), cluster.key("t", 0));
+    let (node, key) = (NodeId(3), cluster.partition_key("t", 0));
     for number in 0..60 {
-        cluster.send("t", &format!("value {number}"));
+        cluster.produce_value("t", &format!("value {number}"));
     }
     cluster.advance_ms(500);
     run_log_tasks(&cluster, node);
     cluster.kill(node);
     let disk = cluster.stopped_disk(node);
-    let first = disk.list(&directory(key)).expect("files").into_iter().find(|name| name.ends_with(".log"));
-    assert!(disk.flip_bit(&directory(key), &first.expect("a segment"), 200, 1));
+    let first =
+        disk.list(&replica_directory(key)).expect("files").into_iter().find(|name| name.ends_with(".log"));
+    assert!(disk.flip_bit(&replica_directory(key), &first.expect("a segment"), 200, 1));
     cluster.restart(node);
     cluster.wait_for("the replica to be open", |cluster| cluster.node(node).host.borrow().view(key).is_ok());
 
     run_log_tasks(&cluster, node);
     cluster.wait_for("the new replica to be in sync", |cluster| {
-        let leadership = cluster.node(NodeId(1)).broker.node().view(|view| view.leadership(key).cloned());
+        let leadership =
+            cluster.node(NodeId(1)).broker.node().with_cluster_view(|view| view.leadership(key).cloned());
         cluster.node(node).counter_values()["replicas_replaced"] == 1
             && leadership.is_some_and(|leadership| leadership.isr.len() == 3)
     });
     let fetched = cluster.fetch(node, "t", 0, 500);
     assert_eq!((fetched.error_code, fetched.high_watermark), (ErrorCode::NONE, 60));
-    assert!(values(&fetched).contains(&"value 0".to_owned()));
+    assert!(record_values(&fetched).contains(&"value 0".to_owned()));
 }
 
 #[test]
 fn corrupt_replica_is_not_replaced_until_the_others_form_a_majority() {
-    let mut cluster = kill_and_break(corrupt_segment);
+    let mut cluster = cluster_with_broken_disk_on_node_3(corrupt_segment);
     let node = NodeId(3);
     // One of the two healthy replicas is down, so the partition has no leader.
     cluster.kill(NodeId(1));
@@ -304,7 +313,7 @@ fn corrupt_replica_is_not_replaced_until_the_others_form_a_majority() {
 #[test]
 fn opening_a_replica_is_retried_until_file_descriptors_are_available() {
     let mut cluster = restart_with_broken_disk(|disk, scope| {
-        disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: u32::MAX });
+        disk.inject_fault(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: u32::MAX });
     });
     let node = NodeId(3);
     cluster.advance_ms(3_000);
@@ -315,9 +324,9 @@ fn opening_a_replica_is_retried_until_file_descriptors_are_available() {
     let tries = cluster.node(node).disk.faults_fired(DiskFault::Open) - tried;
     assert!((2..=4).contains(&tries), "{tries} tries in three seconds");
     cluster.node(node).disk.clear_faults();
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     cluster.wait_for("the replica", |cluster| cluster.node(node).host.borrow().view(key).is_ok());
-    let offset = cluster.send("t", "w");
+    let offset = cluster.produce_value("t", "w");
     assert_eq!(cluster.fetch(node, "t", offset, 500).high_watermark, offset + 1);
 }
 
@@ -340,10 +349,10 @@ fn scenarios_kill_their_mutants() {
 /// This is the state of a node that removed the data of a deleted topic, and lost power before it had durably
 /// recorded that the deletion was committed.
 fn restart_with_stale_metadata(cluster: &mut TestCluster) -> PartitionKey {
-    let (node, key) = (NodeId(3), cluster.key("t", 0));
+    let (node, key) = (NodeId(3), cluster.partition_key("t", 0));
     cluster.advance_ms(100);
     cluster.kill(node);
-    cluster.stopped_disk(node).remove_dir(&directory(key)).expect("removed");
+    cluster.stopped_disk(node).remove_dir(&replica_directory(key)).expect("removed");
     cluster.isolate(node);
     cluster.restart(node);
     cluster.advance_ms(2_000);
@@ -355,13 +364,13 @@ fn restart_with_stale_metadata(cluster: &mut TestCluster) -> PartitionKey {
         cluster.node(node).host.borrow().replica(key).is_none(),
         "no replica is created from a stale image"
     );
-    assert!(!directories(&cluster.node(node).disk).contains(&directory(key)));
+    assert!(!directories(&cluster.node(node).disk).contains(&replica_directory(key)));
     key
 }
 
 #[test]
 fn node_with_stale_metadata_does_not_recreate_a_deleted_topic() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic_led_by_node_2();
     let node = NodeId(3);
     let key = restart_with_stale_metadata(&mut cluster);
     let topics = vec![DeleteTopicState { name: Some("t".to_owned()), topic_id: TopicId::ZERO }];
@@ -377,13 +386,13 @@ fn node_with_stale_metadata_does_not_recreate_a_deleted_topic() {
         0,
         "it was never hosted again"
     );
-    let offset = cluster.send("first", "on");
+    let offset = cluster.produce_value("first", "on");
     assert_eq!(cluster.fetch(node, "first", offset, 500).high_watermark, offset + 1);
 }
 
 #[test]
 fn node_with_stale_metadata_recreates_a_replica_that_is_still_assigned() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic_led_by_node_2();
     let node = NodeId(3);
     let key = restart_with_stale_metadata(&mut cluster);
     cluster.heal_links();

@@ -1,7 +1,7 @@
 //! Tests of disk rollbacks: a node whose disk was restored from an older copy does not vote until it has
 //! caught up. `src/cluster/rollback.rs` explains the protocol.
 
-use crate::harness::client::{single_record, values};
+use crate::harness::client::{record_values, single_record};
 use crate::harness::{Options, TestCluster};
 use chronik_log::{Disk, DiskImage, UnsyncedPolicy, is_marked_diverged};
 use chronik_wire::error_code::ErrorCode;
@@ -12,10 +12,10 @@ const RESTORED: NodeId = NodeId(3);
 /// Longer than any election, and longer than two disk epochs.
 const LONG_MS: u64 = 3_000;
 
-fn cluster(nodes: i32) -> TestCluster {
+fn cluster_with_one_record(nodes: i32) -> TestCluster {
     let mut cluster = TestCluster::start(nodes, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    assert_eq!(cluster.send("t", "a"), 0);
+    assert_eq!(cluster.produce_value("t", "a"), 0);
     cluster.advance_ms(LONG_MS);
     cluster
 }
@@ -35,31 +35,31 @@ fn stop_and_copy_disk(cluster: &mut TestCluster, node: NodeId) -> DiskImage {
 
 fn stop_and_restore_disk(cluster: &mut TestCluster, node: NodeId, copy: &DiskImage) {
     cluster.kill(node);
-    cluster.stopped_disk(node).restore(copy);
+    cluster.stopped_disk(node).restore_image(copy);
 }
 
 /// Returns the leader of topic `t` according to `node`.
-fn leader_at(cluster: &TestCluster, node: NodeId) -> Option<NodeId> {
+fn leader_according_to(cluster: &TestCluster, node: NodeId) -> Option<NodeId> {
     let state = cluster.node(node).broker.node();
     let (key, _) = state.image().topic("t")?.keyed_partitions().next()?;
-    state.view(|view| view.leader(key)).map(|(leader, _)| leader)
+    state.with_cluster_view(|view| view.live_leader(key)).map(|(leader, _)| leader)
 }
 
 fn wait_and_produce(cluster: &mut TestCluster, via: NodeId, value: &str) {
     cluster.advance_ms(LONG_MS);
-    let leader = leader_at(cluster, via).expect("a leader");
+    let leader = leader_according_to(cluster, via).expect("a leader");
     assert_eq!(cluster.produce(leader, "t", single_record(value)).error_code, ErrorCode::NONE);
 }
 
 fn assert_serves_values(cluster: &mut TestCluster, node: NodeId, expected: &[&str]) {
     let data = cluster.fetch(node, "t", 0, 1_000);
     assert_eq!(data.error_code, ErrorCode::NONE, "node {node}");
-    assert_eq!(values(&data), expected, "node {node}");
+    assert_eq!(record_values(&data), expected, "node {node}");
 }
 
 #[test]
 fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
-    let mut cluster = cluster(3);
+    let mut cluster = cluster_with_one_record(3);
     let copy = stop_and_copy_disk(&mut cluster, RESTORED);
     cluster.restart(RESTORED);
     cluster.advance_ms(200);
@@ -71,7 +71,7 @@ fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
     cluster.restart(RESTORED);
     cluster.advance_ms(LONG_MS);
     assert_eq!(rollback_counts(&cluster), [0, 1]);
-    assert_eq!(leader_at(&cluster, NodeId(2)), None, "a node without the record leads");
+    assert_eq!(leader_according_to(&cluster, NodeId(2)), None, "a node without the record leads");
 
     // The peer has accepted the new lineage by now, so only the recovery flag on the disk keeps the node from
     // voting.
@@ -79,7 +79,7 @@ fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
     cluster.stopped_disk(RESTORED).crash(UnsyncedPolicy::Drop);
     cluster.restart(RESTORED);
     cluster.advance_ms(LONG_MS);
-    assert_eq!(leader_at(&cluster, NodeId(2)), None, "a restart brings the vote back");
+    assert_eq!(leader_according_to(&cluster, NodeId(2)), None, "a restart brings the vote back");
 
     cluster.restart(NodeId(1));
     cluster.wait_for("the recovery", |cluster| !is_recovering(cluster, RESTORED));
@@ -92,7 +92,7 @@ fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
 
 #[test]
 fn a_copy_of_a_running_node_is_detected_each_time_it_is_restored() {
-    let mut cluster = cluster(3);
+    let mut cluster = cluster_with_one_record(3);
     let copy = cluster.node(RESTORED).disk.capture_image();
     cluster.create_topic("later", 2, &[]);
     wait_and_produce(&mut cluster, RESTORED, "b");
@@ -110,7 +110,7 @@ fn a_copy_of_a_running_node_is_detected_each_time_it_is_restored() {
 
 #[test]
 fn a_disk_without_its_history_follows_no_leader_until_a_peer_has_checked_it() {
-    let mut cluster = cluster(3);
+    let mut cluster = cluster_with_one_record(3);
     NODES.into_iter().for_each(|node| cluster.kill(node));
     cluster.stopped_disk(RESTORED).remove("node", "history").unwrap();
     // The node receives the messages of the election, but its announcements are lost.
@@ -134,7 +134,7 @@ fn a_disk_without_its_history_follows_no_leader_until_a_peer_has_checked_it() {
 #[test]
 fn a_restored_node_of_two_recovers() {
     for restored in [NodeId(1), NodeId(2)] {
-        let mut cluster = cluster(2);
+        let mut cluster = cluster_with_one_record(2);
         let copy = cluster.node(restored).disk.capture_image();
         wait_and_produce(&mut cluster, restored, "b");
         cluster.advance_ms(LONG_MS);
@@ -164,7 +164,7 @@ fn at_level_1_the_leader_reveals_a_rollback_and_no_history_is_written() {
 
 #[test]
 fn a_power_failure_at_any_write_is_no_rollback() {
-    let mut cluster = cluster(3);
+    let mut cluster = cluster_with_one_record(3);
     for changes in 0..24 {
         cluster.kill(RESTORED);
         cluster.restart(RESTORED);
@@ -181,7 +181,7 @@ fn a_power_failure_at_any_write_is_no_rollback() {
 
 #[test]
 fn restoring_all_nodes_to_one_instant_is_no_rollback_and_a_majority_can_start() {
-    let mut cluster = cluster(3);
+    let mut cluster = cluster_with_one_record(3);
     let copies = NODES.map(|node| cluster.node(node).disk.capture_image());
     wait_and_produce(&mut cluster, RESTORED, "b");
     cluster.advance_ms(LONG_MS);
@@ -196,7 +196,7 @@ fn restoring_all_nodes_to_one_instant_is_no_rollback_and_a_majority_can_start() 
 
 #[test]
 fn nodes_restored_to_different_times_start_once_the_operator_accepts_data_loss() {
-    let mut cluster = cluster(3);
+    let mut cluster = cluster_with_one_record(3);
     let copies = NODES.map(|node| {
         wait_and_produce(&mut cluster, node, "b");
         cluster.advance_ms(LONG_MS);
@@ -224,8 +224,8 @@ fn nodes_restored_to_different_times_start_once_the_operator_accepts_data_loss()
 /// Node 2 was down from before the copy until after the restore, so no running node can know of the rollback.
 #[test]
 fn undetected_rollback_diverges_and_the_minority_is_replaced_but_keeps_its_files() {
-    let mut cluster = cluster(3);
-    let key = cluster.key("t", 0);
+    let mut cluster = cluster_with_one_record(3);
+    let key = cluster.partition_key("t", 0);
     cluster.kill(NodeId(2));
     cluster.advance_ms(LONG_MS);
     let copy = cluster.node(RESTORED).disk.capture_image();

@@ -6,7 +6,7 @@ use std::future::Future;
 use std::task::Poll;
 
 use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record};
-use crate::harness::{Options, TestCluster, connection};
+use crate::harness::{Options, TestCluster, new_connection};
 use chronik_broker::Connection;
 use chronik_coordinator::share::ShareKey;
 use chronik_metadata::{
@@ -33,7 +33,7 @@ const REJECT: i8 = 3;
 const RENEW: i8 = 4;
 const LOCK_MS: u64 = 1_000;
 
-fn cluster_with(extra: &[(&str, &str)]) -> TestCluster {
+fn cluster_with_configs(extra: &[(&str, &str)]) -> TestCluster {
     let config = [
         ("share.coordinator.state.topic.num.partitions", "2"),
         ("group.share.min.record.lock.duration.ms", "1000"),
@@ -47,8 +47,8 @@ fn cluster_with(extra: &[(&str, &str)]) -> TestCluster {
 }
 
 /// Starts a cluster whose share group begins at the earliest offset.
-fn cluster() -> TestCluster {
-    let mut cluster = cluster_with(&[]);
+fn cluster_with_earliest_reset() -> TestCluster {
+    let mut cluster = cluster_with_configs(&[]);
     cluster.set_group_config("share.auto.offset.reset", "earliest");
     cluster
 }
@@ -63,7 +63,7 @@ struct Member {
 
 impl Member {
     fn new(name: &str) -> Member {
-        Member { name: name.to_owned(), connection: connection(false), epoch: 0 }
+        Member { name: name.to_owned(), connection: new_connection(false), epoch: 0 }
     }
 
     fn next_epoch(&mut self) -> i32 {
@@ -73,7 +73,7 @@ impl Member {
 
     /// Switches to a new connection and a new share session.
     fn reconnect(&mut self) {
-        self.connection = connection(false);
+        self.connection = new_connection(false);
         self.epoch = 0;
     }
 }
@@ -145,7 +145,7 @@ impl TestCluster {
         PartitionKey::new(id, PartitionIndex(partition))
     }
 
-    fn share_leader(&mut self) -> NodeId {
+    fn await_share_leader(&mut self) -> NodeId {
         let key = self.key_at_running_node("t", 0);
         self.await_leader(key)
     }
@@ -154,7 +154,7 @@ impl TestCluster {
         for _ in 0..1_000 {
             let live: Vec<NodeId> = self.nodes.keys().copied().collect();
             for node in live {
-                let leader = self.node(node).broker.node().view(|view| view.leader(key));
+                let leader = self.node(node).broker.node().with_cluster_view(|view| view.live_leader(key));
                 if let Some((leader, _)) = leader.filter(|(leader, _)| self.nodes.contains_key(leader)) {
                     return leader;
                 }
@@ -212,7 +212,7 @@ impl TestCluster {
     }
 
     fn share_fetch(&mut self, member: &mut Member, acks: &[AckRange], wait_ms: i32) -> PartitionData {
-        let leader = self.share_leader();
+        let leader = self.await_share_leader();
         self.share_fetch_at(leader, member, acks, wait_ms)
     }
 
@@ -230,21 +230,21 @@ impl TestCluster {
 
     /// Sends a ShareAcknowledge to the leader, and returns the partition's error code.
     fn acknowledge(&mut self, member: &mut Member, acks: &[AckRange]) -> ErrorCode {
-        let leader = self.share_leader();
+        let leader = self.await_share_leader();
         let epoch = member.next_epoch();
         let response = self.share_acknowledge(leader, member, epoch, acks);
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
         response.responses[0].partitions[0].error_code
     }
 
-    fn send_all(&mut self, values: &[&str]) {
+    fn produce_values(&mut self, values: &[&str]) {
         for value in values {
-            self.send_at_leader(single_record(value));
+            self.produce_at_leader(single_record(value));
         }
     }
 
-    fn send_at_leader(&mut self, batch: BatchBuilder) {
-        let leader = self.share_leader();
+    fn produce_at_leader(&mut self, batch: BatchBuilder) {
+        let leader = self.await_share_leader();
         let result = self.produce(leader, "t", batch);
         assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
     }
@@ -254,7 +254,7 @@ impl TestCluster {
     }
 
     /// Returns the node of the share coordinator for the group's only partition.
-    fn share_coordinator(&mut self) -> NodeId {
+    fn await_share_coordinator(&mut self) -> NodeId {
         let topic = self.key_at_running_node("t", 0);
         let name = ShareKey { group: GROUP.into(), topic: topic.topic, partition: topic.partition }
             .to_coordinator_key();
@@ -281,8 +281,8 @@ fn acquired_offsets(data: &PartitionData) -> Vec<i64> {
 
 #[test]
 fn members_share_a_partition_and_accepted_records_are_not_redelivered() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b", "c"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b", "c"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     let first = cluster.share_fetch(&mut one, &[], 1_000);
     assert_eq!((first.error_code, first.acquired_records.len()), (ErrorCode::NONE, 1));
@@ -295,7 +295,7 @@ fn members_share_a_partition_and_accepted_records_are_not_redelivered() {
         [],
         "the first member holds all records"
     );
-    cluster.send_all(&["d"]);
+    cluster.produce_values(&["d"]);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [3]);
     // Acknowledge both ways: piggybacked on a ShareFetch, and with a ShareAcknowledge.
     let result = cluster.share_fetch(&mut one, &[(0, 1, vec![ACCEPT]), (2, 2, vec![REJECT])], 0);
@@ -314,12 +314,12 @@ fn members_share_a_partition_and_accepted_records_are_not_redelivered() {
 
 #[test]
 fn released_record_wakes_another_member_and_has_a_higher_delivery_count() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
     let request = cluster.share_fetch_request(&mut two, &[], 30_000);
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     let waiting = cluster.start_share_fetch(leader, &two, &request);
     let epoch = one.next_epoch();
     let ack_request = cluster.acknowledge_request(&one, epoch, &[(0, 1, vec![RELEASE, ACCEPT])]);
@@ -342,10 +342,10 @@ fn released_record_wakes_another_member_and_has_a_higher_delivery_count() {
 
 #[test]
 fn acquisition_lock_expires_unless_it_is_renewed() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     let request = cluster.share_fetch_request(&mut one, &[], 1_000);
     let pending = cluster.start_share_fetch(leader, &one, &request);
     let response = cluster.run(pending);
@@ -364,22 +364,22 @@ fn acquisition_lock_expires_unless_it_is_renewed() {
 
 #[test]
 fn record_is_archived_at_the_delivery_count_limit() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_earliest_reset();
     cluster.set_group_config("share.delivery.count.limit", "2");
-    cluster.send_all(&["a"]);
+    cluster.produce_values(&["a"]);
     let mut one = Member::new("one");
     assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 1_000)), [(0, "a".to_owned(), 1)]);
     let again = cluster.share_fetch(&mut one, &[(0, 0, vec![RELEASE])], 1_000);
     assert_eq!(acquired_values(&again), [(0, "a".to_owned(), 2)]);
     assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[(0, 0, vec![RELEASE])], 100)), []);
-    cluster.send_all(&["b"]);
+    cluster.produce_values(&["b"]);
     assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 1_000)), [(1, "b".to_owned(), 1)]);
 }
 
 #[test]
 fn closing_a_connection_or_session_releases_the_members_records() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b", "c"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b", "c"]);
     let (mut one, mut two, mut three) = (Member::new("one"), Member::new("two"), Member::new("three"));
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut three, &[], 1_000)), [0, 1, 2]);
     assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 0)), []);
@@ -387,7 +387,7 @@ fn closing_a_connection_or_session_releases_the_members_records() {
     drop(three);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
     // Member `one` closes its session (epoch -1) with a final acknowledgement.
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     let result = cluster.share_acknowledge(leader, &mut one, -1, &[(0, 0, vec![ACCEPT])]);
     assert_eq!(
         (result.error_code, result.responses[0].partitions[0].error_code),
@@ -400,12 +400,12 @@ fn closing_a_connection_or_session_releases_the_members_records() {
 
 #[test]
 fn immediate_reconnect_reloads_the_share_partition_only_once() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b"]);
     let mut one = Member::new("one");
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1]);
     // The member reconnects while the release of its records is still being persisted.
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     assert_eq!(cluster.share_acknowledge(leader, &mut one, -1, &[]).error_code, ErrorCode::NONE);
     one.reconnect();
     let loaded = cluster.counter_total("share_partitions_loaded");
@@ -423,18 +423,18 @@ fn immediate_reconnect_reloads_the_share_partition_only_once() {
 
 #[test]
 fn invalid_share_requests_are_rejected_without_effect() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a"]);
     let mut one = Member::new("one");
     cluster.share_fetch(&mut one, &[], 1_000);
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     for (epoch, code) in
         [(7, ErrorCode::INVALID_SHARE_SESSION_EPOCH), (0, ErrorCode::INVALID_SHARE_SESSION_EPOCH)]
     {
         let result = cluster.share_acknowledge(leader, &mut one, epoch, &[(0, 0, vec![ACCEPT])]);
         assert_eq!((result.error_code, result.responses.len()), (code, 0));
     }
-    let mut unknown_member = Member { name: "other".to_owned(), connection: connection(false), epoch: 3 };
+    let mut unknown_member = Member { name: "other".to_owned(), connection: new_connection(false), epoch: 3 };
     let request = cluster.share_fetch_request(&mut unknown_member, &[], 0);
     let pending = cluster.start_share_fetch(leader, &unknown_member, &request);
     assert_eq!(cluster.run(pending).error_code, ErrorCode::SHARE_SESSION_NOT_FOUND);
@@ -455,9 +455,9 @@ fn invalid_share_requests_are_rejected_without_effect() {
 
 #[test]
 fn share_session_limit_is_enforced() {
-    let mut cluster = cluster_with(&[("group.share.max.share.sessions", "1")]);
+    let mut cluster = cluster_with_configs(&[("group.share.max.share.sessions", "1")]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     cluster.share_fetch(&mut one, &[], 0);
     let request = cluster.share_fetch_request(&mut two, &[], 200);
     let started_ms = cluster.now_ms();
@@ -468,24 +468,24 @@ fn share_session_limit_is_enforced() {
 
 #[test]
 fn new_group_starts_at_the_latest_offset_and_keeps_it_across_failover() {
-    let mut cluster = cluster_with(&[]);
-    cluster.send_all(&["old"]);
+    let mut cluster = cluster_with_configs(&[]);
+    cluster.produce_values(&["old"]);
     let mut one = Member::new("one");
     assert_eq!(
         acquired_values(&cluster.share_fetch(&mut one, &[], 3_000)),
         [],
         "the group starts at the log end"
     );
-    cluster.send_all(&["new"]);
+    cluster.produce_values(&["new"]);
     // The start offset was persisted at the first fetch, so a new leader starts there too.
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     cluster.kill(leader);
-    let next = cluster.share_leader();
+    let next = cluster.await_share_leader();
     assert_ne!(next, leader);
     one.reconnect();
     let mut seen = Vec::new();
     for _ in 0..100 {
-        let at = cluster.share_leader();
+        let at = cluster.await_share_leader();
         let request = cluster.share_fetch_request(&mut one, &[], 500);
         let pending = cluster.start_share_fetch(at, &one, &request);
         let response = cluster.run(pending);
@@ -503,8 +503,8 @@ fn new_group_starts_at_the_latest_offset_and_keeps_it_across_failover() {
 
 #[test]
 fn follower_rejects_share_requests_and_returns_the_current_leader() {
-    let mut cluster = cluster();
-    let leader = cluster.share_leader();
+    let mut cluster = cluster_with_earliest_reset();
+    let leader = cluster.await_share_leader();
     let other = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
     let mut one = Member::new("one");
     let request = cluster.share_fetch_request(&mut one, &[], 0);
@@ -526,9 +526,9 @@ fn follower_rejects_share_requests_and_returns_the_current_leader() {
 
 #[test]
 fn isolated_leader_delivers_no_records() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a"]);
-    let leader = cluster.share_leader();
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a"]);
+    let leader = cluster.await_share_leader();
     let mut one = Member::new("one");
     cluster.isolate(leader);
     let data = cluster.share_fetch_at(leader, &mut one, &[], 100);
@@ -538,20 +538,20 @@ fn isolated_leader_delivers_no_records() {
 
 #[test]
 fn only_unaccepted_records_are_redelivered_after_leader_failover() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b", "c", "d"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b", "c", "d"]);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2, 3]);
     assert_eq!(
         cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT]), (2, 2, vec![ACCEPT]), (3, 3, vec![RELEASE])]),
         ErrorCode::NONE
     );
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     cluster.kill(leader);
     let mut seen = BTreeMap::new();
     for _ in 0..100 {
         two.reconnect();
-        let at = cluster.share_leader();
+        let at = cluster.await_share_leader();
         let data = cluster.share_fetch_at(at, &mut two, &[], 500);
         seen.extend(acquired_values(&data).into_iter().map(|(offset, _, count)| (offset, count)));
         if seen.len() == 2 {
@@ -565,14 +565,14 @@ fn only_unaccepted_records_are_redelivered_after_leader_failover() {
 
 #[test]
 fn share_coordinator_failover_loses_no_acknowledgements() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b", "c"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b", "c"]);
     let mut one = Member::new("one");
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
     assert_eq!(cluster.acknowledge(&mut one, &[(0, 0, vec![ACCEPT])]), ErrorCode::NONE);
-    let (leader, coordinator) = (cluster.share_leader(), cluster.share_coordinator());
+    let (leader, coordinator) = (cluster.await_share_leader(), cluster.await_share_coordinator());
     if leader == coordinator {
-        let key = cluster.key("t", 0);
+        let key = cluster.partition_key("t", 0);
         let to = *cluster.nodes.keys().find(|node| **node != leader).expect("another node");
         cluster.node(leader).host.borrow_mut().transfer_leader(key, to).expect("led here");
         cluster.wait_for("another leader", |cluster| cluster.leader(key) == Some(to));
@@ -597,12 +597,12 @@ fn share_coordinator_failover_loses_no_acknowledgements() {
 
 #[test]
 fn acknowledgement_fails_without_a_coordinator_and_the_record_is_redelivered() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_earliest_reset();
     cluster.set_group_config("share.record.lock.duration.ms", "60000");
-    cluster.send_all(&["a"]);
+    cluster.produce_values(&["a"]);
     let mut one = Member::new("one");
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0]);
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     cluster.isolate(leader);
     let code = cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![ACCEPT])]);
     assert_ne!(code, ErrorCode::NONE, "the acknowledgement was not persisted");
@@ -612,7 +612,7 @@ fn acknowledgement_fails_without_a_coordinator_and_the_record_is_redelivered() {
     let mut two = Member::new("two");
     let mut seen = BTreeSet::new();
     for _ in 0..200 {
-        let at = cluster.share_leader();
+        let at = cluster.await_share_leader();
         if at == leader {
             // At the same leader the first member still holds the record, so release it.
             cluster.acknowledge_at(leader, &mut one, &[(0, 0, vec![RELEASE])]);
@@ -636,9 +636,9 @@ impl TestCluster {
 
 #[test]
 fn read_committed_group_skips_markers_and_aborted_records() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_earliest_reset();
     cluster.set_group_config("share.isolation.level", "read_committed");
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     let write = |cluster: &mut TestCluster, producer: i64, value: &str| {
         let batch = single_record(value).producer(producer, 0, 0).transactional();
         let mut request = produce_request("t", 0, batch, -1, 1_000);
@@ -665,7 +665,7 @@ fn read_committed_group_skips_markers_and_aborted_records() {
     assert_eq!(acquired_values(&cluster.share_fetch(&mut one, &[], 100)), [], "both transactions are open");
     end(&mut cluster, 1, false);
     end(&mut cluster, 2, true);
-    cluster.send_all(&["plain"]);
+    cluster.produce_values(&["plain"]);
     let mut seen = Vec::new();
     for _ in 0..3 {
         seen.extend(acquired_values(&cluster.share_fetch(&mut one, &[], 100)));
@@ -674,24 +674,24 @@ fn read_committed_group_skips_markers_and_aborted_records() {
     assert_eq!(cluster.acknowledge(&mut one, &[(1, 1, vec![ACCEPT]), (4, 4, vec![ACCEPT])]), ErrorCode::NONE);
     // The aborted record and the markers need no acknowledgement, so the group has reached the log end.
     let mut two = Member::new("two");
-    cluster.send_all(&["next"]);
+    cluster.produce_values(&["next"]);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut two, &[], 1_000)), [5]);
 }
 
 #[test]
 fn advancing_the_log_start_advances_the_share_partition() {
-    let mut cluster = cluster();
-    cluster.send_all(&["a", "b", "c"]);
+    let mut cluster = cluster_with_earliest_reset();
+    cluster.produce_values(&["a", "b", "c"]);
     let mut one = Member::new("one");
     cluster.set_group_config("share.record.lock.duration.ms", "60000");
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [0, 1, 2]);
-    let (leader, key) = (cluster.share_leader(), cluster.key("t", 0));
+    let (leader, key) = (cluster.await_share_leader(), cluster.partition_key("t", 0));
     let to = chronik_wire::types::Offset(2);
     cluster.node(leader).host.borrow_mut().move_log_start(key, to).expect("within the log");
     cluster.wait_for("the log start to move", |cluster| {
         cluster.node(leader).host.borrow().view(key).expect("a replica").log_start == to
     });
-    cluster.send_all(&["d"]);
+    cluster.produce_values(&["d"]);
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)), [3]);
     assert_eq!(cluster.acknowledge(&mut one, &[(0, 3, vec![ACCEPT])]), ErrorCode::NONE);
     let mut two = Member::new("two");
@@ -700,13 +700,13 @@ fn advancing_the_log_start_advances_the_share_partition() {
 
 #[test]
 fn record_limit_mode_acquires_at_most_max_records() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_earliest_reset();
     let batch = ["a", "b", "c"].iter().fold(BatchBuilder::new(), |batch, value| {
         batch.record(1_700_000_000_000, None, Some(value.as_bytes()))
     });
-    cluster.send_at_leader(batch);
+    cluster.produce_at_leader(batch);
     let (mut one, mut two) = (Member::new("one"), Member::new("two"));
-    let leader = cluster.share_leader();
+    let leader = cluster.await_share_leader();
     let strict = ShareFetchRequest {
         share_acquire_mode: 1,
         max_records: 2,
@@ -720,12 +720,12 @@ fn record_limit_mode_acquires_at_most_max_records() {
 
 #[test]
 fn in_flight_records_are_limited_by_max_record_locks() {
-    let mut cluster = cluster_with(&[("group.share.partition.max.record.locks", "100")]);
+    let mut cluster = cluster_with_configs(&[("group.share.partition.max.record.locks", "100")]);
     cluster.set_group_config("share.auto.offset.reset", "earliest");
     for _ in 0..3 {
         let batch =
             (0..60).fold(BatchBuilder::new(), |batch, _| batch.record(1_700_000_000_000, None, Some(b"x")));
-        cluster.send_at_leader(batch);
+        cluster.produce_at_leader(batch);
     }
     let mut one = Member::new("one");
     assert_eq!(acquired_offsets(&cluster.share_fetch(&mut one, &[], 1_000)).len(), 120);

@@ -28,7 +28,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 const GROUP: &str = "sharers";
 const BOOTSTRAP_NODE: NodeId = NodeId(1);
 
-fn cluster() -> TestCluster {
+fn start_cluster() -> TestCluster {
     let config = [
         ("offsets.topic.num.partitions", "2"),
         ("share.coordinator.state.topic.num.partitions", "2"),
@@ -41,7 +41,7 @@ fn cluster() -> TestCluster {
     cluster
 }
 
-fn heartbeat(member: &str, epoch: i32) -> ShareGroupHeartbeatRequest {
+fn heartbeat_request(member: &str, epoch: i32) -> ShareGroupHeartbeatRequest {
     ShareGroupHeartbeatRequest {
         group_id: GROUP.to_owned(),
         member_id: member.to_owned(),
@@ -87,7 +87,7 @@ impl TestCluster {
     }
 
     fn join_share_group(&mut self, node: NodeId, member: &str) -> ShareGroupHeartbeatResponse {
-        let joined = self.share_heartbeat(node, &heartbeat(member, 0));
+        let joined = self.share_heartbeat(node, &heartbeat_request(member, 0));
         assert_eq!(joined.error_code, ErrorCode::NONE, "{joined:?}");
         joined
     }
@@ -162,14 +162,14 @@ impl TestCluster {
 
 #[test]
 fn first_heartbeat_returns_the_assignment() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
     let joined = cluster.join_share_group(node, "a");
     assert_eq!(assigned_partitions(&joined), [0, 1, 2]);
-    let unchanged = cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch));
+    let unchanged = cluster.share_heartbeat(node, &heartbeat_request("a", joined.member_epoch));
     assert_eq!((unchanged.error_code, unchanged.assignment), (ErrorCode::NONE, None));
     let b = cluster.join_share_group(node, "b");
-    let a = cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch));
+    let a = cluster.share_heartbeat(node, &heartbeat_request("a", joined.member_epoch));
     let mut both = [assigned_partitions(&a), assigned_partitions(&b)].concat();
     both.sort_unstable();
     assert_eq!(both, [0, 1, 2]);
@@ -182,7 +182,10 @@ fn first_heartbeat_returns_the_assignment() {
     assert_eq!((&*listed[0].group_id, &*listed[0].group_type), (GROUP, "share"));
     let other = if node == NodeId(1) { NodeId(2) } else { NodeId(1) };
     assert_eq!(cluster.describe_share_group(other).error_code, ErrorCode::NOT_COORDINATOR);
-    assert_eq!(cluster.share_heartbeat(other, &heartbeat("a", 3)).error_code, ErrorCode::NOT_COORDINATOR);
+    assert_eq!(
+        cluster.share_heartbeat(other, &heartbeat_request("a", 3)).error_code,
+        ErrorCode::NOT_COORDINATOR
+    );
     assert_eq!(cluster.describe_share_offsets(other, None).error_code, ErrorCode::NOT_COORDINATOR);
     let starts = cluster.start_offsets_and_lags(node, &[0, 1, 2]);
     assert_eq!(starts, [(-1, -1); 3], "start offsets are unset before the first fetch");
@@ -190,19 +193,19 @@ fn first_heartbeat_returns_the_assignment() {
 
 #[test]
 fn describing_offsets_reports_an_unknown_topic_only_with_current_metadata() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
     cluster.join_share_group(node, "a");
     let topics: &[(&str, &[i32])] = &[("absent", &[0])];
     assert_eq!(cluster.describe_share_offsets(node, Some(topics)).error_code, ErrorCode::NONE);
-    cluster.cut_group(PartitionKey::META);
+    cluster.cut_raft_group(PartitionKey::META);
     let unconfirmed = cluster.describe_share_offsets(node, Some(topics));
     assert_eq!(unconfirmed.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
 }
 
 #[test]
 fn share_group_survives_coordinator_failover() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
     let joined = cluster.join_share_group(node, "a");
     assert_eq!(cluster.alter_share_offsets(node, "t", &[(0, 1)]).0, ErrorCode::NON_EMPTY_GROUP);
@@ -212,19 +215,19 @@ fn share_group_survives_coordinator_failover() {
     assert_ne!(next, node);
     let described = cluster.describe_share_group(next);
     assert_eq!((described.members.len(), described.group_epoch), (1, joined.member_epoch));
-    let known = cluster.share_heartbeat(next, &heartbeat("a", joined.member_epoch));
+    let known = cluster.share_heartbeat(next, &heartbeat_request("a", joined.member_epoch));
     assert_eq!((known.error_code, known.assignment), (ErrorCode::NONE, None), "the assignment is unchanged");
     let again = cluster.join_share_group(next, "a");
     assert_eq!(assigned_partitions(&again), [0, 1, 2]);
-    assert_eq!(cluster.share_heartbeat(next, &heartbeat("a", -1)).error_code, ErrorCode::NONE);
+    assert_eq!(cluster.share_heartbeat(next, &heartbeat_request("a", -1)).error_code, ErrorCode::NONE);
     assert_eq!(cluster.describe_share_group(next).group_state, "Empty");
 }
 
 #[test]
 fn empty_group_allows_altering_and_deleting_offsets_and_group_deletion() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     for value in ["1", "2", "3", "4"] {
-        cluster.send("t", value);
+        cluster.produce_value("t", value);
     }
     let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
@@ -265,7 +268,7 @@ fn empty_group_allows_altering_and_deleting_offsets_and_group_deletion() {
     assert_eq!(assigned_partitions(&joined), [0, 1, 2], "the state is initialized again");
     assert_eq!(cluster.delete_share_group(node), ErrorCode::NON_EMPTY_GROUP);
     assert_eq!(cluster.delete_share_offsets(node, &["t"]).0, ErrorCode::NON_EMPTY_GROUP);
-    cluster.share_heartbeat(node, &heartbeat("a", -1));
+    cluster.share_heartbeat(node, &heartbeat_request("a", -1));
     assert_eq!(cluster.alter_share_offsets(node, "t", &[(2, 0)]).1, [ErrorCode::NONE]);
     assert_eq!(cluster.delete_share_group(node), ErrorCode::NONE);
     assert_eq!(cluster.delete_share_group(node), ErrorCode::GROUP_ID_NOT_FOUND);
@@ -275,7 +278,7 @@ fn empty_group_allows_altering_and_deleting_offsets_and_group_deletion() {
 
 #[test]
 fn group_session_timeout_override_applies_immediately() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
     let joined = cluster.join_share_group(node, "a");
     let config = |name: &str, value: &str| AlterableConfig {
@@ -289,7 +292,7 @@ fn group_session_timeout_override_applies_immediately() {
     let request = IncrementalAlterConfigsRequest { resources: vec![group], validate_only: false };
     assert_eq!(cluster.call(BOOTSTRAP_NODE, 1, &request).responses[0].error_code, ErrorCode::NONE);
     assert_eq!(
-        cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch)).heartbeat_interval_ms,
+        cluster.share_heartbeat(node, &heartbeat_request("a", joined.member_epoch)).heartbeat_interval_ms,
         100
     );
     cluster.advance_ms(600);
@@ -297,17 +300,23 @@ fn group_session_timeout_override_applies_immediately() {
     cluster.advance_ms(200);
     assert_eq!(cluster.describe_share_group(node).members.len(), 0);
     assert_eq!(
-        cluster.share_heartbeat(node, &heartbeat("a", joined.member_epoch)).error_code,
+        cluster.share_heartbeat(node, &heartbeat_request("a", joined.member_epoch)).error_code,
         ErrorCode::UNKNOWN_MEMBER_ID
     );
 }
 
 #[test]
 fn empty_ids_and_unknown_groups_get_kafka_error_codes() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_share_group_coordinator(BOOTSTRAP_NODE);
-    assert_eq!(cluster.share_heartbeat(node, &heartbeat("a", 1)).error_code, ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(cluster.share_heartbeat(node, &heartbeat("", 0)).error_code, ErrorCode::INVALID_REQUEST);
+    assert_eq!(
+        cluster.share_heartbeat(node, &heartbeat_request("a", 1)).error_code,
+        ErrorCode::GROUP_ID_NOT_FOUND
+    );
+    assert_eq!(
+        cluster.share_heartbeat(node, &heartbeat_request("", 0)).error_code,
+        ErrorCode::INVALID_REQUEST
+    );
     assert_eq!(cluster.delete_share_offsets(node, &["t"]).0, ErrorCode::GROUP_ID_NOT_FOUND);
     let nameless = AlterShareGroupOffsetsRequest::default();
     assert_eq!(cluster.call(node, 0, &nameless).error_code, ErrorCode::INVALID_GROUP_ID);

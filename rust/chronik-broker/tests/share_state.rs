@@ -23,7 +23,7 @@ const RETRIABLE_ERRORS: [ErrorCode; 3] = [
     ErrorCode::NOT_COORDINATOR,
 ];
 
-fn cluster() -> TestCluster {
+fn cluster_with_topic() -> TestCluster {
     let config = [("share.coordinator.state.topic.num.partitions".to_owned(), "2".to_owned())].into();
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
     cluster.create_topic("t", 1, &[]);
@@ -122,7 +122,7 @@ impl TestCluster {
 
 #[test]
 fn state_is_served_only_by_its_coordinator_and_survives_failover() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let node = cluster.await_state_coordinator();
     let other = *cluster.nodes.keys().find(|other| **other != node).expect("another node");
     assert_eq!(cluster.initialize_state(other, 0, 0), ErrorCode::NOT_COORDINATOR);
@@ -158,7 +158,7 @@ fn state_is_served_only_by_its_coordinator_and_survives_failover() {
 
 #[test]
 fn invalid_partitions_and_coordinator_keys_are_rejected() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let node = cluster.await_state_coordinator();
     assert_eq!(cluster.delete_state(node, -1), ErrorCode::INVALID_REQUEST);
     assert_eq!(cluster.delete_state(node, 1), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);

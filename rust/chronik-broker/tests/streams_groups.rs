@@ -15,7 +15,7 @@ use crate::harness::{Options, TestCluster};
 const APPLICATION: &str = "billing";
 const CHANGELOG: &str = "billing-counts-changelog";
 
-fn cluster() -> TestCluster {
+fn start_cluster() -> TestCluster {
     let config = [
         ("offsets.topic.num.partitions", "2"),
         ("group.streams.initial.rebalance.delay.ms", "0"),
@@ -48,13 +48,13 @@ fn join_request(member: &str, config: (&str, &str)) -> StreamsGroupHeartbeatRequ
         standby_tasks: Some(Vec::new()),
         warmup_tasks: Some(Vec::new()),
         process_id: Some("p".to_owned()),
-        ..heartbeat(member, 0)
+        ..heartbeat_request(member, 0)
     }
 }
 
 const COMPACTED: (&str, &str) = ("cleanup.policy", "compact");
 
-fn heartbeat(member: &str, member_epoch: i32) -> StreamsGroupHeartbeatRequest {
+fn heartbeat_request(member: &str, member_epoch: i32) -> StreamsGroupHeartbeatRequest {
     StreamsGroupHeartbeatRequest {
         group_id: APPLICATION.to_owned(),
         member_id: member.to_owned(),
@@ -101,7 +101,7 @@ fn status_codes(response: &StreamsGroupHeartbeatResponse) -> Vec<i8> {
 
 #[test]
 fn first_heartbeat_creates_internal_topics_and_assigns_tasks() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_application_coordinator();
     let joined = cluster.call(node, 0, &join_request("a", COMPACTED));
     assert_eq!((joined.error_code, status_codes(&joined)), (ErrorCode::NONE, vec![]), "{joined:?}");
@@ -116,12 +116,12 @@ fn first_heartbeat_creates_internal_topics_and_assigns_tasks() {
     assert_eq!((&*described.group_state, described.members.len()), ("Stable", 1));
     let other = if node == NodeId(1) { NodeId(2) } else { NodeId(1) };
     assert_eq!(cluster.describe_application(other).error_code, ErrorCode::NOT_COORDINATOR);
-    assert_eq!(cluster.call(other, 0, &heartbeat("a", 2)).error_code, ErrorCode::NOT_COORDINATOR);
+    assert_eq!(cluster.call(other, 0, &heartbeat_request("a", 2)).error_code, ErrorCode::NOT_COORDINATOR);
 }
 
 #[test]
 fn failed_internal_topic_creation_is_reported_with_the_reason() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_application_coordinator();
     let joined = cluster.call(node, 0, &join_request("a", ("cleanup.policy", "shred")));
     assert_eq!(
@@ -133,19 +133,19 @@ fn failed_internal_topic_creation_is_reported_with_the_reason() {
     assert_eq!(joined.active_tasks, Some(Vec::new()));
     // Once the topic is created manually, the next heartbeat assigns the tasks.
     cluster.create_topic(CHANGELOG, 3, &[]);
-    let next = cluster.call(node, 0, &heartbeat("a", joined.member_epoch));
+    let next = cluster.call(node, 0, &heartbeat_request("a", joined.member_epoch));
     assert_eq!((status_codes(&next), next.active_tasks), (vec![], all_tasks()));
 }
 
 #[test]
 fn streams_group_survives_coordinator_failover() {
-    let mut cluster = cluster();
+    let mut cluster = start_cluster();
     let node = cluster.await_application_coordinator();
     let joined = cluster.call(node, 0, &join_request("a", COMPACTED));
     cluster.kill(node);
     let next = cluster.await_application_coordinator();
     assert_ne!(next, node);
-    let known = cluster.call(next, 0, &heartbeat("a", joined.member_epoch));
+    let known = cluster.call(next, 0, &heartbeat_request("a", joined.member_epoch));
     assert_eq!(
         (known.error_code, known.active_tasks),
         (ErrorCode::NONE, None),

@@ -15,7 +15,7 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 const CREATE_VERSION: i16 = 7;
 const DELETE_VERSION: i16 = 6;
 
-fn topic(name: &str) -> CreatableTopic {
+fn creatable_topic(name: &str) -> CreatableTopic {
     CreatableTopic {
         name: name.to_owned(),
         num_partitions: -1,
@@ -25,16 +25,16 @@ fn topic(name: &str) -> CreatableTopic {
     }
 }
 
-fn request(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
+fn create_topics_request(topics: Vec<CreatableTopic>) -> CreateTopicsRequest {
     CreateTopicsRequest { topics, timeout_ms: 5_000, validate_only: false }
 }
 
-fn create(cluster: &mut TestCluster, node: i32, topic: CreatableTopic) -> CreatableTopicResult {
-    let mut response = cluster.call(NodeId(node), CREATE_VERSION, &request(vec![topic]));
+fn create_topic(cluster: &mut TestCluster, node: i32, topic: CreatableTopic) -> CreatableTopicResult {
+    let mut response = cluster.call(NodeId(node), CREATE_VERSION, &create_topics_request(vec![topic]));
     response.topics.pop().expect("one result")
 }
 
-fn delete(cluster: &mut TestCluster, node: i32, names: &[&str]) -> Vec<DeletableTopicResult> {
+fn delete_topics(cluster: &mut TestCluster, node: i32, names: &[&str]) -> Vec<DeletableTopicResult> {
     let topics =
         names.iter().map(|name| DeleteTopicState { name: Some((*name).to_owned()), topic_id: TopicId::ZERO });
     let request = DeleteTopicsRequest { topics: topics.collect(), timeout_ms: 5_000, ..Default::default() };
@@ -45,7 +45,8 @@ fn knows_leaders(cluster: &TestCluster, node: i32, id: TopicId, partitions: i32)
     let state = cluster.node(NodeId(node)).broker.node();
     let present = state.image().topic_by_id(id).is_some();
     let key = |index| PartitionKey::new(id, PartitionIndex(index));
-    present && (0..partitions).all(|index| state.view(|view| view.leader(key(index)).is_some()))
+    present
+        && (0..partitions).all(|index| state.with_cluster_view(|view| view.live_leader(key(index)).is_some()))
 }
 
 #[test]
@@ -53,14 +54,17 @@ fn every_node_knows_every_leader_when_create_topics_returns() {
     let mut cluster = TestCluster::start(3, &Options::default());
     for round in 0..20 {
         let name = format!("t{round}");
-        let result =
-            create(&mut cluster, 1 + round % 3, CreatableTopic { num_partitions: 4, ..topic(&name) });
+        let result = create_topic(
+            &mut cluster,
+            1 + round % 3,
+            CreatableTopic { num_partitions: 4, ..creatable_topic(&name) },
+        );
         assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
         assert_eq!((result.num_partitions, result.replication_factor), (4, 3));
         for node in 1..=3 {
             assert!(knows_leaders(&cluster, node, result.topic_id, 4), "node {node} in round {round}");
         }
-        assert_eq!(cluster.send(&name, "v"), 0, "the topic accepts records immediately");
+        assert_eq!(cluster.produce_value(&name, "v"), 0, "the topic accepts records immediately");
     }
 }
 
@@ -69,7 +73,10 @@ fn every_version_creates_and_deletes() {
     let mut cluster = TestCluster::start(1, &Options::default());
     for version in 2..=7 {
         let name = format!("v{version}");
-        let result = cluster.call(NodeId(1), version, &request(vec![topic(&name)])).topics.remove(0);
+        let result = cluster
+            .call(NodeId(1), version, &create_topics_request(vec![creatable_topic(&name)]))
+            .topics
+            .remove(0);
         assert_eq!((result.error_code, result.name), (ErrorCode::NONE, name));
         assert_eq!(result.topic_id != TopicId::ZERO, version >= 7);
         let configs = result.configs.expect("never null");
@@ -88,25 +95,25 @@ fn every_version_creates_and_deletes() {
 #[test]
 fn each_topic_of_a_request_succeeds_or_fails_independently() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    create(&mut cluster, 1, topic("taken"));
+    create_topic(&mut cluster, 1, creatable_topic("taken"));
     let assignment =
         |nodes: &[i32]| CreatableReplicaAssignment { partition_index: 0, broker_ids: nodes.to_vec() };
     let config =
         |name: &str, value: &str| CreatableTopicConfig { name: name.into(), value: Some(value.into()) };
     let topics = vec![
-        topic("good"),
-        topic("taken"),
-        topic("bad name"),
-        CreatableTopic { num_partitions: 0, ..topic("none") },
-        CreatableTopic { replication_factor: 4, ..topic("wide") },
-        CreatableTopic { assignments: vec![assignment(&[1, 9])], ..topic("lost") },
-        CreatableTopic { assignments: vec![assignment(&[2, 1])], ..topic("manual") },
-        CreatableTopic { configs: vec![config("retention.ms", "x")], ..topic("odd") },
-        CreatableTopic { configs: vec![config("retention.ms", "7")], ..topic("short") },
-        topic("twice"),
-        topic("twice"),
+        creatable_topic("good"),
+        creatable_topic("taken"),
+        creatable_topic("bad name"),
+        CreatableTopic { num_partitions: 0, ..creatable_topic("none") },
+        CreatableTopic { replication_factor: 4, ..creatable_topic("wide") },
+        CreatableTopic { assignments: vec![assignment(&[1, 9])], ..creatable_topic("lost") },
+        CreatableTopic { assignments: vec![assignment(&[2, 1])], ..creatable_topic("manual") },
+        CreatableTopic { configs: vec![config("retention.ms", "x")], ..creatable_topic("odd") },
+        CreatableTopic { configs: vec![config("retention.ms", "7")], ..creatable_topic("short") },
+        creatable_topic("twice"),
+        creatable_topic("twice"),
     ];
-    let results = cluster.call(NodeId(2), CREATE_VERSION, &request(topics)).topics;
+    let results = cluster.call(NodeId(2), CREATE_VERSION, &create_topics_request(topics)).topics;
     let codes: Vec<_> = results.iter().map(|result| (result.name.as_str(), result.error_code)).collect();
     let expected = [
         ("good", ErrorCode::NONE),
@@ -127,7 +134,11 @@ fn each_topic_of_a_request_succeeds_or_fails_independently() {
     let image = cluster.node(NodeId(1)).broker.node().image();
     let manual = &image.topic("manual").expect("created").partitions[0];
     assert_eq!((manual.replicas.as_slice(), manual.designated), (&[NodeId(2), NodeId(1)][..], NodeId(2)));
-    assert_eq!(cluster.leader(cluster.key("manual", 0)), Some(NodeId(2)), "the first replica leads");
+    assert_eq!(
+        cluster.leader(cluster.partition_key("manual", 0)),
+        Some(NodeId(2)),
+        "the first replica leads"
+    );
     let retention =
         results[8].configs.as_ref().expect("configs").iter().find(|config| config.name == "retention.ms");
     let retention = retention.expect("every key is shown");
@@ -137,10 +148,12 @@ fn each_topic_of_a_request_succeeds_or_fails_independently() {
 #[test]
 fn a_request_that_only_validates_changes_nothing() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    create(&mut cluster, 1, topic("taken"));
+    create_topic(&mut cluster, 1, creatable_topic("taken"));
     let before = cluster.node(NodeId(1)).broker.node().image().offset;
-    let create_request =
-        CreateTopicsRequest { validate_only: true, ..request(vec![topic("new"), topic("taken")]) };
+    let create_request = CreateTopicsRequest {
+        validate_only: true,
+        ..create_topics_request(vec![creatable_topic("new"), creatable_topic("taken")])
+    };
     for node in 1..=3 {
         let results = cluster.call(NodeId(node), CREATE_VERSION, &create_request).topics;
         assert_eq!((results[0].error_code, results[0].num_partitions), (ErrorCode::NONE, 1));
@@ -156,7 +169,7 @@ fn defaults_come_from_the_brokers_configuration() {
         ("default.replication.factor".to_owned(), "2".to_owned()),
     ]);
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
-    let result = create(&mut cluster, 3, topic("t"));
+    let result = create_topic(&mut cluster, 3, creatable_topic("t"));
     assert_eq!((result.num_partitions, result.replication_factor), (5, 2));
 }
 
@@ -165,12 +178,12 @@ fn dead_node_does_not_delay_topic_creation_or_lead_new_partitions() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.freeze(NodeId(2));
     cluster.wait_for("node 2 to be considered down", |cluster| {
-        [1, 3]
-            .iter()
-            .all(|node| cluster.node(NodeId(*node)).broker.node().view(|view| !view.is_alive(NodeId(2))))
+        [1, 3].iter().all(|node| {
+            cluster.node(NodeId(*node)).broker.node().with_cluster_view(|view| !view.is_alive(NodeId(2)))
+        })
     });
     let started_ms = cluster.now_ms();
-    let result = create(&mut cluster, 1, CreatableTopic { num_partitions: 6, ..topic("t") });
+    let result = create_topic(&mut cluster, 1, CreatableTopic { num_partitions: 6, ..creatable_topic("t") });
     assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
     assert!(cluster.now_ms() - started_ms < 2_000, "took {} ms", cluster.now_ms() - started_ms);
     let image = cluster.node(NodeId(1)).broker.node().image();
@@ -184,12 +197,13 @@ fn without_a_majority_create_topics_times_out_promptly() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.isolate(NodeId(1));
     let started_ms = cluster.now_ms();
-    let create_request = CreateTopicsRequest { timeout_ms: 700, ..request(vec![topic("t")]) };
+    let create_request =
+        CreateTopicsRequest { timeout_ms: 700, ..create_topics_request(vec![creatable_topic("t")]) };
     let results = cluster.call(NodeId(1), CREATE_VERSION, &create_request).topics;
     assert_eq!(results[0].error_code, ErrorCode::REQUEST_TIMED_OUT);
     assert!(cluster.now_ms() - started_ms < 1_500);
     assert_eq!(
-        create(&mut cluster, 2, topic("u")).error_code,
+        create_topic(&mut cluster, 2, creatable_topic("u")).error_code,
         ErrorCode::NONE,
         "the majority can still create topics"
     );
@@ -198,24 +212,24 @@ fn without_a_majority_create_topics_times_out_promptly() {
 #[test]
 fn a_deleted_topic_is_gone_at_every_node_and_its_name_is_free() {
     let mut cluster = TestCluster::start(3, &Options::default());
-    let first = create(&mut cluster, 1, topic("t")).topic_id;
-    cluster.send("t", "old");
-    let deleted = delete(&mut cluster, 2, &["t"]);
+    let first = create_topic(&mut cluster, 1, creatable_topic("t")).topic_id;
+    cluster.produce_value("t", "old");
+    let deleted = delete_topics(&mut cluster, 2, &["t"]);
     assert_eq!((deleted[0].error_code, deleted[0].topic_id), (ErrorCode::NONE, first));
     for node in 1..=3 {
         let image = cluster.node(NodeId(node)).broker.node().image();
         assert!(image.topic("t").is_none() && image.topic_by_id(first).is_none(), "node {node}");
     }
-    let second = create(&mut cluster, 3, topic("t")).topic_id;
+    let second = create_topic(&mut cluster, 3, creatable_topic("t")).topic_id;
     assert_ne!(first, second);
-    assert_eq!(cluster.send("t", "new"), 0, "the new topic starts at offset 0");
+    assert_eq!(cluster.produce_value("t", "new"), 0, "the new topic starts at offset 0");
 }
 
 #[test]
 fn each_topic_deletion_is_validated_independently() {
     let mut cluster = TestCluster::start(1, &Options::default());
-    let kept = create(&mut cluster, 1, topic("kept")).topic_id;
-    let gone = create(&mut cluster, 1, topic("gone")).topic_id;
+    let kept = create_topic(&mut cluster, 1, creatable_topic("kept")).topic_id;
+    let gone = create_topic(&mut cluster, 1, creatable_topic("gone")).topic_id;
     let state = |name: Option<&str>, topic_id| DeleteTopicState { name: name.map(str::to_owned), topic_id };
     let topics = vec![
         state(Some("absent"), TopicId::ZERO),
@@ -251,7 +265,7 @@ fn topic_names_that_collide_in_metrics_are_rejected() {
     let mut cluster = TestCluster::start(1, &Options::default());
     cluster.create_topic("a.b_c", 1, &[]);
     let mut created = |name: &str| {
-        let topics = vec![topic(name)];
+        let topics = vec![creatable_topic(name)];
         let request = CreateTopicsRequest { topics, timeout_ms: 1_000, ..CreateTopicsRequest::default() };
         cluster.call(NodeId(1), CREATE_VERSION, &request).topics[0].error_code
     };
@@ -264,8 +278,8 @@ fn topic_names_that_collide_in_metrics_are_rejected() {
 fn deletion_can_be_switched_off() {
     let config = BTreeMap::from([("delete.topic.enable".to_owned(), "false".to_owned())]);
     let mut cluster = TestCluster::start(1, &Options { config, ..Options::default() });
-    create(&mut cluster, 1, topic("t"));
-    assert_eq!(delete(&mut cluster, 1, &["t"])[0].error_code, ErrorCode::TOPIC_DELETION_DISABLED);
+    create_topic(&mut cluster, 1, creatable_topic("t"));
+    assert_eq!(delete_topics(&mut cluster, 1, &["t"])[0].error_code, ErrorCode::TOPIC_DELETION_DISABLED);
     assert_eq!(cluster.node(NodeId(1)).broker.node().image().topic_count(), 1);
 }
 
@@ -273,14 +287,15 @@ fn deletion_can_be_switched_off() {
 fn await_topics_resends_a_lost_request_to_a_peer() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
-    let id = cluster.key("t", 0).topic;
+    let id = cluster.partition_key("t", 0).topic;
     let broker = cluster.node(NodeId(1)).broker.clone();
     let applied = broker.node().image().offset;
     let (started_ms, deadline_ms) = (cluster.now_ms(), cluster.now_ms() + 30_000);
     // The first request from node 1 to node 3 is lost, but the outage is too short for either node to be
     // considered down.
     cluster.cut_link(NodeId(1), NodeId(3));
-    let mut known = Box::pin(async move { broker.await_topics(applied, &[id], deadline_ms).await });
+    let mut known =
+        Box::pin(async move { broker.await_topic_propagation(applied, &[id], deadline_ms).await });
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(std::future::Future::poll(known.as_mut(), &mut context).is_pending());
     cluster.advance_ms(20);

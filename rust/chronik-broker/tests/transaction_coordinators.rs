@@ -36,7 +36,7 @@ const RETRIABLE_ERRORS: [ErrorCode; 5] = [
     ErrorCode::NOT_LEADER_OR_FOLLOWER,
 ];
 
-fn cluster() -> TestCluster {
+fn cluster_with_topic() -> TestCluster {
     let config = [("offsets.topic.num.partitions", "2"), ("transaction.state.log.num.partitions", "2")];
     let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
@@ -135,7 +135,11 @@ impl TestCluster {
         producer.sequences[partition as usize] += 1;
         for _ in 0..1_000 {
             let key = self.key_of_partition(partition);
-            let leader = self.node(self.any_running_node()).broker.node().view(|view| view.leader(key));
+            let leader = self
+                .node(self.any_running_node())
+                .broker
+                .node()
+                .with_cluster_view(|view| view.live_leader(key));
             if let Some((leader, _)) = leader.filter(|(leader, _)| self.nodes.contains_key(leader)) {
                 let batch =
                     single_record(value).producer(producer.id, producer.epoch, sequence).transactional();
@@ -172,24 +176,24 @@ impl TestCluster {
 
     /// Returns a partition's last stable offset and the number of aborted transactions below it, from a
     /// `read_committed` fetch at `node`.
-    fn stable_state(&mut self, node: NodeId, partition: i32) -> (i64, usize) {
+    fn last_stable_offset_and_aborted_count(&mut self, node: NodeId, partition: i32) -> (i64, usize) {
         let mut request = fetch_request("t", 0, 0);
         request.isolation_level = 1;
         request.topics[0].partitions[0].partition = partition;
-        let response = self.fetch_version(node, FETCH_VERSION, request);
+        let response = self.fetch_with_version(node, FETCH_VERSION, request);
         assert_eq!(response.error_code, ErrorCode::NONE, "{response:?}");
         (response.last_stable_offset, response.aborted_transactions.map_or(0, |aborted| aborted.len()))
     }
 
     fn stable_state_at_every_node(&mut self, partition: i32) -> Vec<(i64, usize)> {
         let nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
-        nodes.into_iter().map(|node| self.stable_state(node, partition)).collect()
+        nodes.into_iter().map(|node| self.last_stable_offset_and_aborted_count(node, partition)).collect()
     }
 }
 
 #[test]
 fn a_commit_is_visible_at_every_node_when_it_is_acknowledged() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let mut producer = cluster.init_producer();
     for round in 0..5 {
         assert_eq!(cluster.add_partitions(&producer, &[0, 1]), ErrorCode::NONE);
@@ -224,7 +228,7 @@ fn a_commit_is_visible_at_every_node_when_it_is_acknowledged() {
 /// write the marker, although it cannot commit its decision.
 #[test]
 fn no_marker_is_written_before_the_decision_is_committed() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let mut producer = cluster.init_producer();
     let node = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
     let single_replica =
@@ -237,7 +241,12 @@ fn no_marker_is_written_before_the_decision_is_committed() {
     let key = cluster.key_of_partition(0);
     cluster.wait_for("the coordinator to hold the partition alone", |cluster| {
         let image = cluster.node(node).broker.node().image();
-        let leads = cluster.node(node).broker.node().view(|view| view.leader(key)).map(|(leader, _)| leader);
+        let leads = cluster
+            .node(node)
+            .broker
+            .node()
+            .with_cluster_view(|view| view.live_leader(key))
+            .map(|(leader, _)| leader);
         image.assignment(key).is_some_and(|now| now.replicas == [node] && !now.is_reassigning())
             && leads == Some(node)
     });
@@ -260,7 +269,7 @@ fn no_marker_is_written_before_the_decision_is_committed() {
 
 #[test]
 fn new_producer_fences_the_old_one_and_aborts_its_open_transaction() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let mut old = cluster.init_producer();
     assert_eq!(cluster.add_partitions(&old, &[0]), ErrorCode::NONE);
     assert_eq!(cluster.produce_in_transaction(&mut old, 0, "left"), ErrorCode::NONE);
@@ -278,7 +287,7 @@ fn new_producer_fences_the_old_one_and_aborts_its_open_transaction() {
 
 #[test]
 fn transaction_survives_coordinator_failover() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let mut producer = cluster.init_producer();
     assert_eq!(cluster.add_partitions(&producer, &[0, 1]), ErrorCode::NONE);
     for partition in [0, 1] {
@@ -297,7 +306,7 @@ fn transaction_survives_coordinator_failover() {
 
 #[test]
 fn transaction_completes_after_its_topic_is_recreated_with_fewer_partitions() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let mut producer = cluster.init_producer();
     assert_eq!(cluster.add_partitions(&producer, &[1]), ErrorCode::NONE);
     assert_eq!(cluster.produce_in_transaction(&mut producer, 1, "v"), ErrorCode::NONE);
@@ -311,7 +320,7 @@ fn transaction_completes_after_its_topic_is_recreated_with_fewer_partitions() {
 
 #[test]
 fn timed_out_transaction_is_aborted() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let mut producer = cluster.init_producer();
     assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
     assert_eq!(cluster.produce_in_transaction(&mut producer, 0, "v"), ErrorCode::NONE);
@@ -331,7 +340,7 @@ fn timed_out_transaction_is_aborted() {
 
 #[test]
 fn transactional_offsets_become_visible_only_if_the_transaction_commits() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let producer = cluster.init_producer();
     for (committed, expected) in [(false, -1), (true, 7)] {
         let add = AddOffsetsToTxnRequest {
@@ -391,7 +400,7 @@ fn txn_offset_commit_request(producer: &Producer, group: &str) -> TxnOffsetCommi
 
 #[test]
 fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let producer = cluster.init_producer();
     let txn_coordinator = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);
     let group = (0..100)
@@ -420,8 +429,8 @@ fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
         3,
         &txn_offset_commit_request(&producer, &group),
     ));
-    while cluster.count_held(txn_coordinator, group_coordinator, is_verification_reply) == 0 {
-        cluster.release_before(txn_coordinator, group_coordinator, is_verification_reply);
+    while cluster.count_held_messages(txn_coordinator, group_coordinator, is_verification_reply) == 0 {
+        cluster.release_messages_before(txn_coordinator, group_coordinator, is_verification_reply);
         let polled = commit.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         assert!(polled.is_pending(), "the commit waits for the verification");
         cluster.advance_ms(1);
@@ -465,7 +474,7 @@ fn offsets_verified_before_a_transaction_marker_are_not_appended_after_it() {
 
 #[test]
 fn each_node_lists_only_the_transactions_that_it_coordinates() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_topic();
     let producer = cluster.init_producer();
     assert_eq!(cluster.add_partitions(&producer, &[0]), ErrorCode::NONE);
     let node = cluster.find_coordinator(TRANSACTION, TRANSACTIONAL_ID);

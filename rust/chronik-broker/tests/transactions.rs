@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use crate::harness::client::{
-    FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, single_record, values,
+    FETCH_VERSION, PRODUCE_VERSION, fetch_request, produce_request, record_values, single_record,
 };
 use crate::harness::{Options, TestCluster};
 use chronik_wire::batch::{BatchBuilder, BatchHeader, ControlMarker, split_batches};
@@ -27,7 +27,7 @@ use chronik_wire::types::NodeId;
 
 /// Starts a cluster with topic `t` and with transaction verification disabled, so that no coordinator is
 /// needed.
-fn cluster() -> TestCluster {
+fn cluster_without_verification() -> TestCluster {
     let mut options = Options::default();
     options.config.insert("transaction.partition.verification.enable".to_owned(), "false".to_owned());
     let mut cluster = TestCluster::start(3, &options);
@@ -36,7 +36,7 @@ fn cluster() -> TestCluster {
 }
 
 fn leader(cluster: &TestCluster) -> NodeId {
-    cluster.leader(cluster.key("t", 0)).expect("a leader")
+    cluster.leader(cluster.partition_key("t", 0)).expect("a leader")
 }
 
 fn follower(cluster: &TestCluster) -> NodeId {
@@ -77,7 +77,7 @@ fn write_marker(cluster: &mut TestCluster, node: NodeId, marker: WritableTxnMark
 fn fetch_read_committed(cluster: &mut TestCluster, node: NodeId, offset: i64, wait_ms: i32) -> PartitionData {
     let mut request = fetch_request("t", offset, wait_ms);
     request.isolation_level = 1;
-    cluster.fetch_version(node, FETCH_VERSION, request)
+    cluster.fetch_with_version(node, FETCH_VERSION, request)
 }
 
 /// Returns the values that a `read_committed` consumer would deliver, skipping control batches and aborted
@@ -99,7 +99,7 @@ fn committed_values(data: &PartitionData) -> Vec<String> {
         } else if !header.attributes.is_transactional() || !ignored.contains(&header.producer_id) {
             let single_batch =
                 PartitionData { records: batch.into_bytes().into(), ..PartitionData::default() };
-            seen.extend(values(&single_batch));
+            seen.extend(record_values(&single_batch));
         }
     }
     seen
@@ -128,7 +128,7 @@ fn describe_producers(cluster: &mut TestCluster, node: NodeId) -> PartitionRespo
 
 #[test]
 fn every_node_hides_aborted_records_and_returns_committed_ones() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_without_verification();
     let leader = leader(&cluster);
     for round in 0..3 {
         assert_eq!(
@@ -139,7 +139,7 @@ fn every_node_hides_aborted_records_and_returns_committed_ones() {
             produce_transactional(&mut cluster, leader, transactional_batch(2, 0, round, "kept")).0,
             ErrorCode::NONE
         );
-        cluster.send("t", "plain");
+        cluster.produce_value("t", "plain");
         assert_eq!(write_marker(&mut cluster, leader, marker(1, false)), ErrorCode::NONE);
         assert_eq!(write_marker(&mut cluster, leader, marker(2, true)), ErrorCode::NONE);
         let expected: Vec<&str> = ["kept", "plain"].repeat(round as usize + 1);
@@ -149,7 +149,7 @@ fn every_node_hides_aborted_records_and_returns_committed_ones() {
     let everything = cluster.fetch(follower, "t", 0, 0);
     assert_eq!(everything.aborted_transactions, None, "read_uncommitted gets no list");
     assert_eq!(everything.high_watermark, 15);
-    assert!(cluster.node(follower).served_as_follower() > 0);
+    assert!(cluster.node(follower).fetches_served_as_follower() > 0);
     let tail = fetch_read_committed(&mut cluster, follower, 11, 0);
     let aborted: Vec<_> = tail.aborted_transactions.clone().expect("a list");
     assert_eq!(aborted.len(), 1, "only aborts that overlap the fetched range: {aborted:?}");
@@ -158,9 +158,9 @@ fn every_node_hides_aborted_records_and_returns_committed_ones() {
 
 #[test]
 fn read_committed_stops_at_the_oldest_open_transaction() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_without_verification();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
-    cluster.send("t", "first");
+    cluster.produce_value("t", "first");
     produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "one"));
     produce_transactional(&mut cluster, leader, transactional_batch(2, 0, 0, "two"));
     write_marker(&mut cluster, leader, marker(2, true));
@@ -198,7 +198,7 @@ fn read_committed_stops_at_the_oldest_open_transaction() {
 
 #[test]
 fn open_transaction_survives_leader_failover_before_its_marker() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_without_verification();
     let first = leader(&cluster);
     produce_transactional(&mut cluster, first, transactional_batch(1, 0, 0, "gone"));
     produce_transactional(&mut cluster, first, transactional_batch(2, 0, 0, "kept"));
@@ -231,11 +231,11 @@ fn open_transaction_survives_leader_failover_before_its_marker() {
 
 #[test]
 fn invalid_transactional_batches_and_markers_get_kafka_error_codes() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_without_verification();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     let without_id = cluster.produce(leader, "t", transactional_batch(1, 0, 0, "v"));
     assert_eq!(without_id.error_code, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
-    let control = BatchBuilder::new().producer(1, 0, 0).end_transaction(5, ControlMarker::Commit, 0);
+    let control = BatchBuilder::new().producer(1, 0, 0).end_txn_marker(5, ControlMarker::Commit, 0);
     assert_eq!(produce_transactional(&mut cluster, leader, control).0, ErrorCode::INVALID_RECORD);
     assert_eq!(
         produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "v")),
@@ -278,12 +278,12 @@ fn transactional_produce_requires_verification_by_the_coordinator() {
     let counters = &cluster.node(leader).counters;
     assert_eq!(counters.transactions_verified.load(Ordering::Relaxed), 1);
     assert_eq!(cluster.fetch(leader, "t", 0, 0).high_watermark, 0);
-    assert_eq!(cluster.send("t", "plain"), 0, "non-transactional records need no verification");
+    assert_eq!(cluster.produce_value("t", "plain"), 0, "non-transactional records need no verification");
 }
 
 #[test]
 fn pinned_address_forwards_a_produce_with_its_transactional_id() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_without_verification();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     let mut request = produce_request("t", 0, transactional_batch(1, 0, 0, "v"), -1, 1_000);
     request.transactional_id = Some("mine".to_owned());
@@ -297,7 +297,7 @@ fn pinned_address_forwards_a_produce_with_its_transactional_id() {
 
 #[test]
 fn every_replica_describes_the_producers() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_without_verification();
     let (leader, follower) = (leader(&cluster), follower(&cluster));
     cluster.produce(leader, "t", single_record("v").producer(1, 4, 0));
     produce_transactional(&mut cluster, leader, transactional_batch(2, 0, 0, "v"));
@@ -336,7 +336,7 @@ fn every_replica_describes_the_producers() {
 
 #[test]
 fn incremental_fetch_reports_a_changed_last_stable_offset() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_without_verification();
     let leader = leader(&cluster);
     produce_transactional(&mut cluster, leader, transactional_batch(1, 0, 0, "v"));
     let session_fetch = |cluster: &mut TestCluster, session_id, session_epoch, offset| {

@@ -1,7 +1,7 @@
 //! Tests of wiped disks and of bootstrap. A node whose disk was wiped follows without a vote, and a cluster
 //! is bootstrapped only once, by all of its initial nodes.
 
-use crate::harness::client::{PRODUCE_VERSION, produce_request, single_record, values};
+use crate::harness::client::{PRODUCE_VERSION, produce_request, record_values, single_record};
 use crate::harness::{Options, TestCluster};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, PartitionKey};
@@ -10,18 +10,18 @@ use chronik_wire::types::{NodeId, PartitionKey};
 const LONG_MS: u64 = 3_000;
 
 /// Starts a cluster whose topic `t` is led by node 2 and has one record.
-fn cluster() -> TestCluster {
+fn cluster_with_one_record() -> TestCluster {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("first", 1, &[]);
     cluster.create_topic("t", 1, &[]);
-    assert_eq!(cluster.leader(cluster.key("t", 0)), Some(NodeId(2)));
-    assert_eq!(cluster.send("t", "0"), 0);
+    assert_eq!(cluster.leader(cluster.partition_key("t", 0)), Some(NodeId(2)));
+    assert_eq!(cluster.produce_value("t", "0"), 0);
     cluster
 }
 
 fn wipe_and_restart(cluster: &mut TestCluster, node: NodeId) {
     cluster.kill(node);
-    cluster.wipe(node);
+    cluster.wipe_disk(node);
     cluster.restart(node);
 }
 
@@ -30,13 +30,13 @@ fn assert_catches_up(cluster: &mut TestCluster, node: NodeId, next_offset: i64) 
         cluster.node(node).broker.node().image().topic("t").is_some()
     });
     cluster.advance_ms(500);
-    let served = cluster.node(node).served_as_follower();
+    let served = cluster.node(node).fetches_served_as_follower();
     let data = cluster.fetch(node, "t", 0, 1_000);
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, next_offset));
     let expected: Vec<String> = (0..next_offset).map(|value| value.to_string()).collect();
-    assert_eq!(values(&data), expected);
+    assert_eq!(record_values(&data), expected);
     assert_eq!(
-        cluster.node(node).served_as_follower(),
+        cluster.node(node).fetches_served_as_follower(),
         served + 1,
         "the wiped node did not serve the fetch as a follower"
     );
@@ -44,10 +44,10 @@ fn assert_catches_up(cluster: &mut TestCluster, node: NodeId, next_offset: i64) 
 
 #[test]
 fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_one_record();
     let wiped = NodeId(3);
     wipe_and_restart(&mut cluster, wiped);
-    assert_eq!(cluster.send("t", "1"), 1);
+    assert_eq!(cluster.produce_value("t", "1"), 1);
     assert_catches_up(&mut cluster, wiped, 2);
     assert!(!cluster.node(wiped).broker.node().membership.is_initial_member());
     assert!(cluster.node(NodeId(1)).broker.node().membership.is_initial_member());
@@ -57,11 +57,11 @@ fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
     // The wiped node cannot lead, so new partitions must start with another leader or their creation would
     // time out.
     cluster.create_topic("new", 6, &[]);
-    let leaders = (0..6).map(|partition| cluster.leader(cluster.key("new", partition)));
+    let leaders = (0..6).map(|partition| cluster.leader(cluster.partition_key("new", partition)));
     assert!(leaders.into_iter().all(|leader| leader.is_some_and(|leader| leader != wiped)));
     // After a restart the node still has no vote, and catches up again.
     cluster.kill(wiped);
-    assert_eq!(cluster.send("t", "2"), 2);
+    assert_eq!(cluster.produce_value("t", "2"), 2);
     cluster.restart(wiped);
     assert_catches_up(&mut cluster, wiped, 3);
     assert!(!cluster.node(wiped).broker.node().membership.is_initial_member());
@@ -69,14 +69,14 @@ fn a_wiped_node_catches_up_and_serves_reads_without_a_vote() {
 
 #[test]
 fn wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_one_record();
     let (leader, lagging, wiped) = (NodeId(2), NodeId(1), NodeId(3));
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     // Node 1 does not receive the record; nodes 2 and 3 acknowledge it.
     cluster.cut_link(leader, lagging);
-    assert_eq!(cluster.send("t", "1"), 1);
+    assert_eq!(cluster.produce_value("t", "1"), 1);
     cluster.kill(wiped);
-    cluster.wipe(wiped);
+    cluster.wipe_disk(wiped);
     cluster.kill(leader);
     cluster.heal_links();
     cluster.restart(wiped);
@@ -90,7 +90,7 @@ fn wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records() {
     cluster.restart(leader);
     cluster.wait_for("a leader", |cluster| cluster.leader(key).is_some());
     assert_eq!(cluster.leader(key), Some(leader), "only the node with the record may lead");
-    assert_eq!(cluster.send("t", "2"), 2);
+    assert_eq!(cluster.produce_value("t", "2"), 2);
     assert_catches_up(&mut cluster, wiped, 3);
     // Two voters are running again, so the lagging node catches up too.
     let data = cluster.fetch(lagging, "t", 0, 1_000);
@@ -100,16 +100,20 @@ fn wiped_node_does_not_help_elect_a_leader_that_lacks_acknowledged_records() {
 #[test]
 fn any_one_node_can_lose_its_disk_including_the_designated_leader() {
     for wiped in [1, 2, 3].map(NodeId) {
-        let mut cluster = cluster();
-        let key = cluster.key("t", 0);
+        let mut cluster = cluster_with_one_record();
+        let key = cluster.partition_key("t", 0);
         wipe_and_restart(&mut cluster, wiped);
         let members: Vec<NodeId> = [1, 2, 3].map(NodeId).into_iter().filter(|node| *node != wiped).collect();
         cluster.wait_for("a member to lead", |cluster| {
-            let view = cluster.node(members[0]).broker.node().view(|view| view.leader(key));
+            let view = cluster.node(members[0]).broker.node().with_cluster_view(|view| view.live_leader(key));
             view.is_some_and(|(leader, _)| members.contains(&leader))
         });
-        let (leader, _) =
-            cluster.node(members[0]).broker.node().view(|view| view.leader(key)).expect("a leader");
+        let (leader, _) = cluster
+            .node(members[0])
+            .broker
+            .node()
+            .with_cluster_view(|view| view.live_leader(key))
+            .expect("a leader");
         let produced = cluster.produce(leader, "t", single_record("1"));
         assert_eq!((produced.error_code, produced.base_offset), (ErrorCode::NONE, 1));
         assert_catches_up(&mut cluster, wiped, 2);
@@ -119,9 +123,9 @@ fn any_one_node_can_lose_its_disk_including_the_designated_leader() {
 
 #[test]
 fn wiped_node_does_not_count_toward_a_quorum() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_one_record();
     let (leader, wiped) = (NodeId(2), NodeId(3));
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     wipe_and_restart(&mut cluster, wiped);
     assert_catches_up(&mut cluster, wiped, 1);
     cluster.kill(NodeId(1));
@@ -133,13 +137,13 @@ fn wiped_node_does_not_count_toward_a_quorum() {
     cluster.wait_for("a leader", |cluster| {
         cluster.leader(key).is_some() && cluster.node(NodeId(1)).broker.node().image().topic("t").is_some()
     });
-    cluster.send("t", "2");
+    cluster.produce_value("t", "2");
 }
 
 #[test]
 fn bootstrap_waits_for_all_three_initial_nodes() {
     for late in [1, 2, 3].map(NodeId) {
-        let mut cluster = TestCluster::boot(3, &Options::default(), &[late]);
+        let mut cluster = TestCluster::start_without_waiting(3, &Options::default(), &[late]);
         cluster.advance_ms(LONG_MS);
         assert!(
             cluster.nodes.values().all(|node| !node.broker.node().membership.is_initial_member()),
@@ -158,7 +162,7 @@ fn nodes_that_die_during_the_bootstrap_complete_it_when_they_return() {
     // Kill each node at every step of the bootstrap. It restarts with whatever its disk holds at that point.
     for kill_after_ms in (0..60).step_by(5) {
         for victim in [1, 2, 3].map(NodeId) {
-            let mut cluster = TestCluster::boot(3, &Options::default(), &[]);
+            let mut cluster = TestCluster::start_without_waiting(3, &Options::default(), &[]);
             cluster.hold_link(NodeId(1), NodeId(3));
             cluster.advance_ms(kill_after_ms);
             cluster.kill(victim);

@@ -19,7 +19,7 @@ pub(crate) enum Growth {
 
 impl Growth {
     /// Returns the state size, in bytes, up to which this kind of growth is accepted.
-    pub(crate) fn limit(self, state_bytes_max: usize) -> usize {
+    pub(crate) fn size_limit(self, state_bytes_max: usize) -> usize {
         match self {
             Growth::New => state_bytes_max,
             Growth::Existing => state_bytes_max * limits::EXISTING_STATE_FACTOR,
@@ -27,8 +27,13 @@ impl Growth {
     }
 
     /// Checks that a state of size `bytes` may grow by `added` bytes.
-    pub(crate) fn check(self, bytes: usize, added: usize, state_bytes_max: usize) -> Result<(), StateFull> {
-        let limit = self.limit(state_bytes_max);
+    pub(crate) fn check_fits(
+        self,
+        bytes: usize,
+        added: usize,
+        state_bytes_max: usize,
+    ) -> Result<(), StateFull> {
+        let limit = self.size_limit(state_bytes_max);
         let fits = added == 0 || bytes + added <= limit || is_injected(Mutant::StateUnbounded);
         if fits { Ok(()) } else { Err(StateFull { bytes, added, limit }) }
     }

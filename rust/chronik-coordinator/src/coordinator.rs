@@ -57,7 +57,7 @@ pub struct CoordinatorRecord {
 
 impl CoordinatorRecord {
     /// Returns the combined size of key and value, in bytes.
-    pub fn bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         self.key.len() + self.value.as_ref().map_or(0, |value| value.len())
     }
 }
@@ -118,7 +118,7 @@ impl<R> Default for Output<R> {
 
 impl<R> Output<R> {
     /// Returns an output with a single reply and no records.
-    pub fn reply(request_id: RequestId, reply: R) -> Output<R> {
+    pub fn from_reply(request_id: RequestId, reply: R) -> Output<R> {
         Output { batches: Vec::new(), replies: vec![(request_id, reply)] }
     }
 
@@ -206,13 +206,13 @@ pub trait Coordinator {
     /// so far is committed. The broker retries until every partition has its marker, and then reports
     /// completion in a request to the coordinator. Pending marker requests are lost when the state machine is
     /// dropped; the next leader issues them again.
-    fn take_markers(&mut self) -> Vec<MarkerRequest> {
+    fn take_marker_requests(&mut self) -> Vec<MarkerRequest> {
         Vec::new()
     }
 
     /// Takes the details of the last request that was rejected because the state is full, for the broker's
     /// log and metrics.
-    fn take_rejection(&mut self) -> Option<StateFull>;
+    fn take_state_full_rejection(&mut self) -> Option<StateFull>;
 
     /// Applies a changed broker configuration.
     fn configure(&mut self, config: Self::Config);

@@ -68,7 +68,7 @@ impl Event {
     /// Creates an event that has no response yet, with status [`Status::Info`] and no return time. The caller
     /// fills in the remaining fields when the response arrives. An event that is left unchanged represents a
     /// lost response.
-    pub fn invoked(
+    pub fn new_pending(
         invoked_ns: u64,
         client: impl Into<Text>,
         key: impl Into<Text>,

@@ -207,7 +207,7 @@ impl<R: BufRead> Reader<R> {
             if text.is_empty() || text.starts_with(b"#") {
                 continue;
             }
-            let mut event = parse(line, text)?;
+            let mut event = parse_event(line, text)?;
             self.intern_texts(&mut event);
             return Ok(Some(event));
         }
@@ -239,7 +239,7 @@ impl<R: BufRead> Iterator for Reader<R> {
     }
 }
 
-fn parse(line: u64, text: &[u8]) -> Result<Event, ReadError> {
+fn parse_event(line: u64, text: &[u8]) -> Result<Event, ReadError> {
     let raw: LineIn<'_> =
         serde_json::from_slice(text).map_err(|source| ReadError::Malformed { line, source })?;
     let operation = parse_operation(line, &raw)?;

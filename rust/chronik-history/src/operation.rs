@@ -117,7 +117,7 @@ impl Operation {
     }
 
     /// Returns the maximum allowed response time, or `None` if the response time is not checked.
-    pub fn bound_ms(&self) -> Option<u64> {
+    pub fn latency_bound_ms(&self) -> Option<u64> {
         match self {
             Self::Send(call) => call.args.bound_ms,
             Self::Fetch(call) => call.args.bound_ms,

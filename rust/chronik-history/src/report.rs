@@ -217,12 +217,12 @@ impl CheckReport {
     }
 
     /// Returns the number of violations of `rule`.
-    pub fn count(&self, rule: Rule) -> u64 {
+    pub fn violations_of(&self, rule: Rule) -> u64 {
         self.counts.iter().find(|(counted, _)| *counted == rule).map_or(0, |(_, count)| *count)
     }
 
     /// Returns the number of violations of all rules.
-    pub fn total(&self) -> u64 {
+    pub fn total_violations(&self) -> u64 {
         self.counts.iter().map(|(_, count)| count).sum()
     }
 }
@@ -253,7 +253,7 @@ impl fmt::Display for CheckReport {
         if self.is_clean() {
             return write!(out, "no anomaly in {}", self.statistics);
         }
-        let total = self.total();
+        let total = self.total_violations();
         writeln!(out, "{total} {} in {}", if total == 1 { "anomaly" } else { "anomalies" }, self.statistics)?;
         for (rule, count) in &self.counts {
             let times = if *count == 1 { "time" } else { "times" };

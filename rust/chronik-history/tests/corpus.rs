@@ -11,7 +11,7 @@ use chronik_history::{History, Rule, check};
 const BAD_HISTORIES_MIN: usize = 40;
 const GOOD_HISTORIES_MIN: usize = 10;
 
-fn files(folder: &str) -> Vec<PathBuf> {
+fn corpus_files(folder: &str) -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(folder);
     let mut files: Vec<PathBuf> = std::fs::read_dir(&folder)
         .unwrap_or_else(|error| panic!("{}: {error}", folder.display()))
@@ -43,7 +43,7 @@ fn expected_rules(file: &Path, text: &str) -> BTreeSet<Rule> {
 #[test]
 fn test_every_bad_history_violates_exactly_its_expected_rules() {
     let mut failures = Vec::new();
-    for file in files("bad") {
+    for file in corpus_files("bad") {
         let (text, history) = read_history(&file);
         let report = check(&history);
         let found: BTreeSet<Rule> = report.counts.iter().map(|(rule, _)| *rule).collect();
@@ -62,7 +62,7 @@ fn test_every_bad_history_violates_exactly_its_expected_rules() {
 #[test]
 fn test_good_histories_have_no_anomalies() {
     let mut failures = Vec::new();
-    for file in files("good") {
+    for file in corpus_files("good") {
         let report = check(&read_history(&file).1);
         if !report.is_clean() {
             failures.push(format!("{}: {report}", file.display()));
@@ -73,7 +73,7 @@ fn test_good_histories_have_no_anomalies() {
 
 #[test]
 fn test_every_rule_has_a_history_that_violates_only_that_rule() {
-    let files = files("bad");
+    let files = corpus_files("bad");
     let covered: BTreeSet<Rule> = files
         .iter()
         .map(|file| expected_rules(file, &read_history(file).0))
@@ -83,13 +83,13 @@ fn test_every_rule_has_a_history_that_violates_only_that_rule() {
     let missing: Vec<Rule> = Rule::ALL.into_iter().filter(|rule| !covered.contains(rule)).collect();
     assert!(missing.is_empty(), "no history in corpus/bad violates only {missing:?}");
     assert!(files.len() >= BAD_HISTORIES_MIN, "{} bad histories", files.len());
-    assert!(self::files("good").len() >= GOOD_HISTORIES_MIN);
+    assert!(self::corpus_files("good").len() >= GOOD_HISTORIES_MIN);
 }
 
 /// The checker orders events by their times, not by their position in the file.
 #[test]
 fn test_line_order_does_not_change_anomaly_counts() {
-    for file in files("bad").into_iter().chain(files("good")) {
+    for file in corpus_files("bad").into_iter().chain(corpus_files("good")) {
         let (_, history) = read_history(&file);
         let mut reversed = history.clone();
         reversed.events.reverse();
@@ -99,7 +99,7 @@ fn test_line_order_does_not_change_anomaly_counts() {
 
 #[test]
 fn test_histories_round_trip_through_json() {
-    for file in files("bad").into_iter().chain(files("good")) {
+    for file in corpus_files("bad").into_iter().chain(corpus_files("good")) {
         let (_, history) = read_history(&file);
         let mut written = Vec::new();
         history.write(&mut written).unwrap();

@@ -4,7 +4,7 @@ use chronik_history::{History, Operation, ReadError, Status};
 
 const SEND: &str = r#"{"t_inv_ns":1,"t_ret_ns":2,"op":"send","key":"t/0","args":{"values":["a"]},"result":{"offset":0},"status":"ok"}"#;
 
-fn read_error(text: &str) -> ReadError {
+fn expect_read_error(text: &str) -> ReadError {
     History::read(text.as_bytes()).expect_err("the history has an invalid line")
 }
 
@@ -26,14 +26,14 @@ fn test_defaults_comments_blank_lines_and_unknown_fields() {
 #[test]
 fn test_unknown_operation_is_rejected_with_its_line_number() {
     let text = format!("{SEND}\n{}", r#"{"t_inv_ns":3,"op":"guess","status":"info"}"#);
-    let error = read_error(&text);
+    let error = expect_read_error(&text);
     assert!(matches!(&error, ReadError::UnknownOperation { line: 2, op } if op == "guess"), "{error}");
 }
 
 #[test]
 fn test_truncated_line_is_rejected_with_its_line_number() {
     let text = format!("{SEND}\n{}", &SEND[..40]);
-    assert!(matches!(read_error(&text), ReadError::Malformed { line: 2, .. }));
+    assert!(matches!(expect_read_error(&text), ReadError::Malformed { line: 2, .. }));
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn test_line_with_contradictory_fields_is_rejected() {
         r#"{"t_inv_ns":3,"op":"list","args":{"timestamp":-1},"status":"ok"}"#,
         r#"{"t_inv_ns":3,"t_ret_ns":2,"op":"list","args":{"timestamp":-1},"status":"fail","err":6}"#,
     ] {
-        assert!(matches!(read_error(line), ReadError::Contradiction { line: 1, .. }), "{line}");
+        assert!(matches!(expect_read_error(line), ReadError::Contradiction { line: 1, .. }), "{line}");
     }
 }
 

@@ -8,7 +8,7 @@ use chronik_history::{
 };
 use proptest::prelude::*;
 
-fn options() -> impl Strategy<Value = Options> {
+fn any_options() -> impl Strategy<Value = Options> {
     (any::<u64>(), 50_usize..800, 1_usize..4, any::<bool>()).prop_map(
         |(seed, events, partitions, transactions)| Options { seed, events, partitions, transactions },
     )
@@ -44,7 +44,7 @@ fn fetch_result_mut(event: &mut Event) -> &mut FetchResult {
 
 /// Returns the highest end offset that was acknowledged in the event's partition before the event was
 /// invoked.
-fn acknowledged_before(history: &History, event: &Event) -> i64 {
+fn acknowledged_end_before(history: &History, event: &Event) -> i64 {
     let end = |send: &Event| match &send.operation {
         Operation::Send(Call { args, result: Some(SendResult { offset: Some(offset) }) })
             if send.is_ok() && send.key == event.key && send.returned_ns < Some(event.invoked_ns) =>
@@ -62,10 +62,10 @@ type InjectAnomaly = fn(&mut History, u64) -> Option<&'static [Rule]>;
 
 fn inject_stale_watermark(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(history, |event| {
-        fetch_result(event).is_some() && acknowledged_before(history, event) > 0
+        fetch_result(event).is_some() && acknowledged_end_before(history, event) > 0
     });
     let index = pick(&candidates, seed)?;
-    let end = acknowledged_before(history, &history.events[index]) - 1;
+    let end = acknowledged_end_before(history, &history.events[index]) - 1;
     let result = fetch_result_mut(&mut history.events[index]);
     (result.hw, result.lso) = (Some(end), Some(end.min(result.lso?)));
     result.records.clear();
@@ -73,12 +73,12 @@ fn inject_stale_watermark(history: &mut History, seed: u64) -> Option<&'static [
     Some(&[Rule::StaleRead])
 }
 
-fn inject_false_empty(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
+fn inject_false_empty_fetch(history: &mut History, seed: u64) -> Option<&'static [Rule]> {
     let candidates = matching_indexes(history, |event| match &event.operation {
         Operation::Fetch(call) => {
             call.args.isolation == Isolation::ReadUncommitted
                 && fetch_result(event).is_some()
-                && call.args.offset < acknowledged_before(history, event)
+                && call.args.offset < acknowledged_end_before(history, event)
         }
         _ => false,
     });
@@ -276,7 +276,7 @@ fn inject_zombie_write(history: &mut History, seed: u64) -> Option<&'static [Rul
     let args = InitArgs { transactional_id: Some(client), bound_ms: None };
     let result = Some(InitResult { id: 1_000_000, epoch: 0 });
     let init = Operation::Init(Call { args, result });
-    let mut event = Event::invoked(invoked_ns - 1, "another", "", init);
+    let mut event = Event::new_pending(invoked_ns - 1, "another", "", init);
     (event.returned_ns, event.status) = (Some(invoked_ns - 1), Status::Ok);
     history.push(event);
     Some(&[Rule::Zombie])
@@ -284,7 +284,7 @@ fn inject_zombie_write(history: &mut History, seed: u64) -> Option<&'static [Rul
 
 const INJECTORS: [(&str, InjectAnomaly); 15] = [
     ("stale watermark", inject_stale_watermark),
-    ("false empty", inject_false_empty),
+    ("false empty", inject_false_empty_fetch),
     ("gap in a response", inject_gap_in_response),
     ("unknown value", inject_unknown_value),
     ("swapped values", inject_swapped_values),
@@ -304,19 +304,19 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn test_histories_of_a_correct_broker_have_no_anomalies(options in options()) {
+    fn test_histories_of_a_correct_broker_have_no_anomalies(options in any_options()) {
         let report = check(&generate(&options));
         prop_assert!(report.is_clean(), "{options:?}: {report}");
     }
 
     #[test]
-    fn test_every_injected_anomaly_is_detected(options in options(), seed in any::<u64>()) {
+    fn test_every_injected_anomaly_is_detected(options in any_options(), seed in any::<u64>()) {
         for (name, inject) in INJECTORS {
             let mut history = generate(&options);
             let Some(rules) = inject(&mut history, seed) else { continue };
             let report = check(&history);
             prop_assert!(
-                rules.iter().any(|rule| report.count(*rule) > 0),
+                rules.iter().any(|rule| report.violations_of(*rule) > 0),
                 "{name} was not found by {rules:?}: {options:?} {seed}: {report}"
             );
         }
@@ -329,7 +329,7 @@ const EXTREMES: [&str; 6] =
 
 /// Replaces about one in `one_in` numbers with an extreme value. Lines that no longer parse as events are
 /// dropped.
-fn with_extremes(history: &History, seed: u64, one_in: u64) -> History {
+fn with_extreme_numbers(history: &History, seed: u64, one_in: u64) -> History {
     let mut written = Vec::new();
     history.write(&mut written).expect("writing to a Vec cannot fail");
     let text = String::from_utf8(written).expect("JSON is UTF-8");
@@ -360,8 +360,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn test_checker_does_not_panic_on_extreme_numbers(options in options(), seed in any::<u64>(), one_in in 2_u64..100) {
-        let modified = with_extremes(&generate(&options), seed, one_in);
+    fn test_checker_does_not_panic_on_extreme_numbers(options in any_options(), seed in any::<u64>(), one_in in 2_u64..100) {
+        let modified = with_extreme_numbers(&generate(&options), seed, one_in);
         let report = check(&modified);
         prop_assert_eq!(report.statistics.events, modified.events.len() as u64);
     }

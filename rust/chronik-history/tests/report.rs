@@ -10,7 +10,7 @@ use chronik_history::{
 };
 
 fn successful_event(at_ns: u64, operation: Operation) -> Event {
-    let mut event = Event::invoked(at_ns, "client", "t/0", operation);
+    let mut event = Event::new_pending(at_ns, "client", "t/0", operation);
     (event.returned_ns, event.status) = (Some(at_ns + 1), Status::Ok);
     event
 }
@@ -39,7 +39,7 @@ fn test_anomalies_are_kept_up_to_the_limit_and_counted_beyond() {
     assert!(!at_limit.to_string().contains("are shown"));
     let beyond = check(&stale_read_history(ANOMALIES_KEPT_PER_RULE + 1));
     assert_eq!(beyond.anomalies.len(), ANOMALIES_KEPT_PER_RULE);
-    assert_eq!(beyond.count(Rule::StaleRead), ANOMALIES_KEPT_PER_RULE as u64 + 1);
+    assert_eq!(beyond.violations_of(Rule::StaleRead), ANOMALIES_KEPT_PER_RULE as u64 + 1);
     assert!(beyond.to_string().contains("the first 20 are shown"), "{beyond}");
 }
 

@@ -34,7 +34,7 @@ static FILES: &[(&str, &str)] = files![
 ];
 
 /// Returns a response with the embedded file for a URL path, or `None` if there is no such file.
-pub(crate) fn find(path: &str) -> Option<Response> {
+pub(crate) fn response_for_path(path: &str) -> Option<Response> {
     let file_name = if path == "/" { "index.html" } else { path.strip_prefix('/')? };
     let (name, content) = FILES.iter().find(|(name, _)| *name == file_name)?;
     let content_type = match name.rsplit_once('.')?.1 {

@@ -53,7 +53,7 @@ impl<'a> RequestContext<'a> {
     }
 
     pub(crate) fn live_nodes(&self) -> Vec<NodeId> {
-        self.state().view(|view| view.live_nodes())
+        self.state().with_cluster_view(|view| view.live_nodes())
     }
 
     /// Returns the topics that the client is authorized to describe, ordered by name.
@@ -130,7 +130,7 @@ impl<'a> RequestContext<'a> {
     ) -> Result<Bytes, HttpError> {
         let frame = frame.map_err(|error| Status::BAD_REQUEST.with_message(error.to_string()))?;
         let frame = Bytes::from(frame.concat()).split_off(FRAME_LENGTH_BYTES);
-        if !self.state().view(|view| view.is_alive(to)) {
+        if !self.state().with_cluster_view(|view| view.is_alive(to)) {
             return Err(unresponsive_node_error(to));
         }
         let response_frame = run_on_shard(self.node, async move |broker| {

@@ -47,7 +47,7 @@ pub(crate) async fn check_liveness(node: &dyn LocalNode) -> Response {
     let is_starting =
         !state.membership.is_registered() || state.background_tasks.opening_progress().is_some();
     let shards_respond = run_on_shard(node, async |broker| {
-        for reply in broker.hosts().query_each(|_| ()) {
+        for reply in broker.hosts().query_all_shards(|_| ()) {
             reply.await.ok()?;
         }
         Some(())

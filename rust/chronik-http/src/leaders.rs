@@ -16,7 +16,7 @@ pub(crate) fn effective_leader(
     let has_majority_without = |others: &[NodeId]| {
         has_majority(view, assignment.replicas.iter().filter(|node| !others.contains(node)))
     };
-    let (leader, _) = view.leader(key)?;
+    let (leader, _) = view.live_leader(key)?;
     (has_majority_without(&assignment.adding) || has_majority_without(&assignment.removing)).then_some(leader)
 }
 
@@ -25,7 +25,7 @@ pub(crate) fn effective_leader(
 pub(crate) fn effective_controller(node: &NodeState) -> Option<NodeId> {
     let quorum = node.image().target_quorum(&node.config.voters);
     let voters = quorum.iter().filter(|(_, votes)| *votes).map(|(member, _)| &member.node);
-    node.view(|view| view.leader(PartitionKey::META).filter(|_| has_majority(view, voters)))
+    node.with_cluster_view(|view| view.live_leader(PartitionKey::META).filter(|_| has_majority(view, voters)))
         .map(|(leader, _)| leader)
 }
 

@@ -22,7 +22,7 @@ pub trait LocalNode {
     /// Returns the node's counters by name.
     fn stats(&self) -> BTreeMap<String, u64>;
     /// Returns the histogram of the node's disk sync durations.
-    fn sync_timings(&self) -> &Histogram;
+    fn disk_sync_histogram(&self) -> &Histogram;
     /// Returns the earliest certificate expiry time, in seconds since the Unix epoch, for each listener and
     /// kind of store.
     fn certificate_expiries(&self) -> BTreeMap<(String, &'static str), u64> {

@@ -13,7 +13,7 @@ pub(crate) fn check_same_origin(request: &Request, hosts: &[String]) -> Result<(
     let host = without_port(authority);
     // DNS rebinding: an attacker can make their own domain resolve to this address, and the browser then
     // treats both as the same origin.
-    if is_public_name(host) && !hosts.iter().any(|known| known.eq_ignore_ascii_case(host)) {
+    if may_be_public_domain(host) && !hosts.iter().any(|known| known.eq_ignore_ascii_case(host)) {
         let text = format!(
             "host name {host} is not allowed; use the node's IP address, or start it with --http-hosts {host}"
         );
@@ -42,6 +42,6 @@ fn without_port(authority: &str) -> &str {
 
 /// Whether the host could be a public domain name that an attacker controls. A name without a dot is
 /// `localhost`, a container or a service.
-fn is_public_name(host: &str) -> bool {
+fn may_be_public_domain(host: &str) -> bool {
     host.contains('.') && host.parse::<IpAddr>().is_err()
 }

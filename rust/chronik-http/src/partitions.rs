@@ -27,10 +27,13 @@ impl PartitionStatus<'_> {
 }
 
 /// Returns the status of each partition of a topic.
-pub(crate) fn for_topic<'a>(context: &RequestContext<'_>, topic: &'a Topic) -> Vec<PartitionStatus<'a>> {
+pub(crate) fn statuses_for_topic<'a>(
+    context: &RequestContext<'_>,
+    topic: &'a Topic,
+) -> Vec<PartitionStatus<'a>> {
     // The shards need the view too, so it is locked for only one partition at a time.
     let status_of = |(key, assignment)| {
-        context.state().view(|view| {
+        context.state().with_cluster_view(|view| {
             let (leadership, leader) = (view.leadership(key), effective_leader(view, key, assignment));
             let isr = leader.and(leadership).map(|leadership| leadership.isr.clone()).unwrap_or_default();
             PartitionStatus {
@@ -89,5 +92,5 @@ pub(crate) fn leader_replica(
     partition: i32,
 ) -> Option<ReplicaKey> {
     let key = PartitionKey::new(context.image.topic(topic)?.id, PartitionIndex(partition));
-    Some((context.state().view(|view| view.leader(key))?.0, key))
+    Some((context.state().with_cluster_view(|view| view.live_leader(key))?.0, key))
 }

@@ -58,7 +58,7 @@ impl Response {
     }
 
     /// Returns the status line and the headers, including the blank line that precedes the body.
-    pub(crate) fn head(&self) -> String {
+    pub(crate) fn format_head(&self) -> String {
         let Response { status, content_type, body } = self;
         let extra_headers = match *status {
             Status::UNAUTHORIZED => "WWW-Authenticate: Basic realm=\"chronik\", charset=\"UTF-8\"\r\n",

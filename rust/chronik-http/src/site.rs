@@ -117,7 +117,7 @@ impl Site {
             None => certificate_name
                 .map_or_else(|| ANONYMOUS.to_owned(), |name| certificate_principal(node.state(), &name)),
         };
-        if let Some(file) = assets::find(&request.path) {
+        if let Some(file) = assets::response_for_path(&request.path) {
             return Ok(file);
         }
         let context = RequestContext::new(node, ForwardedClient { principal, address })?;
@@ -143,7 +143,7 @@ async fn read_request(stream: &mut dyn Stream) -> Option<Result<Request, HttpErr
 }
 
 async fn write_response(stream: &mut dyn Stream, response: &Response, has_body: bool) -> std::io::Result<()> {
-    stream.write_all(response.head().as_bytes()).await?;
+    stream.write_all(response.format_head().as_bytes()).await?;
     if has_body {
         stream.write_all(response.body.as_bytes()).await?;
     }

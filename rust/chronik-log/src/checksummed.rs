@@ -10,8 +10,8 @@ use chronik_wire::codec::{DecodeError, Reader};
 const MAGIC_BYTES: usize = 8;
 const HEAD_BYTES: usize = MAGIC_BYTES + 4;
 
-/// Starts a blob with a capacity of `bytes`. The caller appends the body and then calls [`finish`].
-pub(crate) fn begin(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
+/// Starts a blob with a capacity of `bytes`. The caller appends the body and then calls [`fill_in_crc`].
+pub(crate) fn begin_blob(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
     let mut out = BytesMut::with_capacity(bytes);
     out.put_slice(&magic);
     out.put_u32(0);
@@ -19,14 +19,14 @@ pub(crate) fn begin(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
 }
 
 /// Fills in the CRC of the body.
-pub(crate) fn finish(out: &mut BytesMut) {
+pub(crate) fn fill_in_crc(out: &mut BytesMut) {
     let crc = crc32c::crc32c(&out[HEAD_BYTES..]);
     out[MAGIC_BYTES..HEAD_BYTES].copy_from_slice(&crc.to_be_bytes());
 }
 
 /// Verifies the magic number and the CRC, and returns a reader for the body. `description` names the blob in
 /// errors.
-pub(crate) fn open(
+pub(crate) fn verify_and_open(
     description: &'static str,
     magic: [u8; MAGIC_BYTES],
     bytes: &Bytes,

@@ -80,7 +80,7 @@ impl Entry {
 
     /// Returns a CRC of the whole payload. For a batch it is derived from the batch's own CRC, in constant
     /// time.
-    pub fn crc(&self) -> u32 {
+    pub fn payload_crc(&self) -> u32 {
         data_crc(self.kind, &self.data)
     }
 
@@ -105,7 +105,7 @@ pub(crate) struct EntryLocation {
 
 impl EntryLocation {
     /// Returns the CRC32C of this location followed by the header's `fields`.
-    fn crc(self, fields: &[u8]) -> u32 {
+    fn header_crc(self, fields: &[u8]) -> u32 {
         let mut covered = [0; LOCATION_BYTES + ENTRY_HEADER_BYTES - FIELDS_START];
         let (location, rest) = covered.split_at_mut(LOCATION_BYTES);
         location[..8].copy_from_slice(&self.generation.to_be_bytes());
@@ -235,7 +235,7 @@ impl EntryHeader {
         out.put_u8(u8::from(self.written_with_fsync));
         out.put_slice(&[0; 2]);
         debug_assert_eq!(out.len() - start, ENTRY_HEADER_BYTES);
-        let crc = location.crc(&out[start + FIELDS_START..]);
+        let crc = location.header_crc(&out[start + FIELDS_START..]);
         out[start + 4..start + 8].copy_from_slice(&crc.to_be_bytes());
     }
 
@@ -248,7 +248,7 @@ impl EntryHeader {
         if raw[..4] != ENTRY_MAGIC {
             return Err("entry magic is missing");
         }
-        if u32::from_be_bytes(read_array(raw, 4)) != location.crc(&raw[FIELDS_START..]) {
+        if u32::from_be_bytes(read_array(raw, 4)) != location.header_crc(&raw[FIELDS_START..]) {
             return Err("entry header has a CRC mismatch");
         }
         let header = EntryHeader {
@@ -270,7 +270,7 @@ impl EntryHeader {
     }
 
     /// Verifies a payload against this header, and a record batch also against its own CRC.
-    pub(crate) fn verify(&self, data: &[u8]) -> Result<(), &'static str> {
+    pub(crate) fn verify_payload(&self, data: &[u8]) -> Result<(), &'static str> {
         if data.len() != self.data_length as usize || data_crc(self.kind, data) != self.data_crc {
             return Err("payload has a CRC mismatch");
         }
@@ -326,7 +326,7 @@ mod tests {
         for (entry, log_end) in [(batch_entry(4, 2, 10, 5, b"abc"), 10), (noop(4, 2), 10)] {
             let (header, bytes) = encode_header(&entry, log_end);
             assert_eq!(EntryHeader::decode(LOCATION, &bytes).unwrap(), header);
-            header.verify(&entry.data).unwrap();
+            header.verify_payload(&entry.data).unwrap();
         }
     }
 
@@ -342,7 +342,7 @@ mod tests {
         for bit in 0..entry.data.len() * 8 {
             let mut bad = entry.data.to_vec();
             bad[bit / 8] ^= 1 << (bit % 8);
-            assert!(header.verify(&bad).is_err(), "payload bit {bit}");
+            assert!(header.verify_payload(&bad).is_err(), "payload bit {bit}");
         }
     }
 

@@ -11,7 +11,7 @@ use crate::{Index, Term};
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     /// The index precedes the log's first entry. A follower that needs it must install the
-    /// [`snapshot`](crate::PartitionLog::snapshot) instead.
+    /// [`snapshot`](crate::PartitionLog::snapshot_before_first_entry) instead.
     #[error("index {index} is compacted, the log begins at {first_index}; install the snapshot instead")]
     Compacted {
         /// The requested index.

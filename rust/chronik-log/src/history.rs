@@ -71,7 +71,7 @@ pub struct Lineage(Vec<DiskEpoch>);
 
 impl Lineage {
     /// Returns the current epoch, or `None` before the first start.
-    pub fn newest(&self) -> Option<DiskEpoch> {
+    pub fn current_epoch(&self) -> Option<DiskEpoch> {
         self.0.last().copied()
     }
 
@@ -88,7 +88,7 @@ impl Lineage {
 
     /// Records a start of the node, identified by the random `token`.
     pub fn record_start(&mut self, token: u64) {
-        let previous = self.newest().unwrap_or_default();
+        let previous = self.current_epoch().unwrap_or_default();
         if self.0.len() >= HISTORY_STARTS_MAX {
             self.0.remove(0);
         }
@@ -104,8 +104,9 @@ impl Lineage {
 
     /// Begins a new lineage after a rollback. It supersedes both this lineage and the one that contains
     /// `lost`, the epoch that a peer has seen and this disk lacks.
-    pub fn supersede(&mut self, lost: DiskEpoch, token: u64) {
-        let rollbacks = lost.rollbacks.max(self.newest().unwrap_or_default().rollbacks).saturating_add(1);
+    pub fn restart_after_rollback(&mut self, lost: DiskEpoch, token: u64) {
+        let rollbacks =
+            lost.rollbacks.max(self.current_epoch().unwrap_or_default().rollbacks).saturating_add(1);
         self.0 = vec![DiskEpoch { rollbacks, start: 1, token, step: 0 }];
     }
 
@@ -190,7 +191,7 @@ impl DiskHistory {
     /// The disk fails.
     pub fn accept_rollbacks(disk: &dyn Disk) -> Result<(), LogError> {
         match DiskHistory::load(disk) {
-            Ok(DiskHistory { lineage, .. }) if lineage.newest().is_some() => {
+            Ok(DiskHistory { lineage, .. }) if lineage.current_epoch().is_some() => {
                 DiskHistory { lineage, ..DiskHistory::default() }.store(disk)
             }
             Ok(_) | Err(LogError::Corrupt { .. }) => Ok(()),
@@ -251,23 +252,23 @@ mod tests {
         stepped.advance_epoch();
         restarted.record_start(3);
         for original in [stepped, restarted] {
-            let seen = original.newest().unwrap();
-            assert!(original.includes(seen) && original.includes(copy.newest().unwrap()));
+            let seen = original.current_epoch().unwrap();
+            assert!(original.includes(seen) && original.includes(copy.current_epoch().unwrap()));
             let mut restored = copy.clone();
             for token in 10..20 {
                 assert!(!restored.includes(seen));
                 restored.record_start(token);
                 restored.advance_epoch();
             }
-            restored.supersede(seen, 20);
+            restored.restart_after_rollback(seen, 20);
             assert!(restored.includes(seen));
-            assert!(!original.includes(restored.newest().unwrap()));
+            assert!(!original.includes(restored.current_epoch().unwrap()));
         }
     }
 
     #[test]
     fn an_epoch_older_than_the_recorded_starts_is_accepted() {
-        let seen = lineage_with_starts([0]).newest().unwrap();
+        let seen = lineage_with_starts([0]).current_epoch().unwrap();
         assert!(lineage_with_starts(0..2 * HISTORY_STARTS_MAX as u64).includes(seen));
     }
 
@@ -284,7 +285,7 @@ mod tests {
         disk.crash(UnsyncedPolicy::Drop);
         assert!(disk.flip_bit(DIR, FILE, 20, 0));
         assert_eq!(DiskHistory::load(&disk).unwrap(), history);
-        assert!(disk.flip_bit(DIR, FILE, disk.file_bytes(DIR, FILE).unwrap() / 2 + 20, 0));
+        assert!(disk.flip_bit(DIR, FILE, disk.file_length(DIR, FILE).unwrap() / 2 + 20, 0));
         assert!(matches!(DiskHistory::load(&disk), Err(LogError::Corrupt { .. })));
     }
 }

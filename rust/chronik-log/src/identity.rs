@@ -78,7 +78,7 @@ impl StoredLevels {
     ///
     /// # Errors
     /// [`LogError::UnsupportedLevel`].
-    pub fn check(self, supported: Level) -> Result<(), LogError> {
+    pub fn check_supported(self, supported: Level) -> Result<(), LogError> {
         let required = self.required;
         if required > supported { Err(LogError::UnsupportedLevel { required, supported }) } else { Ok(()) }
     }
@@ -149,7 +149,7 @@ impl NodeIdentity {
     }
 
     /// Returns the directory id, which identifies this disk in the cluster.
-    pub fn directory(&self) -> DirectoryId {
+    pub fn directory_id(&self) -> DirectoryId {
         self.record.directory
     }
 
@@ -173,7 +173,7 @@ impl NodeIdentity {
         if levels == self.record.levels {
             return Ok(());
         }
-        self.replace(IdentityRecord { levels, ..self.record.clone() })
+        self.store_record(IdentityRecord { levels, ..self.record.clone() })
     }
 
     /// Durably stores the initial members, and raises the stored cluster levels to at least `levels`.
@@ -190,14 +190,14 @@ impl NodeIdentity {
     ) -> Result<(), LogError> {
         assert!(self.record.members.is_empty(), "the initial members are already set");
         assert!(members.len() <= IDENTITY_MEMBERS_MAX, "too many initial members");
-        self.replace(IdentityRecord {
+        self.store_record(IdentityRecord {
             members,
             levels: self.record.levels.merged(levels),
             ..self.record.clone()
         })
     }
 
-    fn replace(&mut self, record: IdentityRecord) -> Result<(), LogError> {
+    fn store_record(&mut self, record: IdentityRecord) -> Result<(), LogError> {
         store(&*self.disk, &record)?;
         self.record = record;
         Ok(())
@@ -252,7 +252,7 @@ fn load(disk: &dyn Disk) -> Result<IdentityRecord, LogError> {
         let bytes = file.read_at(start.min(file.len()), length, length)?;
         // Check the level first, because a later release may have changed the rest of the record.
         if let Ok(levels) = decode_levels(&mut Reader::new(bytes.clone())) {
-            levels.check(Level::LATEST)?;
+            levels.check_supported(Level::LATEST)?;
         }
         match decode(bytes) {
             Ok(record) => return Ok(record),
@@ -374,15 +374,15 @@ mod tests {
     #[test]
     fn identity_is_created_once_and_survives_power_failure() {
         let disk = MemDisk::new();
-        assert_eq!(open(&disk, 7).directory(), FRESH);
+        assert_eq!(open(&disk, 7).directory_id(), FRESH);
         disk.crash(UnsyncedPolicy::Drop);
         let mut identity = open(&disk, 8);
-        assert_eq!((identity.directory(), identity.initial_members().len()), (FRESH, 0));
+        assert_eq!((identity.directory_id(), identity.initial_members().len()), (FRESH, 0));
         identity.set_initial_members(members(IDENTITY_MEMBERS_MAX), LEVEL_1).unwrap();
         disk.crash(UnsyncedPolicy::Drop);
         let identity = open(&disk, 9);
         assert_eq!(
-            (identity.directory(), identity.initial_members()),
+            (identity.directory_id(), identity.initial_members()),
             (FRESH, &members(IDENTITY_MEMBERS_MAX))
         );
     }
@@ -395,7 +395,7 @@ mod tests {
             disk.remove_dir(&dir).unwrap();
         }
         let identity = open(&disk, 8);
-        assert_eq!((identity.directory(), identity.initial_members().len()), (DirectoryId(8), 0));
+        assert_eq!((identity.directory_id(), identity.initial_members().len()), (DirectoryId(8), 0));
     }
 
     #[test]
@@ -416,7 +416,7 @@ mod tests {
         assert!(matches!(identity.set_initial_members(members(3), LEVEL_1), Err(LogError::DiskFull { .. })));
         assert!(identity.initial_members().is_empty());
         disk.set_quota(None);
-        assert_eq!(open(&disk, 8).directory(), FRESH);
+        assert_eq!(open(&disk, 8).directory_id(), FRESH);
         identity.set_initial_members(members(3), LEVEL_1).unwrap();
     }
 

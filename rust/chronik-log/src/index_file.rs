@@ -107,9 +107,9 @@ pub(crate) fn parse_file_name(name: &str) -> Option<(u64, Index)> {
 
 pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
     let blocks = points.chunks(BLOCK_POINTS);
-    let length = head_bytes(summary.terms.len(), points.len());
+    let length = size_before_blocks(summary.terms.len(), points.len());
     let total_bytes = length + points.len() * POINT_BYTES + blocks.len() * CRC_BYTES;
-    let mut out = checksummed::begin(MAGIC, total_bytes);
+    let mut out = checksummed::begin_blob(MAGIC, total_bytes);
     out.put_u32(VERSION);
     out.put_u32(length as u32);
     out.put_u32(points.len() as u32);
@@ -128,7 +128,7 @@ pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
     summary.terms.iter().for_each(|start| start.encode(&mut out));
     points.iter().step_by(BLOCK_POINTS).for_each(|point| put_point(&mut out, point));
     debug_assert_eq!(out.len(), length);
-    checksummed::finish(&mut out);
+    checksummed::fill_in_crc(&mut out);
     for block in blocks {
         let start = out.len();
         block.iter().for_each(|point| put_point(&mut out, point));
@@ -184,13 +184,13 @@ fn read(
 }
 
 fn decode(head: &Bytes) -> Result<(SegmentSummary, Vec<IndexPoint>, usize), DecodeError> {
-    let mut reader = checksummed::open("index file", MAGIC, head)?;
+    let mut reader = checksummed::verify_and_open("index file", MAGIC, head)?;
     let (version, _length) = (reader.read_u32()?, reader.read_u32()?);
     let (points, terms) = (reader.read_u32()? as usize, reader.read_u32()? as usize);
     if version != VERSION {
         return Err(DecodeError::unknown("index file version", version));
     }
-    if head.len() != head_bytes(terms, points) {
+    if head.len() != size_before_blocks(terms, points) {
         return Err(DecodeError::inconsistent("index file has inconsistent lengths"));
     }
     let (first_index, generation) = (Index(reader.read_u64()?), reader.read_u64()?);
@@ -232,7 +232,7 @@ fn read_points(reader: &mut Reader, count: usize) -> Result<Vec<IndexPoint>, Dec
 }
 
 /// Returns the size of the part of an index file that precedes the first block.
-fn head_bytes(terms: usize, points: usize) -> usize {
+fn size_before_blocks(terms: usize, points: usize) -> usize {
     FIXED_BYTES + terms * TermStart::BYTES + points.div_ceil(BLOCK_POINTS) * POINT_BYTES
 }
 
@@ -257,7 +257,13 @@ impl IndexFile {
         summary: &SegmentSummary,
         points: usize,
     ) -> IndexFile {
-        IndexFile { disk, dir: dir.into(), name, head_bytes: head_bytes(summary.terms.len(), points), points }
+        IndexFile {
+            disk,
+            dir: dir.into(),
+            name,
+            head_bytes: size_before_blocks(summary.terms.len(), points),
+            points,
+        }
     }
 
     /// Reads all blocks. Returns `None` if one of them is corrupt or unreadable.

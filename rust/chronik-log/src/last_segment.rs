@@ -39,15 +39,15 @@ struct LastSegmentRecord {
 
 impl LastSegmentRecord {
     fn encode(self) -> BytesMut {
-        let mut out = checksummed::begin(MAGIC, BYTES);
+        let mut out = checksummed::begin_blob(MAGIC, BYTES);
         out.put_u64(self.generation);
         out.put_u64(self.index.0);
-        checksummed::finish(&mut out);
+        checksummed::fill_in_crc(&mut out);
         out
     }
 
     fn decode(bytes: &bytes::Bytes) -> Result<LastSegmentRecord, DecodeError> {
-        let mut reader = checksummed::open("last segment record", MAGIC, bytes)?;
+        let mut reader = checksummed::verify_and_open("last segment record", MAGIC, bytes)?;
         Ok(LastSegmentRecord { generation: reader.read_u64()?, index: Index(reader.read_u64()?) })
     }
 }
@@ -105,7 +105,12 @@ impl LastSegment {
     /// Lowers the record to `last` and cancels in-flight updates, in preparation for truncating the entries
     /// after `last`. Returns true if the file was written, in which case the caller must sync it before
     /// truncating.
-    pub(crate) fn lower(&self, file: &dyn DiskFile, generation: u64, last: Index) -> Result<bool, DiskError> {
+    pub(crate) fn lower_for_truncation(
+        &self,
+        file: &dyn DiskFile,
+        generation: u64,
+        last: Index,
+    ) -> Result<bool, DiskError> {
         let (record, mut written) = (LastSegmentRecord { generation, index: last }, self.0.lock());
         written.truncations += 1;
         if written.record <= record {

@@ -2,32 +2,32 @@
 //!
 //! Each produced record batch is one Raft entry, whose payload is the unmodified batch. A replica therefore
 //! writes each batch once, and replication, fetches and disk writes share the same `Bytes`. The crate is
-//! synchronous and accesses files only through [`Disk`]. Its only thread and its only clock reads are in
-//! [`FileDisk`], the implementation for real files.
+//! synchronous and accesses files only through [`Disk`]. Only [`FileDisk`], the implementation for real
+//! files, uses threads and clocks.
 //!
 //! # The interface
 //! - *Opening*: [`PartitionLog::open`] recovers a log, as described in `log/recovery.rs`. A new log creates
 //!   no files before its first write.
 //! - *Raft writes*: [`append`](PartitionLog::append), [`set_hard_state`](PartitionLog::set_hard_state) and
 //!   [`install_snapshot`](PartitionLog::install_snapshot). The caller then calls
-//!   [`take_sync`](PartitionLog::take_sync), runs the sync on any thread, and calls
+//!   [`take_sync_batch`](PartitionLog::take_sync_batch), runs the sync on any thread, and calls
 //!   [`on_synced`](PartitionLog::on_synced). Only then may it send votes and acknowledgements.
 //! - *Raft reads*: [`first_index`](PartitionLog::first_index), [`last_index`](PartitionLog::last_index),
 //!   [`term`](PartitionLog::term), [`entries`](PartitionLog::entries) and
-//!   [`snapshot`](PartitionLog::snapshot).
+//!   [`snapshot`](PartitionLog::snapshot_before_first_entry).
 //! - *Kafka reads*: [`read`](PartitionLog::read), [`log_start`](PartitionLog::log_start),
 //!   [`log_end`](PartitionLog::log_end), and lookups by timestamp and by leader epoch.
 //! - *Conversion*: [`offset_after_index`](PartitionLog::offset_after_index) and
 //!   [`index_of_offset`](PartitionLog::index_of_offset) are the only conversions between Raft indexes and
 //!   Kafka offsets.
-//! - *Retention*: [`retention_candidate`](PartitionLog::retention_candidate) suggests a new log start offset,
+//! - *Retention*: [`log_start_after_retention`](PartitionLog::log_start_after_retention) suggests a new log start offset,
 //!   and [`set_log_start`](PartitionLog::set_log_start) applies it after Raft has committed it.
 //!   [`next_snapshot_boundary`](PartitionLog::next_snapshot_boundary) and
-//!   [`save_snapshot`](PartitionLog::save_snapshot) record the replica's state at the end of each segment, so
+//!   [`save_snapshot`](PartitionLog::queue_snapshot) record the replica's state at the end of each segment, so
 //!   that [`drop_segments_below_log_start`](PartitionLog::drop_segments_below_log_start) can drop segments.
 //!   [`begin_snapshot_job`](PartitionLog::begin_snapshot_job) returns the disk I/O for both as a background
 //!   job.
-//! - *Compaction*: [`compaction_candidate`](PartitionLog::compaction_candidate) suggests an offset to compact
+//! - *Compaction*: [`due_compaction_end`](PartitionLog::due_compaction_end) suggests an offset to compact
 //!   up to. After Raft has committed the plan, [`begin_compaction`](PartitionLog::begin_compaction) returns a
 //!   background job, and [`finish_compaction`](PartitionLog::finish_compaction) installs its result; see
 //!   [`compaction`].

@@ -64,7 +64,7 @@ impl SegmentReader {
     /// Reads and verifies the payload of the entry at `position`.
     pub(crate) fn read_data(&mut self, position: u64, header: &EntryHeader) -> Result<Bytes, ReadFault> {
         let data = self.read_bytes(position + ENTRY_HEADER_BYTES as u64, header.data_length as usize)?;
-        header.verify(&data).map_err(ReadFault::Corrupt)?;
+        header.verify_payload(&data).map_err(ReadFault::Corrupt)?;
         Ok(data)
     }
 

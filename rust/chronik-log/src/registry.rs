@@ -117,7 +117,7 @@ impl ReplicaRegistry {
         }
         // A separate pass, so that a journaling file system commits all directories with the first sync.
         replicas.iter().try_for_each(|(_, dir)| self.disk.sync_dir(dir))?;
-        self.change(ADDED, replicas.iter().map(|(replica, _)| *replica))
+        self.add_or_remove(ADDED, replicas.iter().map(|(replica, _)| *replica))
     }
 
     /// Removes replicas from the registry, durably.
@@ -125,10 +125,14 @@ impl ReplicaRegistry {
     /// # Errors
     /// The disk fails or is full. Then they stay registered.
     pub fn remove(&self, replicas: impl IntoIterator<Item = ReplicaId>) -> Result<(), LogError> {
-        self.change(REMOVED, replicas)
+        self.add_or_remove(REMOVED, replicas)
     }
 
-    fn change(&self, operation: u32, replicas: impl IntoIterator<Item = ReplicaId>) -> Result<(), LogError> {
+    fn add_or_remove(
+        &self,
+        operation: u32,
+        replicas: impl IntoIterator<Item = ReplicaId>,
+    ) -> Result<(), LogError> {
         let mut records = self.records.lock();
         let is_change = |replica: &ReplicaId| self.contains(*replica) == (operation == REMOVED);
         let changed: Vec<ReplicaId> = replicas.into_iter().filter(is_change).collect();
@@ -147,7 +151,7 @@ impl ReplicaRegistry {
         let records_max = 2 * self.replicas.lock().len() + REGISTRY_OBSOLETE_RECORDS_MAX;
         // After an error the content of the file is unknown, so `records` stays `None`.
         let count = match records.take().filter(|count| *count <= records_max) {
-            Some(count) if self.append(encode(operation, &changed))? => count + changed.len(),
+            Some(count) if self.try_append_records(encode(operation, &changed))? => count + changed.len(),
             _ => {
                 let mut replicas = self.replicas();
                 apply(&mut replicas);
@@ -161,12 +165,12 @@ impl ReplicaRegistry {
 
     /// Appends and syncs `records`. Returns false without writing if the file was deleted or has another hard
     /// link.
-    fn append(&self, records: Bytes) -> Result<bool, DiskError> {
+    fn try_append_records(&self, records: Bytes) -> Result<bool, DiskError> {
         let file = match self.disk.open(DIR, FILE) {
             Err(DiskError::NotFound { .. }) => return Ok(false),
             opened => opened?,
         };
-        if file.link_state() != LinkState::Exclusive {
+        if file.hard_link_state() != LinkState::Exclusive {
             return Ok(false);
         }
         file.append(&[records])?;
@@ -212,13 +216,13 @@ mod tests {
     use super::*;
     use crate::{MemDisk, UnsyncedPolicy};
 
-    fn replicas(partitions: std::ops::Range<i32>) -> Vec<(ReplicaId, String)> {
+    fn replicas_with_dirs(partitions: std::ops::Range<i32>) -> Vec<(ReplicaId, String)> {
         let id = |partition| (PartitionKey::new(TopicId(7), PartitionIndex(partition)), 3);
         partitions.map(|partition| (id(partition), format!("t-{partition}"))).collect()
     }
 
     fn ids(partitions: std::ops::Range<i32>) -> BTreeSet<ReplicaId> {
-        replicas(partitions).into_iter().map(|(replica, _)| replica).collect()
+        replicas_with_dirs(partitions).into_iter().map(|(replica, _)| replica).collect()
     }
 
     fn create_registry(disk: &MemDisk) -> ReplicaRegistry {
@@ -236,9 +240,9 @@ mod tests {
         for (changes, seed) in (0..130).flat_map(|changes| (0..4).map(move |seed| (changes, seed))) {
             let disk = MemDisk::new();
             let registry = create_registry(&disk);
-            registry.add(&replicas(0..3)).unwrap();
+            registry.add(&replicas_with_dirs(0..3)).unwrap();
             disk.cut_power_after(changes);
-            let added = registry.add(&replicas(3..40));
+            let added = registry.add(&replicas_with_dirs(3..40));
             assert!(
                 added.is_ok() || changes < 129,
                 "the last iteration must complete before the power fails"
@@ -257,28 +261,28 @@ mod tests {
         let disk = MemDisk::new();
         let registry = create_registry(&disk);
         let syncs = disk.sync_count();
-        registry.add(&replicas(0..1_000)).unwrap();
+        registry.add(&replicas_with_dirs(0..1_000)).unwrap();
         assert_eq!(disk.sync_count(), syncs + 1);
         for _ in 0..10 {
-            registry.add(&replicas(0..1_000)).unwrap();
+            registry.add(&replicas_with_dirs(0..1_000)).unwrap();
             registry.remove(ids(5..1_000)).unwrap();
         }
         assert_eq!(read_registered(&disk).unwrap(), ids(0..5));
-        assert!(disk.file_bytes(DIR, FILE).unwrap() < 6_000 * RECORD_BYTES as u64);
+        assert!(disk.file_length(DIR, FILE).unwrap() < 6_000 * RECORD_BYTES as u64);
     }
 
     #[test]
     fn any_flipped_bit_is_corruption_and_a_deleted_file_is_written_again() {
         let disk = MemDisk::new();
         let registry = create_registry(&disk);
-        registry.add(&replicas(0..2)).unwrap();
+        registry.add(&replicas_with_dirs(0..2)).unwrap();
         for byte in 0..3 * RECORD_BYTES as u64 {
             disk.flip_bit(DIR, FILE, byte, 2);
             assert!(matches!(read_registered(&disk), Err(LogError::Corrupt { .. })), "byte {byte}");
             disk.flip_bit(DIR, FILE, byte, 2);
         }
         disk.remove(DIR, FILE).unwrap();
-        registry.add(&replicas(2..3)).unwrap();
+        registry.add(&replicas_with_dirs(2..3)).unwrap();
         assert_eq!(read_registered(&disk).unwrap(), ids(0..3));
     }
 }

@@ -27,13 +27,13 @@ pub(crate) struct SegmentHeader {
 
 impl SegmentHeader {
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = checksummed::begin(MAGIC, SEGMENT_HEADER_BYTES);
+        let mut out = checksummed::begin_blob(MAGIC, SEGMENT_HEADER_BYTES);
         out.put_u32(VERSION);
         out.put_u64(self.first_index.0);
         out.put_i64(self.base_offset.0);
         out.put_u64(self.previous_term.0);
         out.put_u64(self.generation);
-        checksummed::finish(&mut out);
+        checksummed::fill_in_crc(&mut out);
         out.freeze()
     }
 

@@ -170,7 +170,7 @@ fn write_index(
     let encoded = index_file::encode(summary, points);
     let bytes = encoded.len() as u64;
     let SegmentId { generation, first_index } = summary.id();
-    let temporary = temporary_name(generation, first_index);
+    let temporary = temporary_index_file_name(generation, first_index);
     let file = disk.create_or_replace(dir, &temporary)?;
     // The file is not synced, because its CRCs reveal a torn write and it can be rebuilt.
     if let Err(error) = file.append(&[encoded]) {
@@ -205,7 +205,7 @@ fn verify_segment(
     let mut is_complete = false;
     while !is_complete && progress.position < stop_position {
         let position = progress.position;
-        is_complete = progress.read_next(summary).map_err(|fault| match fault {
+        is_complete = progress.verify_next(summary).map_err(|fault| match fault {
             ReadFault::Disk(error) => error.into(),
             ReadFault::Corrupt(reason) => LogError::corrupt(format!("{dir}/{name}"), position, reason),
         })?;
@@ -215,7 +215,7 @@ fn verify_segment(
 
 impl VerifyProgress {
     /// Verifies the segment header or the next entry. Returns true at the end of the segment.
-    fn read_next(&mut self, summary: &SegmentSummary) -> Result<bool, ReadFault> {
+    fn verify_next(&mut self, summary: &SegmentSummary) -> Result<bool, ReadFault> {
         if self.position == 0 {
             let header = SegmentHeader::decode(&self.reader.read_bytes(0, SEGMENT_HEADER_BYTES)?);
             if header.map_err(ReadFault::Corrupt)? != summary.header {
@@ -247,6 +247,6 @@ impl VerifyProgress {
 }
 
 /// Returns the temporary name of an index file. Recovery removes files with such names.
-pub(crate) fn temporary_name(generation: u64, first_index: Index) -> String {
+pub(crate) fn temporary_index_file_name(generation: u64, first_index: Index) -> String {
     format!("{}{TEMPORARY_SUFFIX}", index_file::file_name(generation, first_index))
 }

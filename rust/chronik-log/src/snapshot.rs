@@ -47,7 +47,7 @@ impl Snapshot {
     /// Encodes the snapshot with a CRC. The same format is used on disk and between nodes.
     pub fn encode(&self) -> Bytes {
         let bytes = HEADER_BYTES + self.conf_state.len() + self.state_machine.len() + self.prefix.len();
-        let mut out = checksummed::begin(MAGIC, bytes);
+        let mut out = checksummed::begin_blob(MAGIC, bytes);
         out.put_u64(self.index.0);
         out.put_u64(self.term.0);
         out.put_i64(self.next_offset.0);
@@ -59,7 +59,7 @@ impl Snapshot {
         out.put_slice(&self.conf_state);
         out.put_slice(&self.state_machine);
         out.put_slice(&self.prefix);
-        checksummed::finish(&mut out);
+        checksummed::fill_in_crc(&mut out);
         out.freeze()
     }
 
@@ -79,7 +79,7 @@ impl Snapshot {
     /// # Errors
     /// The bytes are truncated, corrupt or not a snapshot.
     pub fn decode(bytes: &Bytes) -> Result<Snapshot, DecodeError> {
-        let mut reader = checksummed::open("snapshot", MAGIC, bytes)?;
+        let mut reader = checksummed::verify_and_open("snapshot", MAGIC, bytes)?;
         let (index, term) = (Index(reader.read_u64()?), Term(reader.read_u64()?));
         let (next_offset, log_start) = (Offset(reader.read_i64()?), Offset(reader.read_i64()?));
         let lengths = [reader.read_u64()?, reader.read_u64()?, reader.read_u64()?];

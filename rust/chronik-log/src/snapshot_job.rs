@@ -53,7 +53,9 @@ impl SnapshotJob {
     /// the job has finished or failed.
     pub fn step(&mut self) -> Option<SnapshotJobReport> {
         let result = self.run_next_operation();
-        if result.is_ok() && *self.log_is_open() && !(self.leftovers.is_empty() && self.snapshots.is_empty())
+        if result.is_ok()
+            && *self.lock_log_open_flag()
+            && !(self.leftovers.is_empty() && self.snapshots.is_empty())
         {
             return None;
         }
@@ -69,7 +71,7 @@ impl SnapshotJob {
             sync.state.sync()?;
             self.synced_prefix = sync.prefix;
         } else if let Some(name) = self.leftovers.front() {
-            self.remove(name)?;
+            self.remove_file_if_log_open(name)?;
             self.leftovers.pop_front();
         } else if let Some(snapshot) = self.snapshots.pop_front() {
             snapshot::store(&*self.disk, &self.dir, &snapshot, SnapshotWriter::SnapshotJob)?;
@@ -79,12 +81,12 @@ impl SnapshotJob {
     }
 
     /// Takes the read lock on `log_is_open`. Closing the log blocks while the guard is held.
-    fn log_is_open(&self) -> RwLockReadGuard<'_, bool> {
+    fn lock_log_open_flag(&self) -> RwLockReadGuard<'_, bool> {
         self.log_is_open.read()
     }
 
-    fn remove(&self, name: &str) -> Result<(), DiskError> {
-        let log_is_open = self.log_is_open();
+    fn remove_file_if_log_open(&self, name: &str) -> Result<(), DiskError> {
+        let log_is_open = self.lock_log_open_flag();
         if !*log_is_open {
             return Ok(());
         }

@@ -144,13 +144,13 @@ impl StateFile {
             return Ok((StateFile::default(), LogState::default()));
         }
         let file = disk.open(dir, STATE_FILE)?;
-        let end = complete_slots(&*file).checked_sub(1).map_or(0, slot_end);
+        let end = count_complete_slots(&*file).checked_sub(1).map_or(0, slot_end);
         if file.len() > end && file.len() < RECORD_END {
             // The first write of a slot extends the file, so a partial slot was never synced. Remove it, or
             // it would look corrupt once the file grows past it.
             file.truncate(end)?;
         }
-        let newest = newest_slot(&*file, dir)?;
+        let newest = read_newest_slot(&*file, dir)?;
         let (sequence, state, newest) = newest.unwrap_or_default();
         Ok((StateFile { file: Some(file), sequence, newest, is_newest_protected: true }, state))
     }
@@ -209,7 +209,7 @@ pub(crate) fn read(disk: &dyn Disk, dir: &str) -> Result<Option<LogState>, LogEr
         Err(DiskError::NotFound { .. }) => return Ok(None),
         opened => opened?,
     };
-    Ok(newest_slot(&*file, dir)?.map(|(_, state, _)| state))
+    Ok(read_newest_slot(&*file, dir)?.map(|(_, state, _)| state))
 }
 
 /// Whether the closed log in `dir` has synced entries but no record of its last segment. Release 0.1 removes
@@ -233,9 +233,9 @@ pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<()
 }
 
 /// Returns the sequence number, state and slot number of the most recent write.
-fn newest_slot(file: &dyn DiskFile, dir: &str) -> Result<Option<(u64, LogState, usize)>, LogError> {
+fn read_newest_slot(file: &dyn DiskFile, dir: &str) -> Result<Option<(u64, LogState, usize)>, LogError> {
     let mut newest: Option<(u64, LogState, usize)> = None;
-    for slot in 0..complete_slots(file) {
+    for slot in 0..count_complete_slots(file) {
         let position = slot_position(slot);
         let bytes = file.read_at(position, SLOT_BYTES, SLOT_BYTES)?;
         let decoded = LogState::decode(slot, &bytes)
@@ -249,7 +249,7 @@ fn newest_slot(file: &dyn DiskFile, dir: &str) -> Result<Option<(u64, LogState, 
     Ok(newest)
 }
 
-fn complete_slots(file: &dyn DiskFile) -> usize {
+fn count_complete_slots(file: &dyn DiskFile) -> usize {
     (0..SLOTS).take_while(|slot| slot_end(*slot) <= file.len()).count()
 }
 
@@ -275,7 +275,7 @@ mod tests {
     use super::*;
     use crate::disk::{MemDisk, UnsyncedPolicy};
 
-    fn state(term: u64) -> LogState {
+    fn state_with_term(term: u64) -> LogState {
         LogState { hard: HardState { term: Term(term), vote: 2, commit: Index(term) }, ..LogState::default() }
     }
 
@@ -297,8 +297,8 @@ mod tests {
         let mut file = create_state_file(&disk);
         assert_eq!(reopen(&disk).unwrap(), LogState::default());
         for term in 1..10 {
-            file.write(&state(term)).unwrap();
-            assert_eq!(reopen(&disk).unwrap(), state(term));
+            file.write(&state_with_term(term)).unwrap();
+            assert_eq!(reopen(&disk).unwrap(), state_with_term(term));
             if term % 3 == 0 {
                 file.prepare_sync().unwrap().sync().unwrap();
             }
@@ -307,9 +307,9 @@ mod tests {
 
     #[test]
     fn slot_format_is_stable() {
-        let slot = state(3).encode(1, 9);
+        let slot = state_with_term(3).encode(1, 9);
         assert_eq!(slot[..8], *b"CHST\xca\x0c\x84W", "the on-disk format must not change");
-        assert_eq!(LogState::decode(1, &slot), Ok(Some((9, state(3)))));
+        assert_eq!(LogState::decode(1, &slot), Ok(Some((9, state_with_term(3)))));
     }
 
     #[test]
@@ -318,11 +318,11 @@ mod tests {
             let disk = MemDisk::new();
             let mut file = create_state_file(&disk);
             for term in 1..=seed % 7 + 1 {
-                file.write(&state(term)).unwrap();
+                file.write(&state_with_term(term)).unwrap();
                 file.prepare_sync().unwrap().sync().unwrap();
             }
             for term in 50..50 + seed % 5 {
-                file.write(&state(term)).unwrap();
+                file.write(&state_with_term(term)).unwrap();
             }
             disk.crash(UnsyncedPolicy::Torn { seed });
             let term = reopen(&disk).unwrap().hard.term.0;
@@ -335,7 +335,7 @@ mod tests {
         let disk = MemDisk::new();
         let mut file = create_state_file(&disk);
         for term in 1..3 {
-            file.write(&state(term)).unwrap();
+            file.write(&state_with_term(term)).unwrap();
             file.prepare_sync().unwrap().sync().unwrap();
         }
         let older = disk.open("p", STATE_FILE).unwrap().read_at(0, SLOT_BYTES, SLOT_BYTES).unwrap();
@@ -348,7 +348,7 @@ mod tests {
         let disk = MemDisk::new();
         let mut file = create_state_file(&disk);
         for term in 1..3 {
-            file.write(&state(term)).unwrap();
+            file.write(&state_with_term(term)).unwrap();
             file.prepare_sync().unwrap().sync().unwrap();
         }
         for byte in 0..SLOT_BYTES as u64 {
@@ -356,6 +356,6 @@ mod tests {
             assert!(matches!(reopen(&disk), Err(LogError::Corrupt { .. })), "byte {byte}");
             disk.flip_bit("p", STATE_FILE, SLOT_STRIDE_BYTES + byte, 3);
         }
-        assert_eq!(reopen(&disk).unwrap(), state(2));
+        assert_eq!(reopen(&disk).unwrap(), state_with_term(2));
     }
 }

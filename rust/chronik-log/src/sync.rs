@@ -34,7 +34,7 @@ pub struct SyncDone {
 
 impl SyncDone {
     /// Returns the last index that the sync covers.
-    pub fn through(&self) -> Index {
+    pub fn last_synced_index(&self) -> Index {
         self.through
     }
 }

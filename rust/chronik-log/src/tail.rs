@@ -106,7 +106,7 @@ mod tests {
         cached_bytes(&batch_entry(1, 1, 0, 2, &[0; 39]))
     }
 
-    fn tail(budget_bytes: usize) -> TailCache {
+    fn filled_tail_cache(budget_bytes: usize) -> TailCache {
         let mut tail = TailCache::default();
         for index in 1..=10_u64 {
             let base = i64::try_from(index - 1).unwrap() * 2;
@@ -118,14 +118,14 @@ mod tests {
     #[test]
     fn cache_stays_within_budget_but_keeps_the_last_entry() {
         let entry_bytes = bytes_per_entry();
-        assert_eq!(tail(4 * entry_bytes).first_index(), Some(Index(7)));
-        assert_eq!(tail(4 * entry_bytes).bytes(), 4 * entry_bytes);
-        assert_eq!(tail(0).first_index(), Some(Index(10)));
+        assert_eq!(filled_tail_cache(4 * entry_bytes).first_index(), Some(Index(7)));
+        assert_eq!(filled_tail_cache(4 * entry_bytes).bytes(), 4 * entry_bytes);
+        assert_eq!(filled_tail_cache(0).first_index(), Some(Index(10)));
     }
 
     #[test]
     fn entries_are_found_by_index_and_by_offset() {
-        let mut tail = tail(usize::MAX);
+        let mut tail = filled_tail_cache(usize::MAX);
         tail.shrink(6 * bytes_per_entry());
         assert!(tail.get(Index(4)).is_none());
         assert_eq!(tail.get(Index(5)).unwrap().base_offset, Offset(8));

@@ -69,12 +69,12 @@ impl TermTable {
     }
 
     /// Returns the terms that begin below `offset`.
-    pub(crate) fn starts_below(&self, offset: Offset) -> Vec<TermStart> {
+    pub(crate) fn term_starts_below_offset(&self, offset: Offset) -> Vec<TermStart> {
         self.starts.iter().filter(|start| start.start_offset < offset).copied().collect()
     }
 
     /// Returns the terms whose first index is in `first..next`.
-    pub(crate) fn starts_between(&self, first: Index, next: Index) -> Vec<TermStart> {
+    pub(crate) fn term_starts_between(&self, first: Index, next: Index) -> Vec<TermStart> {
         self.starts.iter().filter(|start| (first..next).contains(&start.first_index)).copied().collect()
     }
 
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     /// Terms 1, 3 and 4 begin at indexes 1, 5, 9 and offsets 0, 40, 80.
-    fn table() -> TermTable {
+    fn three_term_table() -> TermTable {
         let mut table = TermTable::default();
         for (index, term) in (1..).zip([1, 1, 1, 1, 3, 3, 3, 3, 4, 4]) {
             table.record_entry(Term(term), Index(index), Offset(10 * (i64::try_from(index).unwrap() - 1)));
@@ -148,7 +148,7 @@ mod tests {
         table
     }
 
-    fn end(table: &TermTable, epoch: u64, applied: u64, log_start: i64) -> (u64, i64) {
+    fn epoch_end_of(table: &TermTable, epoch: u64, applied: u64, log_start: i64) -> (u64, i64) {
         let applied_end = Offset(i64::try_from(applied).unwrap() * 10);
         let end = table.epoch_end(Term(epoch), Index(applied), applied_end, Offset(log_start)).unwrap();
         (end.epoch.0, end.end_offset.0)
@@ -156,55 +156,59 @@ mod tests {
 
     #[test]
     fn epoch_end_uses_largest_epoch_not_above_the_requested_one() {
-        let table = table();
-        assert_eq!(end(&table, 1, 10, 0), (1, 40));
-        assert_eq!(end(&table, 2, 10, 0), (1, 40));
-        assert_eq!(end(&table, 3, 10, 0), (3, 80));
-        assert_eq!(end(&table, 4, 10, 0), (4, 100));
-        assert_eq!(end(&table, 9, 10, 0), (4, 100));
-        assert_eq!(end(&table, 0, 10, 0), (0, 0));
+        let table = three_term_table();
+        assert_eq!(epoch_end_of(&table, 1, 10, 0), (1, 40));
+        assert_eq!(epoch_end_of(&table, 2, 10, 0), (1, 40));
+        assert_eq!(epoch_end_of(&table, 3, 10, 0), (3, 80));
+        assert_eq!(epoch_end_of(&table, 4, 10, 0), (4, 100));
+        assert_eq!(epoch_end_of(&table, 9, 10, 0), (4, 100));
+        assert_eq!(epoch_end_of(&table, 0, 10, 0), (0, 0));
     }
 
     #[test]
     fn epoch_end_ignores_unapplied_entries() {
-        let table = table();
-        assert_eq!(end(&table, 4, 8, 0), (3, 80));
-        assert_eq!(end(&table, 4, 6, 0), (3, 60));
+        let table = three_term_table();
+        assert_eq!(epoch_end_of(&table, 4, 8, 0), (3, 80));
+        assert_eq!(epoch_end_of(&table, 4, 6, 0), (3, 60));
         assert!(table.epoch_end(Term(4), Index(0), Offset(0), Offset(0)).is_none());
     }
 
     #[test]
     fn epochs_below_log_start_are_ignored_whether_dropped_or_not() {
-        let mut dropped = table();
+        let mut dropped = three_term_table();
         dropped.drop_before(Index(4), Offset(45));
-        for table in [table(), dropped] {
-            assert_eq!(end(&table, 1, 10, 45), (1, 45));
-            assert_eq!(end(&table, 3, 10, 45), (3, 80));
+        for table in [three_term_table(), dropped] {
+            assert_eq!(epoch_end_of(&table, 1, 10, 45), (1, 45));
+            assert_eq!(epoch_end_of(&table, 3, 10, 45), (3, 80));
         }
     }
 
     #[test]
     fn epochs_of_a_compacted_prefix_are_known() {
-        let complete = table();
+        let complete = three_term_table();
         let mut restarted = TermTable::default();
         restarted.reset(Index(6), Term(3), Offset(60));
         for index in 7..=8 {
             restarted.record_entry(Term(3), Index(index), Offset(0));
         }
         restarted.record_entry(Term(4), Index(9), Offset(80));
-        restarted.prepend(&complete.starts_below(Offset(60)), Index(6));
+        restarted.prepend(&complete.term_starts_below_offset(Offset(60)), Index(6));
         for epoch in 0..6 {
-            assert_eq!(end(&restarted, epoch, 10, 0), end(&complete, epoch, 10, 0), "epoch {epoch}");
+            assert_eq!(
+                epoch_end_of(&restarted, epoch, 10, 0),
+                epoch_end_of(&complete, epoch, 10, 0),
+                "epoch {epoch}"
+            );
         }
         restarted.drop_before(Index(6), Offset(30));
-        assert_eq!(end(&restarted, 1, 10, 30), (1, 40), "records of term 1 are left");
+        assert_eq!(epoch_end_of(&restarted, 1, 10, 30), (1, 40), "records of term 1 are left");
         restarted.drop_before(Index(6), Offset(40));
         assert_eq!(restarted.starts.len(), 2);
     }
 
     #[test]
     fn terms_follow_truncation_and_reset() {
-        let mut table = table();
+        let mut table = three_term_table();
         assert_eq!(table.term_at(Index(4)), Term(1));
         assert_eq!(table.term_at(Index(5)), Term(3));
         table.truncate_from(Index(5));

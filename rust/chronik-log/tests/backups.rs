@@ -22,7 +22,7 @@ fn open(root: &Path, dir: &str) -> PartitionLog {
     PartitionLog::open(Arc::new(FileDisk::open(root).unwrap()), dir, Arc::new(LogConfig::default())).unwrap()
 }
 
-fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError> {
+fn append_and_sync(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError> {
     let data = common::batch(Offset(index as i64 - 1), 1, 5, b"value");
     log.append(&[Entry::new(Index(index), Term(term), EntryKind::Batch, data)])?;
     log.set_hard_state(HardState { term: Term(term), vote: 1, commit: Index::ZERO }, true)?;
@@ -31,32 +31,32 @@ fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError>
 
 fn filled_log(root: &Path) -> PartitionLog {
     let mut log = open(root, "p");
-    (1..=5).for_each(|index| append(&mut log, index, 1).unwrap());
+    (1..=5).for_each(|index| append_and_sync(&mut log, index, 1).unwrap());
     log
 }
 
 /// Yields the indexes after those of `filled_log` for up to 120 seconds, while a test waits for the log to
 /// notice a change to its files.
-fn further_indexes() -> impl Iterator<Item = u64> {
+fn next_indexes_until_timeout() -> impl Iterator<Item = u64> {
     let started = Instant::now();
     (6..).take_while(move |_| started.elapsed() < Duration::from_secs(120))
 }
 
-fn contents(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
+fn read_all_files(dir: &Path) -> BTreeMap<OsString, Vec<u8>> {
     let files = fs::read_dir(dir).unwrap().map(Result::unwrap);
     files.map(|file| (file.file_name(), fs::read(file.path()).unwrap())).collect()
 }
 
 /// Hard-links the files of directory `p` into directory `copy`.
-fn link_backup(root: &Path) {
+fn create_hard_link_backup(root: &Path) {
     fs::create_dir(root.join("copy")).unwrap();
-    for name in contents(&root.join("p")).keys() {
+    for name in read_all_files(&root.join("p")).keys() {
         fs::hard_link(root.join("p").join(name), root.join("copy").join(name)).unwrap();
     }
 }
 
 fn first_segment_path(root: &Path) -> std::path::PathBuf {
-    root.join("p").join(contents(&root.join("p")).keys().next().unwrap())
+    root.join("p").join(read_all_files(&root.join("p")).keys().next().unwrap())
 }
 
 #[test]
@@ -68,10 +68,10 @@ fn a_hard_link_copy_of_a_closed_log_never_changes() {
             let file = File::options().write(true).open(first_segment_path(root.path())).unwrap();
             file.set_len(file.metadata().unwrap().len() - 1).unwrap();
         }
-        link_backup(root.path());
-        let before = contents(&root.path().join("copy"));
-        append(&mut open(root.path(), "p"), index, 2).unwrap();
-        assert!(contents(&root.path().join("copy")) == before, "after writing entry {index}");
+        create_hard_link_backup(root.path());
+        let before = read_all_files(&root.path().join("copy"));
+        append_and_sync(&mut open(root.path(), "p"), index, 2).unwrap();
+        assert!(read_all_files(&root.path().join("copy")) == before, "after writing entry {index}");
         let log = open(root.path(), "p");
         assert_eq!((log.last_index(), log.term(Index(index)).unwrap()), (Index(index), Term(2)));
     }
@@ -82,9 +82,9 @@ fn a_hard_link_copy_of_an_open_log_stops_growing_and_opens() {
     let root = tempfile::tempdir().unwrap();
     let started = Instant::now();
     let mut log = filled_log(root.path());
-    link_backup(root.path());
-    let rolled_at = further_indexes().find(|index| {
-        append(&mut log, *index, 1).unwrap();
+    create_hard_link_backup(root.path());
+    let rolled_at = next_indexes_until_timeout().find(|index| {
+        append_and_sync(&mut log, *index, 1).unwrap();
         log.segments().len() == 2
     });
     assert!(started.elapsed() >= Duration::from_secs(1), "appends check the links at most once a second");
@@ -97,15 +97,15 @@ fn a_commit_index_alone_does_not_copy_a_linked_state_file() {
 
     let root = tempfile::tempdir().unwrap();
     let mut log = filled_log(root.path());
-    link_backup(root.path());
-    let before = contents(&root.path().join("copy"));
+    create_hard_link_backup(root.path());
+    let before = read_all_files(&root.path().join("copy"));
     let links = || fs::metadata(root.path().join("p/state")).unwrap().nlink();
     log.set_hard_state(HardState { commit: Index(4), ..log.hard_state() }, false).unwrap();
     assert_eq!(links(), 2);
     log.set_hard_state(HardState { term: Term(2), ..log.hard_state() }, true).unwrap();
     log.sync_now().unwrap();
     assert_eq!(links(), 1);
-    assert!(contents(&root.path().join("copy")) == before);
+    assert!(read_all_files(&root.path().join("copy")) == before);
     assert_eq!(open(root.path(), "p").hard_state(), HardState { term: Term(2), vote: 1, commit: Index(4) });
 }
 
@@ -120,7 +120,8 @@ fn writes_to_a_deleted_file_fail_as_corruption() {
             first_segment_path(root.path())
         })
         .unwrap();
-        let error = further_indexes().find_map(|index| append(&mut log, index, 1).err()).unwrap();
+        let error =
+            next_indexes_until_timeout().find_map(|index| append_and_sync(&mut log, index, 1).err()).unwrap();
         assert!(error.corrupt_file().is_some(), "{error}");
     }
 }
@@ -132,7 +133,7 @@ fn a_reader_does_not_see_the_truncation_of_a_log() {
     let mut log = filled_log(root.path());
     let reader = File::open(first_segment_path(root.path())).unwrap();
     let length = reader.metadata().unwrap().len();
-    append(&mut log, 2, 2).unwrap();
+    append_and_sync(&mut log, 2, 2).unwrap();
     assert_eq!(reader.metadata().unwrap().len(), length);
     assert_eq!(open(root.path(), "p").last_index(), Index(2));
 }
@@ -153,7 +154,7 @@ fn deletion_truncates_no_file_that_has_a_link_or_a_reader() {
         } else {
             ["linked", "read"].iter().for_each(|name| disk.remove("p", name).unwrap());
         }
-        disk.finish_removals();
+        disk.wait_for_removals();
         assert!(disk.list("p").unwrap().is_empty());
         assert_eq!(fs::metadata(root.path().join("link")).unwrap().len(), LARGE_BYTES);
         assert_eq!(reader.metadata().unwrap().len(), LARGE_BYTES);
@@ -172,6 +173,6 @@ fn deletion_still_frees_a_large_private_file_in_steps() {
     File::create(root.path().join("p/f")).unwrap().set_len(LARGE_BYTES).unwrap();
     let observer = rustix::fs::open(root.path().join("p/f"), OFlags::PATH, Mode::empty()).unwrap();
     disk.remove("p", "f").unwrap();
-    disk.finish_removals();
+    disk.wait_for_removals();
     assert_eq!(rustix::fs::fstat(&observer).unwrap().st_size, 0);
 }

@@ -57,21 +57,21 @@ fn write_log(disk: &MemDisk) -> Vec<Entry> {
     log.entries(Index(1), Index(WRITTEN + 1), u64::MAX).unwrap()
 }
 
-fn content(disk: &MemDisk, name: &str) -> Vec<u8> {
+fn read_file(disk: &MemDisk, name: &str) -> Vec<u8> {
     let file = disk.open("topic-0", name).unwrap();
     let length = usize::try_from(file.len()).unwrap();
     file.read_at(0, length, length).unwrap().to_vec()
 }
 
-fn replace(disk: &MemDisk, name: &str, bytes: Vec<u8>) {
+fn overwrite_file(disk: &MemDisk, name: &str, bytes: Vec<u8>) {
     let file = disk.open("topic-0", name).unwrap();
     file.truncate(0).unwrap();
     file.append(&[Bytes::from(bytes)]).unwrap();
 }
 
-fn apply(disk: &MemDisk, names: &[String], victim: usize, corruption: &Corruption) {
+fn apply_corruption(disk: &MemDisk, names: &[String], victim: usize, corruption: &Corruption) {
     let name = &names[victim];
-    let mut bytes = content(disk, name);
+    let mut bytes = read_file(disk, name);
     let position = |at: u16| usize::from(at) % bytes.len();
     match corruption {
         Corruption::FlipBits { at } => {
@@ -93,12 +93,12 @@ fn apply(disk: &MemDisk, names: &[String], victim: usize, corruption: &Corruptio
         Corruption::Remove => return disk.remove("topic-0", name).unwrap(),
         Corruption::SwapWithNext => {
             let other = &names[(victim + 1) % names.len()];
-            let other_bytes = content(disk, other);
-            replace(disk, other, bytes);
+            let other_bytes = read_file(disk, other);
+            overwrite_file(disk, other, bytes);
             bytes = other_bytes;
         }
     }
-    replace(disk, name, bytes);
+    overwrite_file(disk, name, bytes);
 }
 
 proptest! {
@@ -116,8 +116,8 @@ proptest! {
         prop_assert!(names.len() > 3);
         let victim = victim.index(names.len());
         for corruption in &corruptions {
-            if disk.list("topic-0").unwrap().contains(&names[victim]) && !content(&disk, &names[victim]).is_empty() {
-                apply(&disk, &names, victim, corruption);
+            if disk.list("topic-0").unwrap().contains(&names[victim]) && !read_file(&disk, &names[victim]).is_empty() {
+                apply_corruption(&disk, &names, victim, corruption);
             }
         }
         match PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()) {
@@ -150,7 +150,7 @@ fn torn_write_with_a_surviving_later_sector_is_truncated_not_rejected() {
 fn copy_of_the_log(disk: &MemDisk) -> Vec<u8> {
     let mut copy = Vec::new();
     for name in disk.list("topic-0").unwrap() {
-        copy.extend(content(disk, &name));
+        copy.extend(read_file(disk, &name));
     }
     copy
 }
@@ -186,7 +186,7 @@ fn torn_payload_containing_segment_data_is_not_mistaken_for_corruption() {
 
 fn misdirect_next_read(disk: &MemDisk) {
     let scope = FileScope::everywhere();
-    disk.inject(FaultPlan { fault: DiskFault::MisdirectedRead, scope, skip: 0, times: 1 });
+    disk.inject_fault(FaultPlan { fault: DiskFault::MisdirectedRead, scope, skip: 0, times: 1 });
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn misdirected_read_returns_correct_data_or_a_corruption_error() {
     let disk = MemDisk::new();
     let entries = write_log(&disk);
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
-    log.clear_tail();
+    log.clear_tail_cache();
     let (mut rejected, mut served) = (0, 0);
     for round in 0..50 {
         for entry in &entries[..WRITTEN as usize - 1] {
@@ -238,7 +238,7 @@ fn a_misdirected_read_while_opening_loses_nothing_that_was_synced() {
                 file.read_at(0, 1, 1).unwrap();
             }
             let scope = FileScope::everywhere();
-            disk.inject(FaultPlan { fault: DiskFault::MisdirectedRead, scope, skip, times: 1 });
+            disk.inject_fault(FaultPlan { fault: DiskFault::MisdirectedRead, scope, skip, times: 1 });
             let opened = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config());
             disk.clear_faults();
             match opened {
@@ -267,7 +267,7 @@ fn bit_flip_in_the_last_synced_entry_is_not_mistaken_for_a_torn_tail() {
     }
     disk.crash(UnsyncedPolicy::Drop);
     let last = disk.list("topic-0").unwrap().into_iter().rfind(|name| name.ends_with(".log")).unwrap();
-    for byte in 0..disk.file_bytes("topic-0", &last).unwrap() {
+    for byte in 0..disk.file_length("topic-0", &last).unwrap() {
         assert!(disk.flip_bit("topic-0", &last, byte, 3));
         let opened = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config());
         assert!(

@@ -82,12 +82,12 @@ fn large_removals_unlink_immediately_and_free_space_in_the_background() {
         disk.remove_dir("p").unwrap();
         assert!(disk.list_dirs().unwrap().is_empty() && disk.list("p").unwrap().is_empty());
     }
-    disk.finish_removals();
+    disk.wait_for_removals();
     assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 0);
     // The next process completes a removal that was interrupted.
     std::fs::create_dir(root.path().join("p.removed")).unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
-    disk.finish_removals();
+    disk.wait_for_removals();
     assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 0);
 }
 
@@ -109,7 +109,7 @@ fn removing_many_directories_only_renames_them_before_returning() {
     assert_eq!(disk.list_dirs().unwrap(), ["kept"]);
     assert!(root.path().join("p39.removed/a").exists());
     drop(reader);
-    disk.finish_removals();
+    disk.wait_for_removals();
     assert_eq!(std::fs::read_dir(root.path()).unwrap().count(), 1);
 }
 
@@ -122,7 +122,7 @@ fn removed_file_stays_intact_for_open_handles() {
     reader.append(&[Bytes::from(vec![1; 20 << 20])]).unwrap();
     disk.remove("p", "a").unwrap();
     thread::scope(|scope| {
-        let removal = scope.spawn(|| disk.finish_removals());
+        let removal = scope.spawn(|| disk.wait_for_removals());
         for _ in 0..20 {
             assert_eq!(reader.read_at((20 << 20) - 4, 4, 4).unwrap()[..], [1; 4]);
             thread::sleep(Duration::from_millis(5));
@@ -215,7 +215,7 @@ fn file_size_limit_rejects_the_append_and_leaves_the_log_intact() {
         return append_until_disk_full(Path::new(&root));
     }
     let name = "file_size_limit_rejects_the_append_and_leaves_the_log_intact";
-    let stdout = run_limited(name, "-f 64");
+    let stdout = run_test_with_ulimit(name, "-f 64");
     assert!(stdout.contains("rejected after"), "the limit was never reached: {stdout}");
 }
 
@@ -223,7 +223,7 @@ fn file_size_limit_rejects_the_append_and_leaves_the_log_intact() {
 #[test]
 fn a_directory_is_synced_while_no_descriptor_is_left() {
     let Some(root) = std::env::var_os(LIMITED_ROOT) else {
-        let stdout = run_limited("a_directory_is_synced_while_no_descriptor_is_left", "-n 64");
+        let stdout = run_test_with_ulimit("a_directory_is_synced_while_no_descriptor_is_left", "-n 64");
         return assert!(stdout.contains("synced with"), "the test did not run: {stdout}");
     };
     let disk = FileDisk::open(Path::new(&root)).unwrap();
@@ -238,7 +238,7 @@ fn a_directory_is_synced_while_no_descriptor_is_left() {
 fn listing_a_directory_closes_an_idle_log_file_when_no_descriptor_is_left() {
     let Some(root) = std::env::var_os(LIMITED_ROOT) else {
         let test = "listing_a_directory_closes_an_idle_log_file_when_no_descriptor_is_left";
-        let output = run_limited(test, "-n 64");
+        let output = run_test_with_ulimit(test, "-n 64");
         return assert!(output.contains("listed with"), "the test did not run: {output}");
     };
     let disk = FileDisk::open(Path::new(&root)).unwrap();
@@ -251,7 +251,7 @@ fn listing_a_directory_closes_an_idle_log_file_when_no_descriptor_is_left() {
 
 /// Runs `test` in a child process with the `ulimit` option `limit` and its own directory, and returns its
 /// standard output.
-fn run_limited(test: &str, limit: &str) -> String {
+fn run_test_with_ulimit(test: &str, limit: &str) -> String {
     let root = tempfile::tempdir().unwrap();
     let script = format!("trap '' XFSZ; ulimit {limit}; exec \"$0\" --exact --nocapture {test}");
     let output = Command::new("bash")

@@ -20,7 +20,7 @@ fn disk_with(names: &[(&str, &str)]) -> MemDisk {
 }
 
 fn fail_next(disk: &MemDisk, fault: DiskFault, scope: FileScope) {
-    disk.inject(FaultPlan { fault, scope, skip: 0, times: 1 });
+    disk.inject_fault(FaultPlan { fault, scope, skip: 0, times: 1 });
 }
 
 fn read_file(disk: &MemDisk, dir: &str, name: &str) -> Bytes {
@@ -48,7 +48,7 @@ fn failed_sync_poisons_one_file_until_the_node_restarts() {
     assert!(matches!(victim.sync(), Err(DiskError::SyncFailed { .. })), "a second sync must fail too");
     assert!(matches!(victim.append(&[]), Err(DiskError::SyncFailed { .. })));
     assert_eq!(disk.faults_fired(DiskFault::Sync), 1);
-    disk.kill();
+    disk.simulate_process_kill();
     disk.open("a", "1.log").unwrap().sync().unwrap();
 }
 
@@ -61,7 +61,12 @@ fn a_failing_open_read_or_directory_sync_fails_as_often_as_planned() {
     fail_next(&disk, DiskFault::Open, FileScope::everywhere());
     assert!(is_io_error(disk.create("a", "2.log")) && disk.list("a").unwrap() == ["1.log"]);
     let file = disk.open("a", "1.log").unwrap();
-    disk.inject(FaultPlan { fault: DiskFault::Read, scope: FileScope::everywhere(), skip: 1, times: 2 });
+    disk.inject_fault(FaultPlan {
+        fault: DiskFault::Read,
+        scope: FileScope::everywhere(),
+        skip: 1,
+        times: 2,
+    });
     let failed: Vec<bool> = (0..4).map(|_| is_io_error(file.read_at(0, 1, 1))).collect();
     assert_eq!(failed, [false, true, true, false]);
     fail_next(&disk, DiskFault::SyncDir, FileScope::everywhere());

@@ -44,12 +44,12 @@ enum Op {
 }
 
 /// Generates the kind selector and payload size of each entry of one append.
-fn sizes() -> impl Strategy<Value = Vec<(u8, u16)>> {
+fn any_entry_kinds_and_sizes() -> impl Strategy<Value = Vec<(u8, u16)>> {
     let size = prop_oneof![8 => 0..200_u16, 1 => 1000..2000_u16];
     prop::collection::vec((0..8_u8, size), 1..6)
 }
 
-fn policy() -> impl Strategy<Value = UnsyncedPolicy> {
+fn any_unsynced_policy() -> impl Strategy<Value = UnsyncedPolicy> {
     prop_oneof![
         2 => Just(UnsyncedPolicy::Drop),
         6 => any::<u64>().prop_map(|seed| UnsyncedPolicy::Torn { seed }),
@@ -57,12 +57,12 @@ fn policy() -> impl Strategy<Value = UnsyncedPolicy> {
     ]
 }
 
-fn op() -> impl Strategy<Value = Op> {
+fn any_op() -> impl Strategy<Value = Op> {
     prop_oneof![
-        12 => sizes().prop_map(|sizes| Op::Append { sizes }),
-        2 => (0..3000_u64, 0..3_u64, sizes())
+        12 => any_entry_kinds_and_sizes().prop_map(|sizes| Op::Append { sizes }),
+        2 => (0..3000_u64, 0..3_u64, any_entry_kinds_and_sizes())
             .prop_map(|(free_bytes, back, sizes)| Op::AppendToFullDisk { free_bytes, back, sizes }),
-        3 => (1..12_u64, sizes()).prop_map(|(back, sizes)| Op::Overwrite { back, sizes }),
+        3 => (1..12_u64, any_entry_kinds_and_sizes()).prop_map(|(back, sizes)| Op::Overwrite { back, sizes }),
         2 => (1..4_u64).prop_map(|vote| Op::Vote { vote }),
         5 => (0..8_u64).prop_map(|ahead| Op::Commit { ahead }),
         6 => Just(Op::Sync),
@@ -77,7 +77,7 @@ fn op() -> impl Strategy<Value = Op> {
         1 => (1..50_u64).prop_map(|ahead| Op::InstallSnapshot { ahead }),
         6 => (0..=100_u8, 0..=100_u8, 0..5000_usize)
             .prop_map(|(percent, up_to_percent, max_bytes)| Op::Read { percent, up_to_percent, max_bytes }),
-        3 => policy().prop_map(|policy| Op::Crash { policy }),
+        3 => any_unsynced_policy().prop_map(|policy| Op::Crash { policy }),
         1 => Just(Op::Kill),
         1 => Just(Op::SwitchFsync),
     ]
@@ -117,7 +117,7 @@ impl Model {
         }
     }
 
-    fn hard(&self) -> HardState {
+    fn hard_state(&self) -> HardState {
         *self.hard_states.last().unwrap()
     }
 
@@ -154,7 +154,7 @@ impl Model {
         self.first_index = first_index;
     }
 
-    fn offset_at(&self, percent: u8) -> Offset {
+    fn offset_at_percent(&self, percent: u8) -> Offset {
         let span = self.log_end().0 - self.log_start.0;
         Offset(self.log_start.0 + span * i64::from(percent) / 100)
     }
@@ -197,7 +197,7 @@ impl Harness {
             tail_bytes: 700,
             ..LogConfig::default()
         });
-        let log = Some(PartitionLog::open(backing.disk(), "topic-0", Arc::clone(&config)).unwrap());
+        let log = Some(PartitionLog::open(backing.open_disk(), "topic-0", Arc::clone(&config)).unwrap());
         Harness { backing, config, log, model: Model::new(), syncing: Vec::new(), job: None, clock: 0 }
     }
 
@@ -214,15 +214,15 @@ impl Harness {
                 self.append_to_full_disk(*free_bytes, *back, sizes)
             }
             Op::Overwrite { back, sizes } => {
-                let first = self.raise_term_for(*back);
+                let first = self.start_overwriting_term(*back);
                 self.append(first, sizes).unwrap();
             }
             Op::Vote { vote } => {
-                let term = Term(self.model.hard().term.0 + 1);
-                self.write_hard_state(HardState { term, vote: *vote, ..self.model.hard() }, true);
+                let term = Term(self.model.hard_state().term.0 + 1);
+                self.write_hard_state(HardState { term, vote: *vote, ..self.model.hard_state() }, true);
             }
             Op::Commit { ahead } => {
-                let hard = self.model.hard();
+                let hard = self.model.hard_state();
                 let commit = Index(hard.commit.0 + ahead).min(self.model.last_index());
                 self.write_hard_state(HardState { commit, ..hard }, false);
             }
@@ -235,8 +235,8 @@ impl Harness {
             Op::BeginSync => self.begin_sync(),
             Op::EndSync => self.end_sync(),
             Op::MoveLogStart { percent } => {
-                let committed = self.model.offset_after(self.model.hard().commit);
-                let offset = self.model.offset_at(*percent).min(committed).max(self.model.log_start);
+                let committed = self.model.offset_after(self.model.hard_state().commit);
+                let offset = self.model.offset_at_percent(*percent).min(committed).max(self.model.log_start);
                 self.log().set_log_start(offset).unwrap();
                 self.model.log_start = offset;
             }
@@ -264,30 +264,31 @@ impl Harness {
             }
             Op::InstallSnapshot { ahead } => self.install_snapshot(*ahead),
             Op::Read { percent, up_to_percent, max_bytes } => {
-                let (from, up_to) = (self.model.offset_at(*percent), self.model.offset_at(*up_to_percent));
+                let (from, up_to) =
+                    (self.model.offset_at_percent(*percent), self.model.offset_at_percent(*up_to_percent));
                 let read = self.log().read(from, up_to, *max_bytes, true).unwrap();
                 assert_eq!(read.batches, self.model.read(from, up_to, *max_bytes), "read {from}..{up_to}");
             }
             Op::Crash { policy } => self.restart(*policy),
             Op::Kill => self.restart(UnsyncedPolicy::Keep),
-            Op::SwitchFsync => self.switch_fsync(),
+            Op::SwitchFsync => self.toggle_fsync(),
         }
         self.check_bounds();
     }
 
     /// Starts a new term whose leader replaces up to `back` uncommitted entries. Returns the index of its
     /// first entry.
-    fn raise_term_for(&mut self, back: u64) -> Index {
-        let lowest = self.model.hard().commit.max(self.model.first_index.prev()).next();
-        let term = Term(self.model.hard().term.0 + 1);
-        self.write_hard_state(HardState { term, vote: 0, ..self.model.hard() }, true);
+    fn start_overwriting_term(&mut self, back: u64) -> Index {
+        let lowest = self.model.hard_state().commit.max(self.model.first_index.prev()).next();
+        let term = Term(self.model.hard_state().term.0 + 1);
+        self.write_hard_state(HardState { term, vote: 0, ..self.model.hard_state() }, true);
         Index(self.model.last_index().next().0.saturating_sub(back)).max(lowest)
     }
 
     fn append(&mut self, first: Index, sizes: &[(u8, u16)]) -> Result<(), LogError> {
-        let term = self.model.hard().term.max(Term(1));
-        if self.model.hard().term < term {
-            self.write_hard_state(HardState { term, ..self.model.hard() }, true);
+        let term = self.model.hard_state().term.max(Term(1));
+        if self.model.hard_state().term < term {
+            self.write_hard_state(HardState { term, ..self.model.hard_state() }, true);
         }
         self.model.truncate_from(first);
         // A sync in flight does not cover entries that are replaced after it began.
@@ -315,7 +316,7 @@ impl Harness {
     }
 
     fn append_to_full_disk(&mut self, free_bytes: u64, back: u64, sizes: &[(u8, u16)]) {
-        let first = self.raise_term_for(back);
+        let first = self.start_overwriting_term(back);
         let Backing::Memory(disk) = &self.backing else { return };
         let disk = disk.clone();
         disk.set_quota(Some(disk.used_bytes() + free_bytes));
@@ -334,7 +335,7 @@ impl Harness {
     }
 
     fn begin_sync(&mut self) {
-        let Some(batch) = self.log().take_sync() else {
+        let Some(batch) = self.log().take_sync_batch() else {
             assert!(!self.log().needs_sync() && !self.model.state_dirty);
             return;
         };
@@ -357,13 +358,13 @@ impl Harness {
 
     fn save_snapshot(&mut self, index: Index) {
         let persisted = if self.config.fsync { self.model.durable_index } else { self.model.last_index() };
-        let committed = self.model.hard().commit.min(persisted);
+        let committed = self.model.hard_state().commit.min(persisted);
         if index < self.model.first_index || index > committed {
             return;
         }
         let snapshot = self.snapshot_at(index, self.model.term(index), self.model.offset_after(index));
         let is_new = !self.model.snapshots.contains_key(&index);
-        self.log().save_snapshot(&snapshot).unwrap();
+        self.log().queue_snapshot(&snapshot).unwrap();
         if is_new {
             self.model.snapshots.insert(index, snapshot);
         }
@@ -391,13 +392,13 @@ impl Harness {
     }
 
     fn install_snapshot(&mut self, ahead: u64) {
-        let index = Index(self.model.hard().commit.0.max(self.model.first_index.0) + ahead);
-        let term = Term(self.model.hard().term.0.max(1) + 1);
-        self.write_hard_state(HardState { term, vote: 0, ..self.model.hard() }, true);
+        let index = Index(self.model.hard_state().commit.0.max(self.model.first_index.0) + ahead);
+        let term = Term(self.model.hard_state().term.0.max(1) + 1);
+        self.write_hard_state(HardState { term, vote: 0, ..self.model.hard_state() }, true);
         let next_offset = Offset(self.model.log_end().0 + i64::try_from(ahead).unwrap());
         let snapshot = self.snapshot_at(index, term, next_offset);
         self.log().install_snapshot(&snapshot).unwrap();
-        let hard = HardState { commit: index, ..self.model.hard() };
+        let hard = HardState { commit: index, ..self.model.hard_state() };
         self.syncing.iter_mut().for_each(|(_, through, _)| *through = Index(0));
         self.model.entries.clear();
         self.model.first_index = index.next();
@@ -411,7 +412,7 @@ impl Harness {
         self.model.snapshots.insert(index, snapshot);
     }
 
-    fn switch_fsync(&mut self) {
+    fn toggle_fsync(&mut self) {
         self.config = Arc::new(LogConfig { fsync: !self.config.fsync, ..(*self.config).clone() });
         let config = Arc::clone(&self.config);
         self.log().set_config(config).unwrap();
@@ -428,11 +429,11 @@ impl Harness {
         self.syncing.clear();
         (self.log, self.job) = (None, None);
         self.backing.crash(policy);
-        let log = match PartitionLog::open(self.backing.disk(), "topic-0", Arc::clone(&self.config)) {
+        let log = match PartitionLog::open(self.backing.open_disk(), "topic-0", Arc::clone(&self.config)) {
             Ok(log) => log,
             Err(LogError::Corrupt { .. }) => {
-                self.backing.disk().remove_dir("topic-0").unwrap();
-                PartitionLog::open(self.backing.disk(), "topic-0", Arc::clone(&self.config)).unwrap()
+                self.backing.open_disk().remove_dir("topic-0").unwrap();
+                PartitionLog::open(self.backing.open_disk(), "topic-0", Arc::clone(&self.config)).unwrap()
             }
             Err(error) => panic!("opening after {policy:?} without fsync: {error}"),
         };
@@ -461,7 +462,7 @@ impl Harness {
         self.syncing.clear();
         (self.log, self.job) = (None, None);
         self.backing.crash(policy);
-        let opened = PartitionLog::open(self.backing.disk(), "topic-0", Arc::clone(&self.config));
+        let opened = PartitionLog::open(self.backing.open_disk(), "topic-0", Arc::clone(&self.config));
         let log = opened.unwrap_or_else(|error| panic!("the log does not open after {policy:?}: {error}"));
         let model = &mut self.model;
 
@@ -507,7 +508,7 @@ impl Harness {
         let (log, model) = (self.log.as_ref().unwrap(), &self.model);
         assert_eq!((log.first_index(), log.last_index()), (model.first_index, model.last_index()));
         assert_eq!((log.log_start(), log.log_end()), (model.log_start, model.log_end()));
-        assert_eq!(log.hard_state(), model.hard());
+        assert_eq!(log.hard_state(), model.hard_state());
         assert_eq!(log.term(model.first_index.prev()).unwrap(), model.previous_term);
         assert_eq!(log.offset_after_index(model.first_index.prev()).unwrap(), model.first_offset);
         let sizes: u64 = log.segments().iter().map(|segment| segment.size_bytes).sum();
@@ -532,7 +533,7 @@ impl Harness {
         }
         let all = log.read(model.log_start, model.log_end(), usize::MAX, true).unwrap();
         assert_eq!(all.batches, model.read(model.log_start, model.log_end(), usize::MAX));
-        let before = log.snapshot().unwrap();
+        let before = log.snapshot_before_first_entry().unwrap();
         assert_eq!(before.is_none(), first == Index(1));
         assert!(before.is_none_or(|snapshot| snapshot.index == first.prev()));
         assert!(matches!(log.term(last.next()), Err(LogError::Unavailable { .. })));
@@ -565,7 +566,7 @@ proptest! {
     #[test]
     fn a_log_in_memory_behaves_like_the_model(
         segment_bytes in prop_oneof![Just(200_u64), 500..3000_u64, Just(1 << 20)],
-        ops in prop::collection::vec(op(), 1..80),
+        ops in prop::collection::vec(any_op(), 1..80),
     ) {
         run(Backing::Memory(MemDisk::new()), segment_bytes, &ops);
     }
@@ -577,7 +578,7 @@ proptest! {
     #[test]
     fn a_log_in_files_behaves_like_the_model(
         segment_bytes in prop_oneof![Just(200_u64), 500..3000_u64, Just(1 << 20)],
-        ops in prop::collection::vec(op(), 1..60),
+        ops in prop::collection::vec(any_op(), 1..60),
     ) {
         // Force files to be evicted and reopened constantly.
         chronik_log::disk::limit_open_files(1);

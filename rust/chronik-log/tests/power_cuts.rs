@@ -99,7 +99,7 @@ impl Scenario {
         self.run_segment_jobs()?;
         self.append(13, 2, 1)?;
         // Replace entries while their sync is in flight. That sync does not cover the new entries.
-        let in_flight = self.log.take_sync();
+        let in_flight = self.log.take_sync_batch();
         self.append(8, 3, 2)?;
         if let Some(batch) = in_flight {
             let done = batch.sync()?;
@@ -113,7 +113,7 @@ impl Scenario {
         for segment in self.log.segments() {
             if segment.last_index < Index(12) {
                 let snapshot = self.snapshot_at(segment.last_index.0)?;
-                self.log.save_snapshot(&snapshot)?;
+                self.log.queue_snapshot(&snapshot)?;
             }
         }
         self.log.run_snapshot_jobs()?;
@@ -162,7 +162,7 @@ fn run_until_power_cut(disk: &MemDisk, changes: u64) -> (DurableState, bool) {
     (scenario.durable, completed)
 }
 
-fn check(log: &PartitionLog, durable: &DurableState, context: &str) {
+fn assert_durable_state_survived(log: &PartitionLog, durable: &DurableState, context: &str) {
     let hard = log.hard_state();
     assert!(hard.term >= durable.hard.term, "{context}: {hard:?}, expected {durable:?}");
     if hard.term == durable.hard.term {
@@ -199,7 +199,7 @@ fn power_cut_at_any_point_loses_no_synced_state() {
             disk.crash(policy);
             let context = format!("power cut after {changes} changes, {policy:?}");
             let mut log = open(&disk).unwrap_or_else(|error| panic!("{context}: {error}"));
-            check(&log, &durable, &context);
+            assert_durable_state_survived(&log, &durable, &context);
             torn_tails += u32::from(log.recovery_report().truncated_bytes > 0);
             // The recovered log accepts writes, and a second power cut during the next recovery loses nothing
             // either.

@@ -171,7 +171,7 @@ impl Assignment {
     }
 
     /// Records that the replica on `from` moves to `successor`, or leaves a vacancy.
-    pub(crate) fn displace(&mut self, from: NodeId, successor: Option<NodeId>) {
+    pub(crate) fn record_displaced_replica(&mut self, from: NodeId, successor: Option<NodeId>) {
         // If `from` was itself the successor of a removed broker, the new record replaces the old one, so
         // that each replica has at most one record.
         self.displaced.retain(|replica| replica.successor != Some(from));
@@ -189,7 +189,7 @@ impl Assignment {
         vacancy.successor = Some(node);
         let mut target = self.target_nodes();
         target.push(node);
-        self.set_target(&target, brokers);
+        self.start_reassignment(&target, brokers);
     }
 
     /// Adds `node` back to the target in place of its successor, after its removal was cancelled. Returns
@@ -211,7 +211,7 @@ impl Assignment {
             None => target.push(node),
         }
         replica.successor = Some(node);
-        self.set_target(&target, brokers);
+        self.start_reassignment(&target, brokers);
         self.prune_displaced(|from| from != node);
         true
     }
@@ -226,7 +226,7 @@ impl Assignment {
 
     /// Starts a reassignment to `target`, replacing the target of any reassignment in progress. Existing
     /// replicas keep their generation, and each new replica gets a new one.
-    pub(crate) fn set_target(
+    pub(crate) fn start_reassignment(
         &mut self,
         target: &[NodeId],
         brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
@@ -252,9 +252,9 @@ impl Assignment {
 
     /// Sets the target back to the original replicas. The cancellation completes when the replicas that the
     /// reassignment added have left the Raft group.
-    pub(crate) fn cancel(&mut self, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
+    pub(crate) fn cancel_reassignment(&mut self, brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>) {
         let original = self.original_replicas();
-        self.set_target(&original, brokers);
+        self.start_reassignment(&original, brokers);
         for replica in &mut self.displaced {
             replica.successor.take_if(|successor| !original.contains(successor));
         }
@@ -262,7 +262,7 @@ impl Assignment {
 
     /// Completes the reassignment by dropping the replicas in `removing`. Called when the Raft group has
     /// reached the target.
-    pub(crate) fn complete(&mut self) {
+    pub(crate) fn complete_reassignment(&mut self) {
         let removing = std::mem::take(&mut self.removing);
         self.replicas.retain(|node| !removing.contains(node));
         self.members.retain(|member| !removing.contains(&member.node));
@@ -271,7 +271,7 @@ impl Assignment {
 
     /// Replaces the member on `node` with a new member on the disk that the broker is now registered with.
     /// Returns false if the member is already on that disk or `node` holds no replica.
-    pub(crate) fn readmit(
+    pub(crate) fn admit_replaced_disk(
         &mut self,
         node: NodeId,
         brokers: &BTreeMap<NodeId, Arc<BrokerRegistration>>,
@@ -324,7 +324,7 @@ mod tests {
         ids.iter().copied().map(NodeId).collect()
     }
 
-    fn target(assignment: &Assignment) -> Vec<(i32, u32)> {
+    fn target_nodes_and_generations(assignment: &Assignment) -> Vec<(i32, u32)> {
         assignment.target_members().map(|member| (member.node.0, member.generation)).collect()
     }
 
@@ -332,12 +332,12 @@ mod tests {
     fn reassignment_tracks_adding_and_removing_replicas_until_completion() {
         let brokers = BTreeMap::new();
         let mut assignment = Assignment::initial(nodes(&[1, 2, 3]), &brokers);
-        assignment.set_target(&nodes(&[4, 2, 1]), &brokers);
+        assignment.start_reassignment(&nodes(&[4, 2, 1]), &brokers);
         assert_eq!(assignment.replicas, nodes(&[4, 2, 1, 3]));
         assert_eq!((&assignment.adding, &assignment.removing), (&nodes(&[4]), &nodes(&[3])));
-        assert_eq!(target(&assignment), [(4, 1), (2, 0), (1, 0)]);
+        assert_eq!(target_nodes_and_generations(&assignment), [(4, 1), (2, 0), (1, 0)]);
         assert!(assignment.is_reassigning() && assignment.is_consistent());
-        assignment.complete();
+        assignment.complete_reassignment();
         assert_eq!(assignment.replicas, nodes(&[4, 2, 1]));
         assert_eq!(assignment.initial_members, nodes(&[1, 2, 3]), "the initial members must not change");
         assert!(!assignment.is_reassigning() && assignment.is_consistent());
@@ -347,27 +347,31 @@ mod tests {
     fn new_target_and_cancellation_are_relative_to_original_replicas() {
         let brokers = BTreeMap::new();
         let mut assignment = Assignment::initial(nodes(&[1, 2, 3]), &brokers);
-        assignment.set_target(&nodes(&[1, 2, 4]), &brokers);
-        assignment.set_target(&nodes(&[1, 2, 5]), &brokers);
+        assignment.start_reassignment(&nodes(&[1, 2, 4]), &brokers);
+        assignment.start_reassignment(&nodes(&[1, 2, 5]), &brokers);
         assert_eq!(assignment.replicas, nodes(&[1, 2, 5, 4, 3]), "4 may be a voter, so it is removed like 3");
         assert_eq!((&assignment.adding, &assignment.removing), (&nodes(&[5, 4]), &nodes(&[4, 3])));
         assert_eq!(assignment.original_replicas(), nodes(&[1, 2, 3]));
         assert!(assignment.is_consistent());
-        assignment.cancel(&brokers);
-        assert_eq!(target(&assignment), [(1, 0), (2, 0), (3, 0)], "3 must keep its generation");
+        assignment.cancel_reassignment(&brokers);
+        assert_eq!(
+            target_nodes_and_generations(&assignment),
+            [(1, 0), (2, 0), (3, 0)],
+            "3 must keep its generation"
+        );
         assert_eq!(assignment.member(NodeId(4)).map(|member| member.generation), Some(1));
         assert!(
             assignment.is_reassigning() && assignment.is_consistent(),
             "4 and 5 have not left the group yet"
         );
-        assignment.complete();
+        assignment.complete_reassignment();
         assert_eq!(assignment.replicas, nodes(&[1, 2, 3]));
         assert!(!assignment.is_reassigning());
         // A node that is added again after its removal gets a new generation.
-        assignment.set_target(&nodes(&[1, 2]), &brokers);
-        assignment.complete();
-        assignment.set_target(&nodes(&[1, 2, 3]), &brokers);
-        assert_eq!(target(&assignment), [(1, 0), (2, 0), (3, 3)]);
+        assignment.start_reassignment(&nodes(&[1, 2]), &brokers);
+        assignment.complete_reassignment();
+        assignment.start_reassignment(&nodes(&[1, 2, 3]), &brokers);
+        assert_eq!(target_nodes_and_generations(&assignment), [(1, 0), (2, 0), (3, 3)]);
         assert!(assignment.is_consistent());
     }
 }

@@ -64,7 +64,7 @@ coded_number!(
     u128: read_u128
 );
 
-/// Implements `Coded` as a single byte for an enum that has `number` and `from_number` methods, such as a
+/// Implements `Coded` as a single byte for an enum that has `to_code` and `from_code` methods, such as a
 /// Kafka protocol code. Decoding rejects unknown numbers.
 #[macro_export]
 macro_rules! coded_by_number {
@@ -73,13 +73,12 @@ macro_rules! coded_by_number {
             const BYTES_MIN: usize = 1;
 
             fn put(&self, out: &mut Vec<u8>) {
-                out.push(self.number() as u8);
+                out.push(self.to_code() as u8);
             }
 
             fn get(from: &mut chronik_wire::codec::Reader) -> Result<Self, chronik_wire::codec::DecodeError> {
                 let number = from.read_u8()?;
-                $type::from_number(number as i8)
-                    .ok_or(chronik_wire::codec::DecodeError::unknown($what, number))
+                $type::from_code(number as i8).ok_or(chronik_wire::codec::DecodeError::unknown($what, number))
             }
         }
     };
@@ -164,7 +163,7 @@ fn put_str(value: &str, out: &mut Vec<u8>) {
 /// `element_bytes_min` bytes.
 fn get_length(from: &mut Reader, element_bytes_min: usize) -> Result<usize, DecodeError> {
     let length = from.read_u32()? as usize;
-    from.check_count(length, element_bytes_min)?;
+    from.check_elements_fit(length, element_bytes_min)?;
     Ok(length)
 }
 

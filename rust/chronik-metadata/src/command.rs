@@ -170,7 +170,7 @@ pub enum Action {
 
 impl Action {
     /// Returns the lowest cluster level at which this action may be proposed.
-    pub fn level(&self) -> Level {
+    pub fn required_cluster_level(&self) -> Level {
         match self {
             Action::SetClusterId { .. }
             | Action::RegisterBroker(_)
@@ -360,7 +360,7 @@ pub struct BrokerRegistration {
     /// The disk that the broker runs on.
     pub directory: DirectoryId,
     /// Whether the cluster was bootstrapped with this disk. If so, the broker's member of the metadata group
-    /// has generation 0. Other disks can be admitted later, so use `MetaImage::has_vote` to check whether a
+    /// has generation 0. Other disks can be admitted later, so use `MetaImage::is_eligible_voter` to check whether a
     /// broker may vote and lead.
     pub votes: bool,
 }
@@ -564,7 +564,7 @@ pub enum ConfigUpdate {
 
 impl ConfigUpdate {
     /// Returns the names of the settings that the change mentions.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub fn setting_names(&self) -> impl Iterator<Item = &str> {
         let (replaced, ops): (&[_], &[ConfigOp]) = match self {
             ConfigUpdate::Replace(configs) => (configs, &[]),
             ConfigUpdate::Incremental(ops) => (&[], ops),

@@ -110,7 +110,7 @@ impl Controller {
     }
 
     /// Returns the reply to a command, if it is still in the reply cache.
-    pub fn reply(&self, id: CommandId) -> Option<&CommandReply> {
+    pub fn cached_reply(&self, id: CommandId) -> Option<&CommandReply> {
         self.replies.get(id)
     }
 

@@ -61,13 +61,13 @@ impl BoundedGroupSetting {
     }
 
     /// Returns the effective value for a group with these overrides, clamped to the bounds.
-    pub fn for_group(&self, overrides: &Overrides) -> i64 {
+    pub fn effective_value(&self, overrides: &Overrides) -> i64 {
         let override_value = overrides.get(self.key).and_then(|value| value.trim().parse().ok());
         override_value.unwrap_or(self.default).min(self.max).max(self.min)
     }
 
     /// Checks that the group's override, if it has one, is within the bounds.
-    fn check(&self, overrides: &Overrides) -> Result<(), ItemError> {
+    fn check_override_in_bounds(&self, overrides: &Overrides) -> Result<(), ItemError> {
         let Some(override_value) = overrides.get(self.key).and_then(|value| value.trim().parse::<i64>().ok())
         else {
             return Ok(());
@@ -126,7 +126,7 @@ impl ShareSettings {
     ) -> ShareSettings {
         let source = BrokerValues { image, node, static_config };
         let overrides = image.group_overrides(group);
-        let number = |key| BoundedGroupSetting::resolve(&source, key).for_group(overrides);
+        let number = |key| BoundedGroupSetting::resolve(&source, key).effective_value(overrides);
         let override_value = |key: &str| overrides.get(key).map(|value| value.trim());
         let reset = override_value("share.auto.offset.reset").and_then(AutoOffsetReset::from_name);
         let isolation = match override_value("share.isolation.level") {
@@ -159,12 +159,12 @@ pub(crate) fn check_overrides(
     let source = BrokerValues { image, node, static_config };
     for key in config_catalogue::group_keys() {
         if config_catalogue::group_bounds(key.name).is_some() {
-            BoundedGroupSetting::resolve(&source, key.name).check(overrides)?;
+            BoundedGroupSetting::resolve(&source, key.name).check_override_in_bounds(overrides)?;
         }
     }
     for (session, heartbeat) in config_catalogue::SESSION_AND_HEARTBEAT_KEYS {
         let is_overridden = [session, heartbeat].iter().any(|key| overrides.contains_key(**key));
-        let value = |key| BoundedGroupSetting::resolve(&source, key).for_group(overrides);
+        let value = |key| BoundedGroupSetting::resolve(&source, key).effective_value(overrides);
         if is_overridden && value(session) <= value(heartbeat) {
             let message = format!("{session} must be greater than {heartbeat}");
             return Err(ItemError::new(ErrorCode::INVALID_CONFIG, message));
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
     use crate::command::{ConfigChange, ConfigResource, ConfigUpdate};
 
-    fn image(overrides: &[(&str, &str)]) -> MetaImage {
+    fn image_with_group_overrides(overrides: &[(&str, &str)]) -> MetaImage {
         let mut image = MetaImage::default();
         let overrides = overrides.iter().map(|&(name, value)| (name.to_owned(), value.to_owned()));
         image.set_group_overrides("g".to_owned(), overrides.collect());
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn overrides_apply_to_one_group_and_others_get_kafka_defaults() {
-        let image = image(&[
+        let image = image_with_group_overrides(&[
             ("share.record.lock.duration.ms", "20000"),
             ("share.delivery.count.limit", "3"),
             ("share.auto.offset.reset", "by_duration:PT1S"),
@@ -222,7 +222,10 @@ mod tests {
 
     #[test]
     fn stored_override_outside_broker_bounds_is_clamped() {
-        let image = image(&[("share.session.timeout.ms", "1"), ("share.heartbeat.interval.ms", "900000")]);
+        let image = image_with_group_overrides(&[
+            ("share.session.timeout.ms", "1"),
+            ("share.heartbeat.interval.ms", "900000"),
+        ]);
         let settings = settings(&image, "g");
         assert_eq!((settings.session_timeout_ms, settings.heartbeat_interval_ms), (45_000, 15_000));
     }
@@ -234,7 +237,9 @@ mod tests {
                 static_config.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
             let change = ConfigUpdate::Replace(vec![(name.to_owned(), Some(value.to_owned()))]);
             let change = ConfigChange { resource: ConfigResource::Group("g".to_owned()), change };
-            image(&[]).check_group_change(&change, NodeId(1), &static_config).map_err(|error| error.code)
+            image_with_group_overrides(&[])
+                .check_group_change(&change, NodeId(1), &static_config)
+                .map_err(|error| error.code)
         };
         let rejected = Err(ErrorCode::INVALID_CONFIG);
         assert_eq!(check("share.session.timeout.ms", "50000", &[]), Ok(()));

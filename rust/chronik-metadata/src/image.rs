@@ -19,7 +19,7 @@ use crate::command::{
     ScramMechanism,
 };
 use crate::limits;
-use crate::quorum::{self, QuorumMember, metadata_generation};
+use crate::quorum::{self, QuorumMember, derive_member_generation};
 use crate::shared_map::SharedMap;
 
 /// A registered broker.
@@ -147,7 +147,7 @@ impl MetaImage {
     /// Whether both images share the same topic map. This is a pointer comparison, so it can be false even if
     /// the topics are equal.
     pub fn shares_topics_with(&self, other: &MetaImage) -> bool {
-        self.by_id.is_copy_of(&other.by_id)
+        self.by_id.is_unmodified_clone_of(&other.by_id)
     }
 
     /// Returns the topics that were created, changed or deleted since `earlier`. The cost is proportional to
@@ -194,7 +194,7 @@ impl MetaImage {
     }
 
     /// Returns every partition that has a replica on `node`, sorted by topic name and partition index.
-    pub fn partitions_of(
+    pub fn partitions_on_node(
         &self,
         node: NodeId,
     ) -> impl Iterator<Item = (PartitionKey, &Arc<Topic>, &Assignment)> {
@@ -246,7 +246,7 @@ impl MetaImage {
         // Removed brokers keep a tombstone in `quorum` but hold no replicas, so skip the scan of all
         // partitions for them.
         let holds_replicas =
-            |node| self.brokers.contains_key(&node) && self.partitions_of(node).next().is_some();
+            |node| self.brokers.contains_key(&node) && self.partitions_on_node(node).next().is_some();
         quorum::target_members(&self.quorum, initial_members, holds_replicas)
     }
 
@@ -258,19 +258,20 @@ impl MetaImage {
 
     /// Whether a node has been removed from the cluster. This distinguishes a removed initial member, which
     /// the other nodes no longer wait for, from one that has not registered yet.
-    pub fn has_left(&self, node: NodeId) -> bool {
+    pub fn is_removed_from_cluster(&self, node: NodeId) -> bool {
         self.quorum.get(&node).is_some_and(|entry| entry.is_leaving) && !self.brokers.contains_key(&node)
     }
 
     /// Whether a node has been removed from the cluster and `directory` was its last disk.
     pub(crate) fn has_left_with_directory(&self, node: NodeId, directory: DirectoryId) -> bool {
-        self.has_left(node) && self.quorum.get(&node).is_some_and(|entry| entry.member.directory == directory)
+        self.is_removed_from_cluster(node)
+            && self.quorum.get(&node).is_some_and(|entry| entry.member.directory == directory)
     }
 
     /// Whether a broker is eligible to vote: it is registered with its admitted disk and is not draining. It
     /// may still be only a learner in the metadata group. A disk is admitted when the broker first registers
     /// with it, or later by a `ReadmitBroker` command.
-    pub fn has_vote(&self, node: NodeId) -> bool {
+    pub fn is_eligible_voter(&self, node: NodeId) -> bool {
         let admitted = self.quorum_member(node).map(|member| member.directory);
         self.brokers.get(&node).is_some_and(|broker| Some(broker.directory) == admitted)
     }
@@ -294,7 +295,7 @@ impl MetaImage {
     }
 
     fn put_in_quorum(&mut self, broker: &Broker, initial_member: bool) {
-        let generation = if initial_member { 0 } else { metadata_generation(broker.directory) };
+        let generation = if initial_member { 0 } else { derive_member_generation(broker.directory) };
         let member = Member { node: broker.id, generation, directory: broker.directory };
         Arc::make_mut(&mut self.quorum).insert(broker.id, QuorumMember { member, is_leaving: false });
     }
@@ -328,8 +329,12 @@ impl MetaImage {
             entry.is_leaving = true;
             entry.member.directory = broker.directory;
         }
-        let removed =
-            || self.quorum.values().map(|entry| entry.member).filter(|member| self.has_left(member.node));
+        let removed = || {
+            self.quorum
+                .values()
+                .map(|entry| entry.member)
+                .filter(|member| self.is_removed_from_cluster(member.node))
+        };
         if removed().count() > limits::REMOVED_BROKERS_MAX {
             // Evict the tombstone with the highest node id. Initial members that kept their disks (generation
             // 0) are never evicted; they usually have the lowest ids.
@@ -452,8 +457,8 @@ mod tests {
         assert_eq!((image.topic_count(), image.partition_count()), (2, 4));
         assert_eq!(image.topics().map(|t| &*t.name).collect::<Vec<_>>(), ["a", "b"]);
         assert_eq!(image.topics_from("aa").map(|t| &*t.name).collect::<Vec<_>>(), ["b"]);
-        assert_eq!(image.partitions_of(NodeId(2)).count(), 4);
-        assert_eq!(image.partitions_of(NodeId(3)).count(), 0);
+        assert_eq!(image.partitions_on_node(NodeId(2)).count(), 4);
+        assert_eq!(image.partitions_on_node(NodeId(3)).count(), 0);
         assert!(image.assignment(PartitionKey::new(TopicId(7), PartitionIndex(2))).is_some());
         assert!(image.assignment(PartitionKey::new(TopicId(7), PartitionIndex(3))).is_none());
         assert!(image.assignment(PartitionKey::new(TopicId(7), PartitionIndex(-1))).is_none());

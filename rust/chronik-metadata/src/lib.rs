@@ -32,7 +32,7 @@ mod shared_map;
 mod size;
 mod snapshot;
 
-pub use apply::quotas::is_quota;
+pub use apply::quotas::is_quota_name;
 pub use apply::topics::{INTERNAL_TOPICS, check_legal_topic_name, check_topic_name};
 pub use assignment::{Assignment, Member};
 pub use broker_settings::{BrokerSettings, ConnectionSettings};
@@ -48,7 +48,7 @@ pub use command::{
 pub use controller::Controller;
 pub use describe::describe_command;
 pub use image::{Broker, MetaImage, Topic};
-pub use quorum::metadata_generation;
+pub use quorum::derive_member_generation;
 pub use reply::{CommandReply, CreatedTopic, DeletedTopic, ItemError, ReplyBody};
 pub use resolve::{
     CleanupPolicy, ConfigSource, ConfigSynonym, ReadConsistency, ResolvedConfig, TimestampType, TopicConfig,

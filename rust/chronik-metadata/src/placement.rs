@@ -59,11 +59,11 @@ impl<'a> Placement<'a> {
             .map(|step| (position + 1 + (shift + step) % others) % count)
             .chain(count..self.broker_count());
 
-        let leader = self.candidate(position);
+        let leader = self.broker_at(position);
         let mut replicas = vec![leader.node];
         let mut racks = BTreeSet::from([leader.rack]);
         let mut skipped = Vec::new();
-        for candidate in after_leader.map(|index| self.candidate(index)) {
+        for candidate in after_leader.map(|index| self.broker_at(index)) {
             if replicas.len() == replica_count {
                 break;
             }
@@ -79,7 +79,7 @@ impl<'a> Placement<'a> {
         replicas
     }
 
-    fn candidate(&self, index: usize) -> Candidate<'a> {
+    fn broker_at(&self, index: usize) -> Candidate<'a> {
         *self.live.iter().chain(&self.not_live).nth(index).expect("an index below broker_count")
     }
 }

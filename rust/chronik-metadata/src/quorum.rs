@@ -28,7 +28,7 @@ coded_struct!(QuorumMember { member: Member, is_leaving: bool });
 /// A node needs its generation before it has any metadata, so the generation is derived from the directory
 /// id. This is safe because a disk's metadata log is never deleted, so a disk always represents the same
 /// member.
-pub fn metadata_generation(directory: DirectoryId) -> u32 {
+pub fn derive_member_generation(directory: DirectoryId) -> u32 {
     let folded = (0..4).fold(0, |folded, part| folded ^ (directory.0 >> (32 * part)) as u32);
     // Generation 0 is reserved for the initial members.
     folded.max(1)
@@ -83,7 +83,10 @@ mod tests {
         let quorum = (1..20).map(|node| quorum_entry(node, 5, false)).collect();
         let voters = target_members(&quorum, &[], |_| false).into_iter().filter(|(_, votes)| *votes).count();
         assert_eq!(voters, limits::METADATA_VOTERS_MAX);
-        assert!(metadata_generation(DirectoryId(0)) > 0);
-        assert_ne!(metadata_generation(DirectoryId(1)), metadata_generation(DirectoryId(1 << 64 | 2)));
+        assert!(derive_member_generation(DirectoryId(0)) > 0);
+        assert_ne!(
+            derive_member_generation(DirectoryId(1)),
+            derive_member_generation(DirectoryId(1 << 64 | 2))
+        );
     }
 }

@@ -89,7 +89,10 @@ impl RemovalCheck<'_> {
     /// majority. Majorities are not checked if the removal is already in progress.
     pub fn check(&self, node: NodeId) -> Result<Vec<String>, ItemError> {
         let mut state = ControllerState { image: self.image.clone(), cursor: 0 };
-        reassignments::drain(&mut state, &DrainBroker { id: node, live: self.live.to_vec() })?;
+        reassignments::start_draining_broker(
+            &mut state,
+            &DrainBroker { id: node, live: self.live.to_vec() },
+        )?;
         if !self.image.is_draining(node) {
             self.check_majorities(node, &state.image)?;
         }
@@ -107,7 +110,7 @@ impl RemovalCheck<'_> {
             has_majority
         };
         let (mut offline, mut endangered) = (PartitionList::default(), PartitionList::default());
-        for (key, topic, assignment) in self.image.partitions_of(node) {
+        for (key, topic, assignment) in self.image.partitions_on_node(node) {
             let target = |assignment: &Assignment| assignment.target_members().copied().collect::<Vec<_>>();
             let mut original = assignment.members.clone();
             original.retain(|member| !assignment.adding.contains(&member.node));
@@ -159,7 +162,7 @@ impl RemovalCheck<'_> {
         };
         let [mut shrinking, mut fewer_racks, mut waiting] = [(); 3].map(|()| PartitionList::default());
         let mut down = BTreeSet::new();
-        for (key, topic, before) in self.image.partitions_of(node) {
+        for (key, topic, before) in self.image.partitions_on_node(node) {
             let Some(assignment) = after.assignment(key) else { continue };
             let (old, new) = (before.target_nodes(), assignment.target_nodes());
             if new.len() < old.len() || assignment.vacancies().any(|from| from == node) {

@@ -351,16 +351,16 @@ mod tests {
 
     const NODE: NodeId = NodeId(1);
 
-    fn topic(configs: &[(&str, &str)]) -> Topic {
+    fn topic_with_configs(configs: &[(&str, &str)]) -> Topic {
         Topic {
             name: "t".into(),
             id: TopicId(9),
             partitions: vec![Assignment::initial(vec![NODE], &BTreeMap::new())],
-            configs: map(configs),
+            configs: config_map(configs),
         }
     }
 
-    fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    fn config_map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
@@ -373,16 +373,31 @@ mod tests {
             (resolved.value.expect("never null"), resolved.source, resolved.synonyms.len())
         };
         let none = StaticConfig::new();
-        assert_eq!(value(&image, &topic(&[]), &none), ("604800000".into(), ConfigSource::Default, 0));
-        let hours = map(&[("log.retention.hours", "2")]);
-        assert_eq!(value(&image, &topic(&[]), &hours), ("7200000".into(), ConfigSource::StaticBroker, 1));
-        let both = map(&[("log.retention.hours", "2"), ("log.retention.ms", "5")]);
-        assert_eq!(value(&image, &topic(&[]), &both), ("5".into(), ConfigSource::StaticBroker, 2));
-        image.set_broker_overrides(None, map(&[("log.retention.ms", "6")]));
-        assert_eq!(value(&image, &topic(&[]), &both), ("6".into(), ConfigSource::DynamicDefaultBroker, 3));
-        image.set_broker_overrides(Some(NODE), map(&[("log.retention.ms", "7")]));
-        assert_eq!(value(&image, &topic(&[]), &both), ("7".into(), ConfigSource::DynamicBroker, 4));
-        let overridden = topic(&[("retention.ms", "-1")]);
+        assert_eq!(
+            value(&image, &topic_with_configs(&[]), &none),
+            ("604800000".into(), ConfigSource::Default, 0)
+        );
+        let hours = config_map(&[("log.retention.hours", "2")]);
+        assert_eq!(
+            value(&image, &topic_with_configs(&[]), &hours),
+            ("7200000".into(), ConfigSource::StaticBroker, 1)
+        );
+        let both = config_map(&[("log.retention.hours", "2"), ("log.retention.ms", "5")]);
+        assert_eq!(
+            value(&image, &topic_with_configs(&[]), &both),
+            ("5".into(), ConfigSource::StaticBroker, 2)
+        );
+        image.set_broker_overrides(None, config_map(&[("log.retention.ms", "6")]));
+        assert_eq!(
+            value(&image, &topic_with_configs(&[]), &both),
+            ("6".into(), ConfigSource::DynamicDefaultBroker, 3)
+        );
+        image.set_broker_overrides(Some(NODE), config_map(&[("log.retention.ms", "7")]));
+        assert_eq!(
+            value(&image, &topic_with_configs(&[]), &both),
+            ("7".into(), ConfigSource::DynamicBroker, 4)
+        );
+        let overridden = topic_with_configs(&[("retention.ms", "-1")]);
         assert_eq!(value(&image, &overridden, &both), ("-1".into(), ConfigSource::DynamicTopic, 5));
         assert_eq!(image.effective_topic_config(&overridden, NODE, &both).retention_ms, None);
     }
@@ -390,13 +405,14 @@ mod tests {
     #[test]
     fn topic_config_is_parsed_from_effective_values() {
         let image = MetaImage::default();
-        let plain = image.effective_topic_config(&topic(&[]), NODE, &StaticConfig::new());
+        let plain = image.effective_topic_config(&topic_with_configs(&[]), NODE, &StaticConfig::new());
         assert_eq!((plain.max_message_bytes, plain.segment_bytes), (1_048_588, 1_073_741_824));
         assert_eq!(plain.cleanup, CleanupPolicy { delete: true, compact: false });
         assert_eq!(plain.read_consistency, ReadConsistency::Linearizable);
 
-        let static_config = map(&[("chronik.read.consistency", "tail"), ("message.max.bytes", "77")]);
-        let set = topic(&[("cleanup.policy", "compact,delete"), ("internal.segment.bytes", "4096")]);
+        let static_config = config_map(&[("chronik.read.consistency", "tail"), ("message.max.bytes", "77")]);
+        let set =
+            topic_with_configs(&[("cleanup.policy", "compact,delete"), ("internal.segment.bytes", "4096")]);
         let typed = image.effective_topic_config(&set, NODE, &static_config);
         assert_eq!((typed.max_message_bytes, typed.segment_bytes), (77, 4_096));
         assert_eq!(typed.cleanup, CleanupPolicy { delete: true, compact: true });
@@ -408,8 +424,9 @@ mod tests {
         let image = MetaImage::default();
         let unset = image.resolve_broker_config("broker.rack", NODE, &StaticConfig::new()).expect("a key");
         assert_eq!((unset.value, unset.source), (None, ConfigSource::Default));
-        let set =
-            image.resolve_broker_config("broker.rack", NODE, &map(&[("broker.rack", "r1")])).expect("a key");
+        let set = image
+            .resolve_broker_config("broker.rack", NODE, &config_map(&[("broker.rack", "r1")]))
+            .expect("a key");
         assert_eq!((set.value.as_deref(), set.synonyms.len()), (Some("r1"), 1));
         assert!(image.resolve_broker_config("no.such.key", NODE, &StaticConfig::new()).is_none());
     }

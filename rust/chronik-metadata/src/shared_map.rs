@@ -91,7 +91,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     }
 
     /// Whether one map is an unmodified clone of the other.
-    pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
+    pub(crate) fn is_unmodified_clone_of(&self, other: &Self) -> bool {
         self.root.as_ref().map(Arc::as_ptr) == other.root.as_ref().map(Arc::as_ptr)
     }
 
@@ -109,15 +109,15 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
                 // Descend into the taller subtree, because only the shorter one can be shared as a part of
                 // the other.
                 (Some(&Subtree(left)), Some(&Subtree(right))) if left.height < right.height => {
-                    theirs.descend();
+                    theirs.pop_or_expand();
                     continue;
                 }
                 (Some(&Subtree(_)), _) => {
-                    ours.descend();
+                    ours.pop_or_expand();
                     continue;
                 }
                 (_, Some(&Subtree(_))) => {
-                    theirs.descend();
+                    theirs.pop_or_expand();
                     continue;
                 }
                 (Some(&Entry((key, _))), None) => (Some(key), Ordering::Less),
@@ -168,7 +168,7 @@ impl<'a, K, V> Cursor<'a, K, V> {
 
     /// Pops the top of the stack. Returns it if it is an entry; a subtree is instead expanded into its root
     /// entry and children.
-    fn descend(&mut self) -> Option<&'a (K, V)> {
+    fn pop_or_expand(&mut self) -> Option<&'a (K, V)> {
         match self.0.pop()? {
             Pending::Entry(entry) => Some(entry),
             Pending::Subtree(node) => {
@@ -185,7 +185,7 @@ impl<'a, K, V> Iterator for Cursor<'a, K, V> {
 
     fn next(&mut self) -> Option<Self::Item> {
         while !self.0.is_empty() {
-            if let Some(entry) = self.descend() {
+            if let Some(entry) = self.pop_or_expand() {
                 return Some(entry);
             }
         }
@@ -197,7 +197,7 @@ fn height<K, V>(tree: &Tree<K, V>) -> u8 {
     tree.as_ref().map_or(0, |node| node.height)
 }
 
-fn join<K: Clone, V: Clone>(left: &Tree<K, V>, entry: &(K, V), right: &Tree<K, V>) -> Tree<K, V> {
+fn new_node<K: Clone, V: Clone>(left: &Tree<K, V>, entry: &(K, V), right: &Tree<K, V>) -> Tree<K, V> {
     let height = 1 + height(left).max(height(right));
     Some(Arc::new(Node { entry: entry.clone(), left: left.clone(), right: right.clone(), height }))
 }
@@ -206,30 +206,30 @@ fn join<K: Clone, V: Clone>(left: &Tree<K, V>, entry: &(K, V), right: &Tree<K, V
 fn balance<K: Clone, V: Clone>(left: &Tree<K, V>, entry: &(K, V), right: &Tree<K, V>) -> Tree<K, V> {
     match (left, right) {
         (Some(taller), _) if taller.height > height(right) + 1 => match &taller.right {
-            Some(inner) if inner.height > height(&taller.left) => join(
-                &join(&taller.left, &taller.entry, &inner.left),
+            Some(inner) if inner.height > height(&taller.left) => new_node(
+                &new_node(&taller.left, &taller.entry, &inner.left),
                 &inner.entry,
-                &join(&inner.right, entry, right),
+                &new_node(&inner.right, entry, right),
             ),
-            inner => join(&taller.left, &taller.entry, &join(inner, entry, right)),
+            inner => new_node(&taller.left, &taller.entry, &new_node(inner, entry, right)),
         },
         (_, Some(taller)) if taller.height > height(left) + 1 => match &taller.left {
-            Some(inner) if inner.height > height(&taller.right) => join(
-                &join(left, entry, &inner.left),
+            Some(inner) if inner.height > height(&taller.right) => new_node(
+                &new_node(left, entry, &inner.left),
                 &inner.entry,
-                &join(&inner.right, &taller.entry, &taller.right),
+                &new_node(&inner.right, &taller.entry, &taller.right),
             ),
-            inner => join(&join(left, entry, inner), &taller.entry, &taller.right),
+            inner => new_node(&new_node(left, entry, inner), &taller.entry, &taller.right),
         },
-        _ => join(left, entry, right),
+        _ => new_node(left, entry, right),
     }
 }
 
 fn tree_with_entry<K: Ord + Clone, V: Clone>(tree: &Tree<K, V>, entry: (K, V)) -> Tree<K, V> {
-    let Some(node) = tree else { return join(&None, &entry, &None) };
+    let Some(node) = tree else { return new_node(&None, &entry, &None) };
     match entry.0.cmp(&node.entry.0) {
         Ordering::Less => balance(&tree_with_entry(&node.left, entry), &node.entry, &node.right),
-        Ordering::Equal => join(&node.left, &entry, &node.right),
+        Ordering::Equal => new_node(&node.left, &entry, &node.right),
         Ordering::Greater => balance(&node.left, &node.entry, &tree_with_entry(&node.right, entry)),
     }
 }

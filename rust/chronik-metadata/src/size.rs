@@ -80,7 +80,7 @@ mod tests {
         Command { id: CommandId { node: NodeId(1), incarnation: 1, sequence: sequence as u64 }, action }
     }
 
-    fn set_user(name: &str, salt_bytes: Option<usize>) -> Action {
+    fn alter_scram_user_action(name: &str, salt_bytes: Option<usize>) -> Action {
         let credential = salt_bytes.map(|bytes| ScramCredential {
             salt: vec![0; bytes],
             iterations: 4_096,
@@ -92,7 +92,7 @@ mod tests {
         })
     }
 
-    fn delete_topics(name_bytes: usize, count: usize) -> Action {
+    fn delete_topics_action(name_bytes: usize, count: usize) -> Action {
         let name = |number: usize| TopicRef::Name(format!("{number:\u{1}>name_bytes$}"));
         Action::DeleteTopics(DeleteTopics { topics: (0..count).map(name).collect() })
     }
@@ -100,26 +100,29 @@ mod tests {
     #[test]
     fn only_growth_beyond_the_limit_is_rejected() {
         let mut controller = Controller::new();
-        controller.apply(&command(0, set_user("alice", Some(600))), Offset(0));
+        controller.apply(&command(0, alter_scram_user_action("alice", Some(600))), Offset(0));
         let check_size =
             |action, limit| controller.check_size_limit(&action, limit).map_err(|error| error.code);
-        assert_eq!(check_size(set_user("bob", Some(200)), 1_000), Ok(()));
-        assert_eq!(check_size(set_user("bob", Some(600)), 1_000), Err(ErrorCode::POLICY_VIOLATION));
+        assert_eq!(check_size(alter_scram_user_action("bob", Some(200)), 1_000), Ok(()));
+        assert_eq!(
+            check_size(alter_scram_user_action("bob", Some(600)), 1_000),
+            Err(ErrorCode::POLICY_VIOLATION)
+        );
         for salt_bytes in [Some(600), Some(500), None] {
-            assert_eq!(check_size(set_user("alice", salt_bytes), 100), Ok(()));
+            assert_eq!(check_size(alter_scram_user_action("alice", salt_bytes), 100), Ok(()));
         }
     }
 
     #[test]
     fn encoding_rejects_a_string_that_the_decoder_would_reject() {
-        assert!(command(0, delete_topics(limits::STRING_BYTES_MAX, 1)).encode().is_ok());
-        assert!(command(0, delete_topics(limits::STRING_BYTES_MAX + 1, 1)).encode().is_err());
+        assert!(command(0, delete_topics_action(limits::STRING_BYTES_MAX, 1)).encode().is_ok());
+        assert!(command(0, delete_topics_action(limits::STRING_BYTES_MAX + 1, 1)).encode().is_err());
     }
 
     #[test]
     fn an_error_that_quotes_a_long_name_survives_a_snapshot() {
         let mut controller = Controller::new();
-        controller.apply(&command(0, delete_topics(limits::STRING_BYTES_MAX, 1)), Offset(0));
+        controller.apply(&command(0, delete_topics_action(limits::STRING_BYTES_MAX, 1)), Offset(0));
         assert_eq!(Controller::restore(&controller.snapshot()), Ok(controller));
     }
 
@@ -136,7 +139,7 @@ mod tests {
     fn reply_cache_is_limited_in_bytes_from_level_2() {
         let mut controller = Controller::new();
         controller.apply(&command(0, Action::RaiseLevel { level: Level::V2 }), Offset(0));
-        let action = delete_topics(limits::STRING_BYTES_MAX, 30);
+        let action = delete_topics_action(limits::STRING_BYTES_MAX, 30);
         for sequence in 1..24 {
             controller.apply(&command(sequence, action.clone()), Offset(sequence as i64));
         }

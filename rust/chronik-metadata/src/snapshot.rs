@@ -89,7 +89,7 @@ impl Level2Fields {
         Level2Fields { level: image.level, displaced }
     }
 
-    fn restore(self, image: &mut MetaImage) -> Result<(), DecodeError> {
+    fn apply_to_image(self, image: &mut MetaImage) -> Result<(), DecodeError> {
         if self.level < Level::V2 {
             return Err(DecodeError::inconsistent("a snapshot of level 2 has a lower cluster level"));
         }
@@ -163,7 +163,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
     image.scram_credentials = Arc::new(credentials);
     image.delegation_tokens = Arc::new(tokens);
     if let Some(fields) = level_2 {
-        fields.restore(&mut image)?;
+        fields.apply_to_image(&mut image)?;
     }
     Ok(DecodedSnapshot { image, cursor, replies })
 }

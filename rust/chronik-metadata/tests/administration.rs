@@ -12,7 +12,7 @@ use chronik_metadata::{
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
-use common::{TestController, broker, topic};
+use common::{TestController, broker_registration, default_new_topic};
 
 fn create_partitions(fixture: &mut TestController, requests: Vec<MorePartitions>) -> Vec<Option<ErrorCode>> {
     let action = Action::CreatePartitions(CreatePartitions { topics: requests, live: vec![] });
@@ -35,7 +35,7 @@ fn new_partitions(name: &str, count: i32, manual_assignments: Option<&[&[i32]]>)
 
 fn controller_with_topic() -> TestController {
     let mut fixture = TestController::new(3);
-    let mut new = topic("t", 7);
+    let mut new = default_new_topic("t", 7);
     (new.partitions, new.replication_factor) = (2, 2);
     assert_eq!(fixture.create_topic(new), None);
     fixture
@@ -168,7 +168,7 @@ fn invalid_quotas_are_rejected_and_change_nothing() {
     assert!(fixture.controller.image().quotas.is_empty());
 }
 
-fn acl(pattern_type: u8, name: &str) -> Acl {
+fn allow_topic_read_acl(pattern_type: u8, name: &str) -> Acl {
     Acl {
         resource_type: 2,
         pattern_type,
@@ -180,7 +180,7 @@ fn acl(pattern_type: u8, name: &str) -> Acl {
     }
 }
 
-fn any_acl() -> AclFilter {
+fn match_all_acl_filter() -> AclFilter {
     AclFilter {
         resource_type: acl_kinds::ANY,
         pattern_type: acl_kinds::ANY,
@@ -195,12 +195,16 @@ fn any_acl() -> AclFilter {
 #[test]
 fn acls_are_deduplicated_matched_by_filter_and_deleted() {
     let mut fixture = TestController::new(1);
-    let (literal, prefix, wildcard) =
-        (acl(acl_kinds::LITERAL, "ab"), acl(acl_kinds::PREFIXED, "a"), acl(acl_kinds::LITERAL, "*"));
+    let (literal, prefix, wildcard) = (
+        allow_topic_read_acl(acl_kinds::LITERAL, "ab"),
+        allow_topic_read_acl(acl_kinds::PREFIXED, "a"),
+        allow_topic_read_acl(acl_kinds::LITERAL, "*"),
+    );
     let acls = vec![literal.clone(), prefix.clone(), wildcard.clone(), literal.clone()];
     assert_eq!(fixture.apply(Action::CreateAcls { acls }).body, ReplyBody::AclsCreated(vec![Ok(()); 4]));
     let found = |pattern_type, name: Option<&str>| {
-        let filter = AclFilter { pattern_type, resource_name: name.map(str::to_owned), ..any_acl() };
+        let filter =
+            AclFilter { pattern_type, resource_name: name.map(str::to_owned), ..match_all_acl_filter() };
         fixture.controller.image().acls.iter().filter(|acl| filter.matches(acl)).cloned().collect::<Vec<_>>()
     };
     assert_eq!(found(acl_kinds::ANY, None).len(), 3);
@@ -211,8 +215,8 @@ fn acls_are_deduplicated_matched_by_filter_and_deleted() {
     assert_eq!(found(acl_kinds::LITERAL, None), [wildcard.clone(), literal.clone()]);
     let restored = Controller::restore(&fixture.controller.snapshot()).expect("a snapshot");
     assert_eq!(restored, fixture.controller);
-    let by_prefix = AclFilter { pattern_type: acl_kinds::PREFIXED, ..any_acl() };
-    let filters = vec![by_prefix, any_acl(), any_acl()];
+    let by_prefix = AclFilter { pattern_type: acl_kinds::PREFIXED, ..match_all_acl_filter() };
+    let filters = vec![by_prefix, match_all_acl_filter(), match_all_acl_filter()];
     let removed = fixture.apply(Action::DeleteAcls { filters }).body;
     assert_eq!(removed, ReplyBody::AclsDeleted(vec![vec![prefix], vec![wildcard, literal], vec![]]));
     assert!(fixture.controller.image().acls.is_empty());
@@ -220,7 +224,7 @@ fn acls_are_deduplicated_matched_by_filter_and_deleted() {
 
 #[test]
 fn invalid_acls_are_rejected() {
-    let good = acl(acl_kinds::LITERAL, "a");
+    let good = allow_topic_read_acl(acl_kinds::LITERAL, "a");
     let cases = [
         Acl { resource_type: 1, ..good.clone() },
         Acl { resource_type: 8, ..good.clone() },
@@ -250,11 +254,18 @@ fn new_topics_and_partitions_use_every_rack_before_reusing_one() {
     let mut fixture = TestController::new(0);
     let racks = [(1, "a"), (2, "a"), (3, "a"), (4, "b"), (5, "b"), (6, "c")];
     for (id, rack) in racks {
-        fixture.apply(Action::RegisterBroker(BrokerRegistration { rack: Some(rack.into()), ..broker(id) }));
+        fixture.apply(Action::RegisterBroker(BrokerRegistration {
+            rack: Some(rack.into()),
+            ..broker_registration(id)
+        }));
     }
     for (name, id) in [("t", 11), ("u", 12), ("v", 13)] {
         assert_eq!(
-            fixture.create_topic(NewTopic { partitions: 5, replication_factor: 3, ..topic(name, id) }),
+            fixture.create_topic(NewTopic {
+                partitions: 5,
+                replication_factor: 3,
+                ..default_new_topic(name, id)
+            }),
             None
         );
         assert_eq!(create_partitions(&mut fixture, vec![new_partitions(name, 17, None)]), [None]);

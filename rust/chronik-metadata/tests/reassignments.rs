@@ -10,7 +10,7 @@ use chronik_metadata::{
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionIndex, TopicId};
-use common::{TestController, broker, topic};
+use common::{TestController, broker_registration, default_new_topic};
 
 const TOPIC_ID: TopicId = TopicId(7);
 const PARTITION: PartitionIndex = PartitionIndex(0);
@@ -22,7 +22,8 @@ fn nodes(ids: &[i32]) -> Vec<NodeId> {
 /// Creates a controller with `brokers` brokers and a topic "t" whose only partition is on brokers 1, 2 and 3.
 fn controller_with_topic(brokers: i32) -> TestController {
     let mut fixture = TestController::new(brokers);
-    let manual = NewTopic { assignments: vec![(PARTITION, nodes(&[1, 2, 3]))], ..topic("t", TOPIC_ID.0) };
+    let manual =
+        NewTopic { assignments: vec![(PARTITION, nodes(&[1, 2, 3]))], ..default_new_topic("t", TOPIC_ID.0) };
     assert_eq!(fixture.create_topic(manual), None);
     fixture
 }
@@ -125,7 +126,7 @@ fn draining_broker_loses_its_replicas_and_gets_no_new_ones() {
     let rejected = fixture.apply(Action::UnregisterBroker { id: NodeId(3) }).body;
     assert!(rejected.rejection().is_some(), "the broker still hosts replicas");
     for number in 0..6 {
-        assert_eq!(fixture.create_topic(topic(&format!("n{number}"), 100 + number)), None);
+        assert_eq!(fixture.create_topic(default_new_topic(&format!("n{number}"), 100 + number)), None);
         let image = fixture.controller.image();
         let new = image.topic(&format!("n{number}")).unwrap();
         assert!(!new.partitions[0].replicas.contains(&NodeId(3)));
@@ -149,7 +150,7 @@ fn draining_broker_loses_its_replicas_and_gets_no_new_ones() {
 #[test]
 fn removed_initial_member_leaves_quorum_even_after_disk_replacement() {
     let mut fixture = controller_with_topic(5);
-    let new = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
+    let new = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker_registration(3) };
     fixture.apply(Action::RegisterBroker(new));
     fixture.apply(Action::ReadmitBroker { id: NodeId(3) });
     assert_eq!(drain(&mut fixture, 3, &[]), ReplyBody::Done);
@@ -158,21 +159,21 @@ fn removed_initial_member_leaves_quorum_even_after_disk_replacement() {
     let image = fixture.controller.image();
     let quorum = image.target_quorum(&nodes(&[1, 2, 3]));
     assert!(quorum.iter().all(|(member, _)| member.node != NodeId(3)), "{quorum:?}");
-    assert!(image.has_left(NodeId(3)));
+    assert!(image.is_removed_from_cluster(NodeId(3)));
     // A late registration with the broker's last disk is rejected, but one with a new disk is accepted.
-    let late = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
+    let late = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker_registration(3) };
     let rejected = fixture.apply(Action::RegisterBroker(late.clone())).body;
     let rejected = rejected.rejection().expect("a rejection");
     assert!(rejected.message.contains("was removed from the cluster"), "{rejected}");
     let fresh = BrokerRegistration { directory: DirectoryId(10), ..late };
     assert_eq!(fixture.apply(Action::RegisterBroker(fresh)).body, ReplyBody::Done);
-    assert!(!fixture.controller.image().has_left(NodeId(3)));
+    assert!(!fixture.controller.image().is_removed_from_cluster(NodeId(3)));
 }
 
 #[test]
 fn removed_broker_cannot_register_again_with_its_unadmitted_disk() {
     let mut fixture = controller_with_topic(5);
-    let new = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
+    let new = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker_registration(3) };
     fixture.apply(Action::RegisterBroker(new.clone()));
     assert_eq!(drain(&mut fixture, 3, &[]), ReplyBody::Done);
     complete_reassignment(&mut fixture);
@@ -186,11 +187,11 @@ fn removed_broker_cannot_register_again_with_its_unadmitted_disk() {
 fn tombstones_of_removed_brokers_are_limited() {
     let mut fixture = controller_with_topic(3);
     for id in 100..100 + chronik_metadata::limits::REMOVED_BROKERS_MAX as i32 + 3 {
-        fixture.apply(Action::RegisterBroker(BrokerRegistration { votes: false, ..broker(id) }));
+        fixture.apply(Action::RegisterBroker(BrokerRegistration { votes: false, ..broker_registration(id) }));
         assert_eq!(fixture.apply(Action::UnregisterBroker { id: NodeId(id) }).body, ReplyBody::Done);
     }
     let image = fixture.controller.image();
-    let left = (100..2_000).map(NodeId).filter(|id| image.has_left(*id));
+    let left = (100..2_000).map(NodeId).filter(|id| image.is_removed_from_cluster(*id));
     assert_eq!(left.count(), chronik_metadata::limits::REMOVED_BROKERS_MAX);
 }
 
@@ -209,7 +210,10 @@ fn drain_without_spare_broker_shrinks_partition_and_rejects_last_broker() {
 fn drain_prefers_a_rack_unused_by_the_remaining_replicas() {
     let mut fixture = controller_with_topic(3);
     for (id, rack) in [(4, "rack-1"), (5, "rack-9")] {
-        fixture.apply(Action::RegisterBroker(BrokerRegistration { rack: Some(rack.into()), ..broker(id) }));
+        fixture.apply(Action::RegisterBroker(BrokerRegistration {
+            rack: Some(rack.into()),
+            ..broker_registration(id)
+        }));
     }
     drain(&mut fixture, 3, &[]);
     assert_eq!(assignment(&fixture).adding, nodes(&[5]));
@@ -219,7 +223,7 @@ fn drain_prefers_a_rack_unused_by_the_remaining_replicas() {
 fn replaced_disk_becomes_a_new_member_when_readmitted() {
     let mut fixture = controller_with_topic(3);
     let initial_members = nodes(&[1, 2, 3]);
-    let new = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
+    let new = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker_registration(3) };
     fixture.apply(Action::RegisterBroker(new));
     let membership = |fixture: &TestController| {
         let quorum = fixture.controller.image().target_quorum(&initial_members);
@@ -232,7 +236,7 @@ fn replaced_disk_becomes_a_new_member_when_readmitted() {
         "registration must not admit the disk"
     );
     assert_eq!(fixture.apply(Action::ReadmitBroker { id: NodeId(3) }).body, ReplyBody::Done);
-    let generation = chronik_metadata::metadata_generation(DirectoryId(9));
+    let generation = chronik_metadata::derive_member_generation(DirectoryId(9));
     assert_eq!(membership(&fixture), (DirectoryId(9), DirectoryId(9), generation));
     assert_eq!(assignment(&fixture).member(NodeId(3)).unwrap().generation, 1);
     assert!(!assignment(&fixture).is_reassigning());
@@ -263,7 +267,7 @@ fn corrupt_replica_is_replaced_once_by_a_new_member_on_the_same_disk() {
         assert_eq!(fixture.controller.image().topic("t"), after.topic("t"), "a stale report must be ignored");
     }
     assert!(replace(&mut fixture, 9, 0).rejection().is_some());
-    let wiped = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker(3) };
+    let wiped = BrokerRegistration { directory: DirectoryId(9), votes: false, ..broker_registration(3) };
     fixture.apply(Action::RegisterBroker(wiped));
     assert_eq!(replace(&mut fixture, 3, 0), ReplyBody::Done);
     let member = *assignment(&fixture).member(NodeId(3)).expect("a member");

@@ -13,7 +13,7 @@ use chronik_metadata::{
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
-use common::{TestController, broker, create_topics_action, topic};
+use common::{TestController, broker_registration, create_topics_action, default_new_topic};
 
 fn error_code(error: Option<ItemError>) -> ErrorCode {
     error.map_or(ErrorCode::NONE, |error| {
@@ -32,14 +32,14 @@ fn topic_names_are_validated_including_edge_cases() {
     let long = "x".repeat(249);
     for (number, name) in ["a", "A.b_c-9", "...", "_x", "__x", &long].into_iter().enumerate() {
         assert_eq!(
-            error_code(fixture.create_topic(topic(name, 10 + number as u128))),
+            error_code(fixture.create_topic(default_new_topic(name, 10 + number as u128))),
             ErrorCode::NONE,
             "{name}"
         );
     }
     for name in ["", ".", "..", "a b", "ä", "a/b", "__meta", "__cluster_metadata", &(long + "x")] {
         assert_eq!(
-            error_code(fixture.create_topic(topic(name, 99))),
+            error_code(fixture.create_topic(default_new_topic(name, 99))),
             ErrorCode::INVALID_TOPIC_EXCEPTION,
             "{name}"
         );
@@ -54,25 +54,34 @@ fn invalid_topic_creation_is_rejected_with_kafka_error_codes() {
             .iter()
             .map(|(index, nodes)| (PartitionIndex(*index), nodes.iter().map(|node| NodeId(*node)).collect()))
             .collect(),
-        ..topic("m", 50)
+        ..default_new_topic("m", 50)
     };
     let config = |name: &str, value: Option<&str>| NewTopic {
         configs: vec![(name.into(), value.map(str::to_owned))],
-        ..topic("c", 60)
+        ..default_new_topic("c", 60)
     };
-    assert_eq!(error_code(fixture.create_topic(topic("taken", 1_000))), ErrorCode::NONE);
+    assert_eq!(error_code(fixture.create_topic(default_new_topic("taken", 1_000))), ErrorCode::NONE);
 
     let cases = [
-        (topic("taken", 1_001), ErrorCode::TOPIC_ALREADY_EXISTS),
-        (topic("other", 1_000), ErrorCode::INVALID_REQUEST),
-        (topic("other", 0), ErrorCode::INVALID_REQUEST),
-        (topic("other", TopicId::META.0), ErrorCode::INVALID_REQUEST),
-        (NewTopic { partitions: 0, ..topic("p", 2) }, ErrorCode::INVALID_PARTITIONS),
-        (NewTopic { partitions: -2, ..topic("p", 2) }, ErrorCode::INVALID_PARTITIONS),
-        (NewTopic { partitions: i32::MAX, ..topic("p", 2) }, ErrorCode::INVALID_PARTITIONS),
-        (NewTopic { replication_factor: 0, ..topic("r", 3) }, ErrorCode::INVALID_REPLICATION_FACTOR),
-        (NewTopic { replication_factor: -2, ..topic("r", 3) }, ErrorCode::INVALID_REPLICATION_FACTOR),
-        (NewTopic { replication_factor: 4, ..topic("r", 3) }, ErrorCode::INVALID_REPLICATION_FACTOR),
+        (default_new_topic("taken", 1_001), ErrorCode::TOPIC_ALREADY_EXISTS),
+        (default_new_topic("other", 1_000), ErrorCode::INVALID_REQUEST),
+        (default_new_topic("other", 0), ErrorCode::INVALID_REQUEST),
+        (default_new_topic("other", TopicId::META.0), ErrorCode::INVALID_REQUEST),
+        (NewTopic { partitions: 0, ..default_new_topic("p", 2) }, ErrorCode::INVALID_PARTITIONS),
+        (NewTopic { partitions: -2, ..default_new_topic("p", 2) }, ErrorCode::INVALID_PARTITIONS),
+        (NewTopic { partitions: i32::MAX, ..default_new_topic("p", 2) }, ErrorCode::INVALID_PARTITIONS),
+        (
+            NewTopic { replication_factor: 0, ..default_new_topic("r", 3) },
+            ErrorCode::INVALID_REPLICATION_FACTOR,
+        ),
+        (
+            NewTopic { replication_factor: -2, ..default_new_topic("r", 3) },
+            ErrorCode::INVALID_REPLICATION_FACTOR,
+        ),
+        (
+            NewTopic { replication_factor: 4, ..default_new_topic("r", 3) },
+            ErrorCode::INVALID_REPLICATION_FACTOR,
+        ),
         (NewTopic { partitions: 1, ..manual(&[(0, &[1])]) }, ErrorCode::INVALID_REQUEST),
         (NewTopic { replication_factor: 1, ..manual(&[(0, &[1])]) }, ErrorCode::INVALID_REQUEST),
         (manual(&[(1, &[1])]), ErrorCode::INVALID_REPLICA_ASSIGNMENT),
@@ -101,7 +110,7 @@ fn invalid_topic_creation_is_rejected_with_kafka_error_codes() {
 #[test]
 fn topic_creation_without_brokers_fails_with_invalid_replication_factor() {
     assert_eq!(
-        error_code(TestController::new(0).create_topic(topic("a", 5))),
+        error_code(TestController::new(0).create_topic(default_new_topic("a", 5))),
         ErrorCode::INVALID_REPLICATION_FACTOR
     );
 }
@@ -110,13 +119,13 @@ fn topic_creation_without_brokers_fails_with_invalid_replication_factor() {
 fn topic_defaults_depend_on_proposer_config_and_broker_count() {
     for (brokers, expected) in [(1, 1), (2, 2), (3, 3), (5, 3)] {
         let mut fixture = TestController::new(brokers);
-        assert_eq!(error_code(fixture.create_topic(topic("a", 5))), ErrorCode::NONE);
+        assert_eq!(error_code(fixture.create_topic(default_new_topic("a", 5))), ErrorCode::NONE);
         let image = fixture.controller.image();
         assert_eq!(image.topic("a").expect("created").partitions[0].replicas.len(), expected);
     }
     let mut fixture = TestController::new(3);
     let defaults = TopicDefaults { partitions: 4, replication_factor: 2 };
-    let action = CreateTopics { topics: vec![topic("b", 6)], live: vec![], defaults };
+    let action = CreateTopics { topics: vec![default_new_topic("b", 6)], live: vec![], defaults };
     let reply = fixture.apply(Action::CreateTopics(action));
     let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("unexpected reply") };
     let created = outcomes[0].1.as_ref().expect("created");
@@ -130,7 +139,10 @@ fn a_manual_assignment_is_kept_as_given() {
         (PartitionIndex(1), vec![NodeId(3), NodeId(2)]),
         (PartitionIndex(0), vec![NodeId(2), NodeId(1)]),
     ];
-    assert_eq!(error_code(fixture.create_topic(NewTopic { assignments, ..topic("m", 5) })), ErrorCode::NONE);
+    assert_eq!(
+        error_code(fixture.create_topic(NewTopic { assignments, ..default_new_topic("m", 5) })),
+        ErrorCode::NONE
+    );
     let image = fixture.controller.image();
     let partitions = &image.topic("m").expect("created").partitions;
     assert_eq!(partitions[0].replicas, [NodeId(2), NodeId(1)]);
@@ -141,7 +153,7 @@ fn a_manual_assignment_is_kept_as_given() {
 fn leaders_of_many_small_topics_spread_over_all_live_brokers() {
     let mut fixture = TestController::new(3);
     for number in 0..30 {
-        fixture.create_topic(topic(&format!("t{number}"), 100 + number));
+        fixture.create_topic(default_new_topic(&format!("t{number}"), 100 + number));
     }
     let image = fixture.controller.image();
     for node in 1..=3 {
@@ -150,7 +162,11 @@ fn leaders_of_many_small_topics_spread_over_all_live_brokers() {
     }
     let live = vec![NodeId(2)];
     let defaults = TopicDefaults { partitions: 6, replication_factor: 3 };
-    fixture.apply(Action::CreateTopics(CreateTopics { topics: vec![topic("live", 5)], live, defaults }));
+    fixture.apply(Action::CreateTopics(CreateTopics {
+        topics: vec![default_new_topic("live", 5)],
+        live,
+        defaults,
+    }));
     let image = fixture.controller.image();
     let leaders: BTreeSet<_> =
         image.topic("live").expect("created").partitions.iter().map(|p| p.designated).collect();
@@ -160,7 +176,11 @@ fn leaders_of_many_small_topics_spread_over_all_live_brokers() {
 #[test]
 fn duplicate_topic_name_is_rejected_and_other_topics_are_created() {
     let mut fixture = TestController::new(1);
-    let reply = fixture.apply(create_topics_action(vec![topic("a", 5), topic("b", 6), topic("a", 7)]));
+    let reply = fixture.apply(create_topics_action(vec![
+        default_new_topic("a", 5),
+        default_new_topic("b", 6),
+        default_new_topic("a", 7),
+    ]));
     let ReplyBody::TopicsCreated(outcomes) = reply.body else { panic!("unexpected reply") };
     let codes: Vec<_> = outcomes.iter().map(|(_, outcome)| error_code(outcome.clone().err())).collect();
     assert_eq!(codes, [ErrorCode::INVALID_REQUEST, ErrorCode::NONE, ErrorCode::INVALID_REQUEST]);
@@ -170,7 +190,8 @@ fn duplicate_topic_name_is_rejected_and_other_topics_are_created() {
 fn partition_limits_are_enforced_exactly() {
     let mut fixture = TestController::new(1);
     let max = limits::PARTITIONS_PER_TOPIC_MAX as i32;
-    let sized = |id: u128, partitions: i32| NewTopic { partitions, ..topic(&format!("t{id}"), id) };
+    let sized =
+        |id: u128, partitions: i32| NewTopic { partitions, ..default_new_topic(&format!("t{id}"), id) };
     assert_eq!(error_code(fixture.create_topic(sized(5, max + 1))), ErrorCode::INVALID_PARTITIONS);
     for id in 5..10 {
         assert_eq!(error_code(fixture.create_topic(sized(id, max))), ErrorCode::NONE);
@@ -184,8 +205,8 @@ fn partition_limits_are_enforced_exactly() {
 #[test]
 fn deletion_by_name_and_by_id_frees_the_name() {
     let mut fixture = TestController::new(1);
-    fixture.create_topic(topic("a", 5));
-    fixture.create_topic(topic("b", 6));
+    fixture.create_topic(default_new_topic("a", 5));
+    fixture.create_topic(default_new_topic("b", 6));
     let refs = [
         (TopicRef::Name("a".into()), ErrorCode::NONE),
         (TopicRef::Id(TopicId(6)), ErrorCode::NONE),
@@ -204,7 +225,7 @@ fn deletion_by_name_and_by_id_frees_the_name() {
     }
     assert_eq!(fixture.controller.image().topic_count(), 0);
     assert_eq!(
-        error_code(fixture.create_topic(topic("a", 7))),
+        error_code(fixture.create_topic(default_new_topic("a", 7))),
         ErrorCode::NONE,
         "the name can be reused with a new id"
     );
@@ -218,7 +239,7 @@ fn alter_configs(fixture: &mut TestController, resource: ConfigResource, change:
     }
 }
 
-fn op(name: &str, kind: ConfigOpKind, value: Option<&str>) -> ConfigOp {
+fn config_op(name: &str, kind: ConfigOpKind, value: Option<&str>) -> ConfigOp {
     ConfigOp { name: name.into(), kind, value: value.map(str::to_owned) }
 }
 
@@ -229,11 +250,11 @@ fn topic_override(fixture: &TestController, name: &str) -> Option<String> {
 #[test]
 fn topic_configs_can_be_altered_incrementally_or_replaced() {
     let mut fixture = TestController::new(1);
-    fixture.create_topic(topic("t", 5));
+    fixture.create_topic(default_new_topic("t", 5));
     let t = || ConfigResource::Topic("t".into());
     let set = vec![
-        op("retention.ms", ConfigOpKind::Set, Some("1")),
-        op("cleanup.policy", ConfigOpKind::Append, Some("compact")),
+        config_op("retention.ms", ConfigOpKind::Set, Some("1")),
+        config_op("cleanup.policy", ConfigOpKind::Append, Some("compact")),
     ];
     assert_eq!(alter_configs(&mut fixture, t(), ConfigUpdate::Incremental(set)), ErrorCode::NONE);
     assert_eq!(topic_override(&fixture, "retention.ms").as_deref(), Some("1"));
@@ -244,8 +265,8 @@ fn topic_configs_can_be_altered_incrementally_or_replaced() {
     );
 
     let step = vec![
-        op("retention.ms", ConfigOpKind::Delete, None),
-        op("cleanup.policy", ConfigOpKind::Subtract, Some("delete")),
+        config_op("retention.ms", ConfigOpKind::Delete, None),
+        config_op("cleanup.policy", ConfigOpKind::Subtract, Some("delete")),
     ];
     assert_eq!(alter_configs(&mut fixture, t(), ConfigUpdate::Incremental(step)), ErrorCode::NONE);
     assert_eq!(topic_override(&fixture, "retention.ms"), None);
@@ -260,9 +281,9 @@ fn topic_configs_can_be_altered_incrementally_or_replaced() {
 #[test]
 fn rejected_config_changes_change_nothing() {
     let mut fixture = TestController::new(1);
-    fixture.create_topic(topic("t", 5));
+    fixture.create_topic(default_new_topic("t", 5));
     let t = || ConfigResource::Topic("t".into());
-    let single_op = |name: &str, kind, value| ConfigUpdate::Incremental(vec![op(name, kind, value)]);
+    let single_op = |name: &str, kind, value| ConfigUpdate::Incremental(vec![config_op(name, kind, value)]);
     let cases = [
         (t(), single_op("no.such", ConfigOpKind::Set, Some("1")), ErrorCode::INVALID_CONFIG),
         (t(), single_op("no.such", ConfigOpKind::Delete, None), ErrorCode::INVALID_CONFIG),
@@ -273,8 +294,8 @@ fn rejected_config_changes_change_nothing() {
         (
             t(),
             ConfigUpdate::Incremental(vec![
-                op("segment.ms", ConfigOpKind::Set, Some("1")),
-                op("segment.ms", ConfigOpKind::Delete, None),
+                config_op("segment.ms", ConfigOpKind::Set, Some("1")),
+                config_op("segment.ms", ConfigOpKind::Delete, None),
             ]),
             ErrorCode::INVALID_REQUEST,
         ),
@@ -282,8 +303,8 @@ fn rejected_config_changes_change_nothing() {
         (
             t(),
             ConfigUpdate::Incremental(vec![
-                op("segment.ms", ConfigOpKind::Set, Some("1")),
-                op("retention.ms", ConfigOpKind::Set, Some("x")),
+                config_op("segment.ms", ConfigOpKind::Set, Some("1")),
+                config_op("retention.ms", ConfigOpKind::Set, Some("x")),
             ]),
             ErrorCode::INVALID_CONFIG,
         ),
@@ -336,7 +357,11 @@ fn rejected_config_changes_change_nothing() {
 fn broker_configs_are_stored_per_broker_and_cluster_wide() {
     let mut fixture = TestController::new(2);
     let set = |value: &str| {
-        ConfigUpdate::Incremental(vec![op("log.flush.interval.messages", ConfigOpKind::Set, Some(value))])
+        ConfigUpdate::Incremental(vec![config_op(
+            "log.flush.interval.messages",
+            ConfigOpKind::Set,
+            Some(value),
+        )])
     };
     assert_eq!(alter_configs(&mut fixture, ConfigResource::Broker(None), set("5")), ErrorCode::NONE);
     assert_eq!(
@@ -357,7 +382,7 @@ fn group_configs_are_kept_per_group_and_survive_a_snapshot() {
     let mut fixture = TestController::new(1);
     let g = || ConfigResource::Group("g".into());
     let key = "share.session.timeout.ms";
-    let set = ConfigUpdate::Incremental(vec![op(key, ConfigOpKind::Set, Some("50000"))]);
+    let set = ConfigUpdate::Incremental(vec![config_op(key, ConfigOpKind::Set, Some("50000"))]);
     assert_eq!(alter_configs(&mut fixture, g(), set), ErrorCode::NONE);
     let restored = Controller::restore(&fixture.controller.snapshot()).expect("our own snapshot");
     for image in [fixture.controller.image(), restored.image()] {
@@ -369,7 +394,7 @@ fn group_configs_are_kept_per_group_and_survive_a_snapshot() {
         let names: Vec<_> = of_g.synonyms.iter().map(|synonym| synonym.name.as_str()).collect();
         assert_eq!(names, [key, "group.share.session.timeout.ms"]);
     }
-    let delete = ConfigUpdate::Incremental(vec![op(key, ConfigOpKind::Delete, None)]);
+    let delete = ConfigUpdate::Incremental(vec![config_op(key, ConfigOpKind::Delete, None)]);
     assert_eq!(alter_configs(&mut fixture, g(), delete), ErrorCode::NONE);
     assert_eq!(fixture.controller.image().configured_groups().len(), 0);
 }
@@ -377,7 +402,7 @@ fn group_configs_are_kept_per_group_and_survive_a_snapshot() {
 #[test]
 fn duplicate_config_resource_is_rejected() {
     let mut fixture = TestController::new(1);
-    fixture.create_topic(topic("t", 5));
+    fixture.create_topic(default_new_topic("t", 5));
     let change = ConfigChange {
         resource: ConfigResource::Topic("t".into()),
         change: ConfigUpdate::Incremental(vec![]),
@@ -393,18 +418,22 @@ fn broker_on_unadmitted_disk_leads_no_new_partitions() {
     let wiped = chronik_metadata::BrokerRegistration {
         votes: false,
         directory: chronik_wire::types::DirectoryId(99),
-        ..broker(2)
+        ..broker_registration(2)
     };
     assert_eq!(fixture.apply(Action::RegisterBroker(wiped)).body, ReplyBody::Done);
     for (name, id, live) in [("all", 5, vec![]), ("seen", 6, [1, 2].map(NodeId).to_vec())] {
         let defaults = TopicDefaults { partitions: 6, replication_factor: 1 };
-        fixture.apply(Action::CreateTopics(CreateTopics { topics: vec![topic(name, id)], live, defaults }));
+        fixture.apply(Action::CreateTopics(CreateTopics {
+            topics: vec![default_new_topic(name, id)],
+            live,
+            defaults,
+        }));
         let image = fixture.controller.image();
         let placed = &image.topic(name).expect("created").partitions;
         assert_eq!(placed.len(), 6);
         assert!(placed.iter().all(|partition| !partition.replicas.contains(&NodeId(2))), "{placed:?}");
     }
-    fixture.create_topic(NewTopic { replication_factor: 3, ..topic("wide", 7) });
+    fixture.create_topic(NewTopic { replication_factor: 3, ..default_new_topic("wide", 7) });
     let image = fixture.controller.image();
     let placed = &image.topic("wide").expect("created").partitions;
     assert!(placed.iter().all(|partition| partition.replicas.len() == 3), "broker 2 must still get replicas");
@@ -414,27 +443,28 @@ fn broker_on_unadmitted_disk_leads_no_new_partitions() {
 #[test]
 fn broker_can_register_again_and_unregisters_only_without_replicas() {
     let mut fixture = TestController::new(2);
-    let newer = chronik_metadata::BrokerRegistration { incarnation: 9, ..broker(1) };
+    let newer = chronik_metadata::BrokerRegistration { incarnation: 9, ..broker_registration(1) };
     assert_eq!(fixture.apply(Action::RegisterBroker(newer)).body, ReplyBody::Done);
     assert_eq!(fixture.controller.image().brokers[&NodeId(1)].incarnation, 9);
     let unreachable = Some(chronik_metadata::Endpoint { host: "localhost".into(), port: 0 });
-    let unreachable = chronik_metadata::BrokerRegistration { peer: unreachable, ..broker(3) };
+    let unreachable = chronik_metadata::BrokerRegistration { peer: unreachable, ..broker_registration(3) };
     assert_eq!(
         rejection_code(&fixture.apply(Action::RegisterBroker(unreachable)).body),
         ErrorCode::INVALID_REQUEST
     );
-    let empty_rack = chronik_metadata::BrokerRegistration { rack: Some(String::new()), ..broker(3) };
+    let empty_rack =
+        chronik_metadata::BrokerRegistration { rack: Some(String::new()), ..broker_registration(3) };
     assert_eq!(
         rejection_code(&fixture.apply(Action::RegisterBroker(empty_rack)).body),
         ErrorCode::INVALID_REQUEST
     );
-    let negative = chronik_metadata::BrokerRegistration { id: NodeId(-1), ..broker(1) };
+    let negative = chronik_metadata::BrokerRegistration { id: NodeId(-1), ..broker_registration(1) };
     assert_eq!(
         rejection_code(&fixture.apply(Action::RegisterBroker(negative)).body),
         ErrorCode::INVALID_REQUEST
     );
 
-    fixture.create_topic(topic("t", 5));
+    fixture.create_topic(default_new_topic("t", 5));
     let with_replicas = fixture.apply(Action::UnregisterBroker { id: NodeId(1) });
     assert_eq!(rejection_code(&with_replicas.body), ErrorCode::INVALID_REQUEST);
     let unknown = fixture.apply(Action::UnregisterBroker { id: NodeId(7) });
@@ -467,7 +497,7 @@ fn named_listener_addresses_are_advertised_until_broker_unregisters() {
     assert_ne!(without[0], with[0], "only named listeners raise the snapshot version");
     let restored = Controller::restore(&with).expect("our own snapshot");
     let image = restored.image();
-    let default_endpoint = |id: i32| Some(broker(id).endpoint);
+    let default_endpoint = |id: i32| Some(broker_registration(id).endpoint);
     assert_eq!(image.endpoint_of(NodeId(1), Some("HOST")), Some(&host_endpoint));
     assert_eq!(image.endpoint_of(NodeId(1), None).cloned(), default_endpoint(1));
     assert_eq!(
@@ -482,10 +512,11 @@ fn named_listener_addresses_are_advertised_until_broker_unregisters() {
 #[test]
 fn broker_limit_is_enforced_exactly() {
     let mut fixture = TestController::new(limits::BROKERS_MAX as i32);
-    let over_limit = fixture.apply(Action::RegisterBroker(broker(limits::BROKERS_MAX as i32 + 1)));
+    let over_limit =
+        fixture.apply(Action::RegisterBroker(broker_registration(limits::BROKERS_MAX as i32 + 1)));
     assert_eq!(rejection_code(&over_limit.body), ErrorCode::POLICY_VIOLATION);
     assert_eq!(
-        fixture.apply(Action::RegisterBroker(broker(1))).body,
+        fixture.apply(Action::RegisterBroker(broker_registration(1))).body,
         ReplyBody::Done,
         "a known broker may register again"
     );
@@ -518,7 +549,7 @@ fn first_valid_cluster_id_cannot_be_changed() {
 #[test]
 fn dry_run_returns_same_reply_as_apply_and_changes_nothing() {
     let mut fixture = TestController::new(3);
-    let action = create_topics_action(vec![topic("a", 5), topic("__meta", 6)]);
+    let action = create_topics_action(vec![default_new_topic("a", 5), default_new_topic("__meta", 6)]);
     let before = fixture.controller.snapshot();
     let checked = fixture.controller.dry_run(&action);
     assert_eq!(fixture.controller.snapshot(), before);

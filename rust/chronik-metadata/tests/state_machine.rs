@@ -14,12 +14,12 @@ use chronik_metadata::{
 use chronik_wire::codec::{DecodeErrorKind, EncodeError};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
-use common::{TestController, broker, command_id, create_topics_action, topic};
+use common::{TestController, broker_registration, command_id, create_topics_action, default_new_topic};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 
-fn names() -> impl Strategy<Value = String> {
+fn any_topic_name() -> impl Strategy<Value = String> {
     prop_oneof![
         Just("a".to_owned()),
         Just("b".to_owned()),
@@ -29,22 +29,22 @@ fn names() -> impl Strategy<Value = String> {
     ]
 }
 
-fn configs() -> impl Strategy<Value = (String, Option<String>)> {
+fn any_config_entry() -> impl Strategy<Value = (String, Option<String>)> {
     let name =
         prop_oneof![Just("retention.ms"), Just("cleanup.policy"), Just("log.retention.ms"), Just("nonsense")];
     let value = prop_oneof![Just("1"), Just("compact"), Just("delete,compact"), Just("")];
     (name, option::of(value)).prop_map(|(name, value)| (name.to_owned(), value.map(str::to_owned)))
 }
 
-fn new_topics() -> impl Strategy<Value = NewTopic> {
+fn any_new_topic() -> impl Strategy<Value = NewTopic> {
     let nodes = vec((0..6).prop_map(NodeId), 0..4);
     (
-        names(),
+        any_topic_name(),
         2..12_u128,
         -1..4_i32,
         -1..4_i16,
         vec(((0..3).prop_map(PartitionIndex), nodes), 0..2),
-        vec(configs(), 0..2),
+        vec(any_config_entry(), 0..2),
     )
         .prop_map(|(name, id, partitions, replication_factor, assignments, configs)| NewTopic {
             name,
@@ -56,27 +56,27 @@ fn new_topics() -> impl Strategy<Value = NewTopic> {
         })
 }
 
-fn changes() -> impl Strategy<Value = ConfigUpdate> {
+fn any_config_update() -> impl Strategy<Value = ConfigUpdate> {
     let kind = prop_oneof![
         Just(ConfigOpKind::Set),
         Just(ConfigOpKind::Delete),
         Just(ConfigOpKind::Append),
         Just(ConfigOpKind::Subtract)
     ];
-    let op = (configs(), kind).prop_map(|((name, value), kind)| ConfigOp { name, kind, value });
+    let op = (any_config_entry(), kind).prop_map(|((name, value), kind)| ConfigOp { name, kind, value });
     prop_oneof![
-        vec(configs(), 0..3).prop_map(ConfigUpdate::Replace),
+        vec(any_config_entry(), 0..3).prop_map(ConfigUpdate::Replace),
         vec(op, 0..3).prop_map(ConfigUpdate::Incremental)
     ]
 }
 
-fn new_partitions() -> impl Strategy<Value = MorePartitions> {
+fn any_partition_increase() -> impl Strategy<Value = MorePartitions> {
     let nodes = vec((0..5).prop_map(NodeId), 0..3);
-    (names(), 0..6, proptest::option::of(vec(nodes, 0..3)))
+    (any_topic_name(), 0..6, proptest::option::of(vec(nodes, 0..3)))
         .prop_map(|(name, count, assignments)| MorePartitions { name, count, assignments })
 }
 
-fn acls() -> impl Strategy<Value = Acl> {
+fn any_acl() -> impl Strategy<Value = Acl> {
     (1..5_u8, 2..5_u8, "[a-b]{0,2}", 2..4_u8, 2..4_u8).prop_map(
         |(resource_type, kind, name, operation, permission)| Acl {
             resource_type,
@@ -90,7 +90,7 @@ fn acls() -> impl Strategy<Value = Acl> {
     )
 }
 
-fn acl_filters() -> impl Strategy<Value = AclFilter> {
+fn any_acl_filter() -> impl Strategy<Value = AclFilter> {
     (1..4_u8, 1..5_u8, proptest::option::of("[a-b]{0,2}"), 1..4_u8).prop_map(
         |(resource_type, pattern_type, resource_name, operation)| AclFilter {
             resource_type,
@@ -104,7 +104,7 @@ fn acl_filters() -> impl Strategy<Value = AclFilter> {
     )
 }
 
-fn credentials() -> impl Strategy<Value = ((String, u8), Option<ScramCredential>)> {
+fn any_scram_change() -> impl Strategy<Value = ((String, u8), Option<ScramCredential>)> {
     let key = ("[a-b]{1,2}", 1..3_u8);
     let credential = vec(any::<u8>(), 0..3).prop_map(|salt| ScramCredential {
         salt,
@@ -115,7 +115,7 @@ fn credentials() -> impl Strategy<Value = ((String, u8), Option<ScramCredential>
     (key, proptest::option::of(credential))
 }
 
-fn quota_changes() -> impl Strategy<Value = QuotaChange> {
+fn any_quota_change() -> impl Strategy<Value = QuotaChange> {
     let kind = prop_oneof![Just("user"), Just("client-id"), Just("ip"), Just("cow")].prop_map(str::to_owned);
     let entity = vec((kind, proptest::option::of("[a-b]{0,1}")), 0..3);
     let key = prop_oneof![Just("producer_byte_rate"), Just("request_percentage"), Just("nonsense")];
@@ -124,25 +124,28 @@ fn quota_changes() -> impl Strategy<Value = QuotaChange> {
     (entity, vec(op, 0..3)).prop_map(|(entity, ops)| QuotaChange { entity, ops })
 }
 
-fn actions() -> impl Strategy<Value = Action> {
+fn any_action() -> impl Strategy<Value = Action> {
     let resource = prop_oneof![
-        names().prop_map(ConfigResource::Topic),
+        any_topic_name().prop_map(ConfigResource::Topic),
         option::of((0..6).prop_map(NodeId)).prop_map(ConfigResource::Broker),
         "[a-b]{0,1}".prop_map(ConfigResource::Group),
     ];
-    let change = (resource, changes()).prop_map(|(resource, change)| ConfigChange { resource, change });
-    let reference =
-        prop_oneof![names().prop_map(TopicRef::Name), (2..12_u128).prop_map(|id| TopicRef::Id(TopicId(id)))];
+    let change =
+        (resource, any_config_update()).prop_map(|(resource, change)| ConfigChange { resource, change });
+    let reference = prop_oneof![
+        any_topic_name().prop_map(TopicRef::Name),
+        (2..12_u128).prop_map(|id| TopicRef::Id(TopicId(id)))
+    ];
     prop_oneof![
         "[A-Za-z]{21,22}".prop_map(|cluster_id| Action::SetClusterId { cluster_id }),
         (1..=2_u16).prop_map(|level| Action::RaiseLevel { level: Level(level) }),
-        (0..6).prop_map(|id| Action::RegisterBroker(broker(id))),
+        (0..6).prop_map(|id| Action::RegisterBroker(broker_registration(id))),
         (0..6).prop_map(|id| Action::UnregisterBroker { id: NodeId(id) }),
         (0..6, "[A-B]{0,1}", 0..3_u16).prop_map(|(id, name, port)| {
             let endpoints = [(name, Endpoint { host: "localhost".into(), port })].into();
             Action::NameListeners(BrokerListeners { id: NodeId(id), endpoints })
         }),
-        (vec(new_topics(), 0..3), vec((0..6).prop_map(NodeId), 0..3)).prop_map(|(topics, live)| {
+        (vec(any_new_topic(), 0..3), vec((0..6).prop_map(NodeId), 0..3)).prop_map(|(topics, live)| {
             let defaults = TopicDefaults { partitions: 2, replication_factor: -1 };
             Action::CreateTopics(CreateTopics { topics, live, defaults })
         }),
@@ -152,29 +155,29 @@ fn actions() -> impl Strategy<Value = Action> {
             Action::AlterConfigs(AlterConfigs { resources, rules })
         }),
         (0..6).prop_map(|broker| Action::AllocateProducerIds { broker: NodeId(broker) }),
-        vec(new_partitions(), 0..3)
+        vec(any_partition_increase(), 0..3)
             .prop_map(|topics| Action::CreatePartitions(CreatePartitions { topics, live: vec![] })),
-        vec(acls(), 0..3).prop_map(|acls| Action::CreateAcls { acls }),
-        vec(acl_filters(), 0..3).prop_map(|filters| Action::DeleteAcls { filters }),
-        vec(credentials(), 0..3)
+        vec(any_acl(), 0..3).prop_map(|acls| Action::CreateAcls { acls }),
+        vec(any_acl_filter(), 0..3).prop_map(|filters| Action::DeleteAcls { filters }),
+        vec(any_scram_change(), 0..3)
             .prop_map(|changes| Action::AlterScramCredentials(AlterScramCredentials { changes })),
         ("[ab]", 0..4_i64, 0..4_i64).prop_map(|(id, expires_at_ms, forget_before_ms)| {
             let token = DelegationToken { expires_at_ms, ..DelegationToken::default() };
             Action::CreateDelegationToken(CreateDelegationToken { id, token, forget_before_ms })
         }),
         ("[ab]", any::<Option<i64>>()).prop_map(|(id, at_ms)| Action::ExpireDelegationToken { id, at_ms }),
-        vec(quota_changes(), 0..3).prop_map(|entries| Action::AlterQuotas(AlterQuotas { entries })),
+        vec(any_quota_change(), 0..3).prop_map(|entries| Action::AlterQuotas(AlterQuotas { entries })),
     ]
 }
 
-fn commands() -> impl Strategy<Value = Command> {
+fn any_command() -> impl Strategy<Value = Command> {
     // The small range of sequence numbers makes some command ids repeat, as they do in a retry.
-    (0..40_u64, actions()).prop_map(|(sequence, action)| Command { id: command_id(sequence), action })
+    (0..40_u64, any_action()).prop_map(|(sequence, action)| Command { id: command_id(sequence), action })
 }
 
 proptest! {
     #[test]
-    fn commands_and_replies_round_trip(commands in vec(commands(), 1..20)) {
+    fn commands_and_replies_round_trip(commands in vec(any_command(), 1..20)) {
         let mut controller = Controller::new();
         for (offset, command) in (0..).zip(&commands) {
             let bytes = command.encode().expect("within the size limit");
@@ -186,7 +189,7 @@ proptest! {
     }
 
     #[test]
-    fn same_commands_produce_identical_snapshots_across_a_restart(commands in vec(commands(), 1..40), cut in 0..40_usize) {
+    fn same_commands_produce_identical_snapshots_across_a_restart(commands in vec(any_command(), 1..40), cut in 0..40_usize) {
         let (mut uninterrupted, mut restarted) = (Controller::new(), Controller::new());
         for (offset, command) in (0..).zip(&commands) {
             if offset as usize == cut {
@@ -202,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn dry_run_predicts_the_reply_of_apply(commands in vec(commands(), 1..20), last in actions()) {
+    fn dry_run_predicts_the_reply_of_apply(commands in vec(any_command(), 1..20), last in any_action()) {
         let mut controller = Controller::new();
         for (offset, command) in (0..).zip(&commands) {
             controller.apply(command, Offset(offset));
@@ -224,7 +227,7 @@ proptest! {
 
     #[test]
     fn corrupt_snapshot_is_rejected_or_round_trips_exactly(
-        commands in vec(commands(), 1..20),
+        commands in vec(any_command(), 1..20),
         at in any::<prop::sample::Index>(),
         value in any::<u8>(),
         cut in any::<prop::sample::Index>(),
@@ -256,7 +259,7 @@ fn retried_command_is_applied_only_once() {
     assert_eq!(again.offset, Offset(10), "the reply must carry the original offset");
     let image = fixture.controller.image();
     assert_eq!((image.next_producer_id, image.offset), (1_000, Offset(11)));
-    assert_eq!(fixture.controller.reply(command.id), Some(&first));
+    assert_eq!(fixture.controller.cached_reply(command.id), Some(&first));
 
     let other_incarnation = CommandId { incarnation: 8, ..command.id };
     fixture.controller.apply(&Command { id: other_incarnation, ..command }, Offset(12));
@@ -270,10 +273,10 @@ fn reply_cache_evicts_oldest_reply_above_count_limit() {
     for _ in 0..limits::CACHED_REPLIES_MAX {
         fixture.apply(Action::AllocateProducerIds { broker: NodeId(1) });
     }
-    assert!(fixture.controller.reply(command_id(first)).is_some());
+    assert!(fixture.controller.cached_reply(command_id(first)).is_some());
     fixture.apply(Action::AllocateProducerIds { broker: NodeId(1) });
-    assert!(fixture.controller.reply(command_id(first)).is_none());
-    assert!(fixture.controller.reply(command_id(first + 1)).is_some());
+    assert!(fixture.controller.cached_reply(command_id(first)).is_none());
+    assert!(fixture.controller.cached_reply(command_id(first + 1)).is_some());
     assert_eq!(
         Controller::restore(&fixture.controller.snapshot()).expect("a valid snapshot"),
         fixture.controller
@@ -288,8 +291,8 @@ fn reply_cache_enforces_item_limit_and_keeps_newest_reply() {
         fixture.apply(Action::DeleteTopics(DeleteTopics { topics: names.clone() }));
     }
     let last = fixture.next_offset as u64 - 1;
-    assert!(fixture.controller.reply(command_id(last)).is_some());
-    assert!(fixture.controller.reply(command_id(last - 1)).is_none());
+    assert!(fixture.controller.cached_reply(command_id(last)).is_some());
+    assert!(fixture.controller.cached_reply(command_id(last - 1)).is_none());
     assert_eq!(
         Controller::restore(&fixture.controller.snapshot()).expect("a valid snapshot"),
         fixture.controller
@@ -310,7 +313,7 @@ fn commands_above_item_or_size_limit_are_rejected() {
 #[test]
 fn undecodable_command_changes_nothing() {
     let mut fixture = TestController::new(1);
-    fixture.apply(create_topics_action(vec![topic("a", 5)]));
+    fixture.apply(create_topics_action(vec![default_new_topic("a", 5)]));
     let at = Offset(fixture.next_offset);
     let before = fixture.controller.image();
     assert!(fixture.controller.apply_bytes(&Bytes::from_static(b"GET / HTTP/1.1"), at).is_err());
@@ -333,8 +336,11 @@ fn command_reply_and_snapshot_encodings_are_stable() {
     let mut controller = Controller::new();
     let endpoints = [("INSIDE".to_owned(), Endpoint { host: "localhost".into(), port: 7 })].into();
     let set_listeners = Action::NameListeners(BrokerListeners { id: NodeId(1), endpoints });
-    let actions =
-        [Action::RegisterBroker(broker(1)), set_listeners, create_topics_action(vec![topic("a", 5)])];
+    let actions = [
+        Action::RegisterBroker(broker_registration(1)),
+        set_listeners,
+        create_topics_action(vec![default_new_topic("a", 5)]),
+    ];
     let mut encodings = Vec::new();
     for (offset, action) in (0..).zip(actions) {
         let command = Command { id: command_id(offset as u64), action };

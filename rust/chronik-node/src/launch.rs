@@ -1,7 +1,7 @@
 //! The steps that start a node on its shards, shared by the server and the embedded cluster.
 //!
-//! 1. `host_node` adds the node to each shard. Shard 0 opens the metadata replica and starts the peer
-//!    connections.
+//! 1. `open_node_on_shard` adds the node to each shard. Shard 0 opens the metadata replica and starts the
+//!    peer connections.
 //! 2. `start_broker` starts the broker's background tasks on each shard, which open the other replicas.
 //! 3. `open_listeners` starts accepting Kafka clients.
 
@@ -107,7 +107,7 @@ impl NodeSetup {
     }
 
     /// Builds the plan for one start of the node, with a new random incarnation.
-    pub(crate) fn build_plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
+    pub(crate) fn build_start_plan(&self, shards: &Arc<[Arc<ShardPort>]>) -> NodePlan {
         let incarnation = os_random_u64();
         let config = BrokerConfig {
             node: self.node,
@@ -116,7 +116,7 @@ impl NodeSetup {
             designated: self.voters.first().copied().unwrap_or(self.node),
             advertised: self.advertised.clone(),
             anonymous_is_super_user: anonymous_is_super_user(&self.config, self.security.is_enabled()),
-            protocol: self.security.protocol(),
+            protocol: self.security.default_listener_protocol(),
             listeners: self.listeners.clone(),
             pinned: self.pinned.clone(),
             peer: self.peer.clone(),
@@ -185,7 +185,7 @@ pub(crate) struct BoundListeners {
 
 /// Opens a node on this shard. `peers` starts its peer connections; it is given only on shard 0, and only if
 /// the node reaches its peers over TCP.
-pub(crate) fn host_node(
+pub(crate) fn open_node_on_shard(
     shard: &Rc<Shard>,
     node_plan: NodePlan,
     peers: Option<PeerSetup>,
@@ -197,7 +197,7 @@ pub(crate) fn host_node(
         let counters = Arc::clone(&hosted.counters.io);
         let levels = hosted.state.membership.subscribe_levels();
         let peers = Peers::start(config, listeners, levels, &hosted.scope, counters, Rc::downgrade(shard));
-        let follow = directory::follow_metadata(
+        let follow = directory::keep_peers_in_sync(
             Rc::clone(&peers),
             Arc::clone(&hosted.state),
             Rc::clone(&hosted.scope),
@@ -205,14 +205,14 @@ pub(crate) fn host_node(
         hosted.scope.spawn(follow);
         *hosted.peers.borrow_mut() = Some(peers);
     }
-    shard.add(hosted);
+    shard.add_node(hosted);
     Ok(())
 }
 
 /// Starts the background tasks of the node's broker on this shard.
 pub(crate) fn start_broker(shard: &Shard, node: NodeId) {
-    if let Some(hosted) = shard.hosted(node) {
-        let _scope = hosted.scope.log_scope();
+    if let Some(hosted) = shard.hosted_node(node) {
+        let _scope = hosted.scope.enter_log_scope();
         hosted.broker.start();
         if shard.index() == 0 {
             hosted.scope.spawn(progress::log_progress_periodically(Rc::clone(&hosted.broker)));
@@ -228,8 +228,8 @@ pub(crate) fn open_listeners(
     listeners: BoundListeners,
     limiter: &Arc<ConnectionLimiter>,
 ) -> std::io::Result<()> {
-    let Some(hosted) = shard.hosted(node) else { return Ok(()) };
-    let _scope = hosted.scope.log_scope();
+    let Some(hosted) = shard.hosted_node(node) else { return Ok(()) };
+    let _scope = hosted.scope.enter_log_scope();
     let config = &hosted.state.config;
     let rack = config.rack.as_deref().unwrap_or("none");
     match &config.pinned {
@@ -245,7 +245,7 @@ pub(crate) fn open_listeners(
     {
         for listener in port.listen()? {
             let (shard, kind, limiter) = (Rc::clone(shard), kind.clone(), Arc::clone(limiter));
-            hosted.scope.spawn(kafka::accept(shard, node, listener, kind, limiter));
+            hosted.scope.spawn(kafka::run_accept_loop(shard, node, listener, kind, limiter));
         }
     }
     Ok(())
@@ -274,9 +274,9 @@ pub(crate) fn have_all_nodes_joined(shard: &Shard) -> bool {
         registered
             && hosted.state.background_tasks.opening_progress().is_none()
             && !hosted.state.background_tasks.is_reading_logs()
-            && hosted.state.view(|view| {
+            && hosted.state.with_cluster_view(|view| {
                 hosted_nodes.iter().all(|other| view.is_alive(other.node))
-                    && view.leader(chronik_wire::types::PartitionKey::META).is_some()
+                    && view.live_leader(chronik_wire::types::PartitionKey::META).is_some()
             })
     })
 }
@@ -295,7 +295,7 @@ fn is_awaiting_readmission(hosted: &HostedNode, hosted_nodes: &[Rc<HostedNode>])
 }
 
 /// Wraps a value in a future that is immediately ready.
-pub(crate) fn ready<T: 'static>(value: T) -> LocalFuture<T> {
+pub(crate) fn ready_future<T: 'static>(value: T) -> LocalFuture<T> {
     Box::pin(std::future::ready(value))
 }
 

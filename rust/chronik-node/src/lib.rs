@@ -47,8 +47,12 @@ pub use self::embedded::{
 };
 pub use self::error::NodeError;
 pub use self::network::address::{self, HostPort};
-pub use self::network::kafka_listeners::{KafkaListener, advertised_without_listeners, kafka_listeners};
-pub use self::security_review::{PortSecurity, SecuritySummary, check_security, review_security};
+pub use self::network::kafka_listeners::{
+    KafkaListener, advertised_address_if_listeners_unset, kafka_listeners,
+};
+pub use self::security_review::{
+    PortSecurity, SecuritySummary, load_and_summarize_security, review_security,
+};
 pub use self::server::{LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient};
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::system::data_dir::Durability;

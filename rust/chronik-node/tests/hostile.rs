@@ -15,12 +15,12 @@ use support::{
     start_cluster_with_topic,
 };
 
-fn port(cluster: &Cluster) -> u16 {
+fn first_node_port(cluster: &Cluster) -> u16 {
     cluster.node(NodeId(1)).unwrap().port
 }
 
 /// Sends the bytes and returns whether the node closed the connection.
-fn is_closed_after(port: u16, bytes: &[u8]) -> bool {
+fn is_closed_after_sending(port: u16, bytes: &[u8]) -> bool {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     // The node may close the connection before it has read everything.
@@ -32,30 +32,33 @@ fn is_closed_after(port: u16, bytes: &[u8]) -> bool {
     }
 }
 
-fn framed(body: &[u8]) -> Vec<u8> {
+fn length_prefixed(body: &[u8]) -> Vec<u8> {
     [&(body.len() as u32).to_be_bytes()[..], body].concat()
 }
 
 #[test]
 fn malformed_input_closes_only_its_own_connection() {
     let cluster = start_cluster_with_topic(|_| {});
-    let mut neighbour = Client::connect(port(&cluster));
+    let mut neighbour = Client::connect(first_node_port(&cluster));
     let hostile: Vec<(&str, Vec<u8>)> = vec![
         ("http", b"GET / HTTP/1.1\r\nHost: x\r\n\r\n".to_vec()),
         ("tls", vec![0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3]),
         ("a negative length", vec![0xff, 0xff, 0xff, 0xff, 0, 0]),
         ("an absurd length", vec![0x7f, 0xff, 0xff, 0xff, 0, 0]),
-        ("an empty frame", framed(&[])),
-        ("half a header", framed(&[0, 3])),
-        ("an unknown api", framed(&[0x7f, 0x7f, 0, 0, 0, 0, 0, 1, 0xff, 0xff])),
+        ("an empty frame", length_prefixed(&[])),
+        ("half a header", length_prefixed(&[0, 3])),
+        ("an unknown api", length_prefixed(&[0x7f, 0x7f, 0, 0, 0, 0, 0, 1, 0xff, 0xff])),
         (
             "a Metadata request with a huge topic count",
-            framed(&[0, 3, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 1]),
+            length_prefixed(&[0, 3, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0xff, 0xff, 0xff, 0xff, 0x0f, 1]),
         ),
-        ("a truncated Fetch request", framed(&[0, 1, 0, 11, 0, 0, 0, 1, 0xff, 0xff, 1, 2, 3])),
+        ("a truncated Fetch request", length_prefixed(&[0, 1, 0, 11, 0, 0, 0, 1, 0xff, 0xff, 1, 2, 3])),
     ];
     for (name, bytes) in hostile {
-        assert!(is_closed_after(port(&cluster), &bytes), "the connection stayed open after {name}");
+        assert!(
+            is_closed_after_sending(first_node_port(&cluster), &bytes),
+            "the connection stayed open after {name}"
+        );
         assert_eq!(neighbour.metadata(&["t"]).unwrap().topics[0].error_code, ErrorCode::NONE, "after {name}");
     }
     assert!(cluster.node_stats(NodeId(1)).unwrap()["frames_refused"] >= 4);
@@ -71,8 +74,9 @@ fn two_thousand_idle_connections_do_not_block_other_clients() {
     let connection_count =
         2_000.min(descriptors.current.map_or(2_000, |descriptor_limit| descriptor_limit as usize / 3));
     let cluster = start_cluster_with_topic(|_| {});
-    let idle: Vec<TcpStream> =
-        (0..connection_count).map(|_| TcpStream::connect(("127.0.0.1", port(&cluster))).unwrap()).collect();
+    let idle: Vec<TcpStream> = (0..connection_count)
+        .map(|_| TcpStream::connect(("127.0.0.1", first_node_port(&cluster))).unwrap())
+        .collect();
     eventually("all are open", || {
         cluster.node_stats(NodeId(1)).unwrap()["connections_open"] as usize >= connection_count
     });
@@ -82,7 +86,7 @@ fn two_thousand_idle_connections_do_not_block_other_clients() {
         stream.write_all(&[0, 3]).unwrap();
     }
     produce_acked(&cluster, "t", b"x");
-    assert_eq!(Client::connect(port(&cluster)).latest_offset("t").unwrap(), Ok(1));
+    assert_eq!(Client::connect(first_node_port(&cluster)).latest_offset("t").unwrap(), Ok(1));
     drop(idle);
     eventually("all are closed", || cluster.node_stats(NodeId(1)).unwrap()["connections_open"] <= 1);
     assert_no_warnings(&cluster);

@@ -22,7 +22,7 @@ fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
         let cluster = support::start_cluster_with_topic(|options| options.read_gate = read_gate);
         let leader = cluster.leader("t", 0).unwrap();
         let follower = cluster.followers("t", 0).unwrap()[0];
-        cluster.delay(leader, follower, 40).unwrap();
+        cluster.delay_link(leader, follower, 40).unwrap();
         let mut reader = support::Client::connect_to_node(&cluster, follower);
         let stale_reads = (0..10).filter(|_| {
             let offset = support::produce_acked(&cluster, "t", b"x");
@@ -76,9 +76,9 @@ fn advancing_the_clock_expires_old_records() {
     let end = support::produce_acked(&cluster, "t", b"x") + 1;
     let follower = cluster.followers("t", 0).unwrap()[0];
     let mut reader = support::Client::connect_to_node(&cluster, follower);
-    cluster.advance(1_800_000).unwrap();
+    cluster.advance_clock(1_800_000).unwrap();
     assert_eq!(reader.fetch("t", 0, 0).unwrap().log_start_offset, 0);
-    cluster.advance(3_600_000).unwrap();
+    cluster.advance_clock(3_600_000).unwrap();
     support::eventually("the record has expired", || {
         reader.fetch("t", end, 0).unwrap().log_start_offset == end
     });
@@ -96,9 +96,9 @@ fn invalid_calls_fail_with_descriptive_errors() {
             .contains("node 9 does not exist; the cluster has nodes 1, 2, 3")
     );
     assert!(error_message(cluster.restart(node)).contains("is already running"));
-    assert!(error_message(cluster.cut(node, node, false)).contains("pass two different nodes"));
+    assert!(error_message(cluster.cut_link(node, node, false)).contains("pass two different nodes"));
     assert!(
-        error_message(cluster.drop_ratio(node, cluster.leader("t", 0).unwrap(), 1.5))
+        error_message(cluster.set_drop_ratio(node, cluster.leader("t", 0).unwrap(), 1.5))
             .contains("ratio is 1.5")
     );
     assert!(
@@ -116,7 +116,7 @@ fn invalid_calls_fail_with_descriptive_errors() {
     }
     assert!(error_message(cluster.delete_topic("t")).contains("all nodes are stopped or frozen"));
     cluster.stop().unwrap();
-    assert!(error_message(cluster.recover()).contains("is stopped"));
+    assert!(error_message(cluster.clear_link_faults()).contains("is stopped"));
 }
 
 /// Simulates a removal whose final response was lost: the controller has unregistered the node, but the

@@ -35,7 +35,7 @@ pub(crate) struct CallTrackerGuard<'a>(MutexGuard<'a, TrackerState>);
 ///
 /// A new cluster may need the ports of a cluster whose start or stop was abandoned, so it waits for those
 /// calls first.
-pub(crate) fn lifecycle_calls() -> &'static Arc<CallTracker> {
+pub(crate) fn lifecycle_call_tracker() -> &'static Arc<CallTracker> {
     static LIFECYCLE_CALLS: LazyLock<Arc<CallTracker>> = LazyLock::new(Arc::default);
     &LIFECYCLE_CALLS
 }
@@ -50,7 +50,7 @@ pub(crate) struct InFlightCall {
 impl CallTracker {
     /// Registers a new call.
     pub(crate) fn begin(self: &Arc<Self>) -> InFlightCall {
-        let mut state = self.state();
+        let mut state = self.lock_state();
         let id = state.next_id;
         state.next_id += 1;
         state.in_flight.insert(id, false);
@@ -59,22 +59,22 @@ impl CallTracker {
 
     /// Whether no call is in flight.
     pub(crate) fn is_idle(&self) -> bool {
-        self.state().in_flight.is_empty()
+        self.lock_state().in_flight.is_empty()
     }
 
     /// Marks a call as abandoned by its caller. Does nothing if the call has finished.
     pub(crate) fn abandon(&self, id: u64) {
-        if let Some(is_abandoned) = self.state().in_flight.get_mut(&id) {
+        if let Some(is_abandoned) = self.lock_state().in_flight.get_mut(&id) {
             *is_abandoned = true;
         }
     }
 
     /// Locks the tracker. The forking thread holds this lock across a `fork`.
     pub(crate) fn lock(&self) -> CallTrackerGuard<'_> {
-        CallTrackerGuard(self.state())
+        CallTrackerGuard(self.lock_state())
     }
 
-    fn state(&self) -> MutexGuard<'_, TrackerState> {
+    fn lock_state(&self) -> MutexGuard<'_, TrackerState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,7 +84,7 @@ impl CallTracker {
         let is_blocked = |state: &mut TrackerState| {
             state.in_flight.range(..id).any(|(_, is_abandoned)| should_wait(*is_abandoned))
         };
-        let wait_result = self.call_finished.wait_timeout_while(self.state(), limit, is_blocked);
+        let wait_result = self.call_finished.wait_timeout_while(self.lock_state(), limit, is_blocked);
         // Clear the abandoned flags, so that later calls do not wait again after a timeout. A hung call must
         // not delay the call that would unblock it.
         let mut state = wait_result.unwrap_or_else(PoisonError::into_inner).0;
@@ -119,7 +119,7 @@ impl InFlightCall {
 
 impl Drop for InFlightCall {
     fn drop(&mut self) {
-        self.tracker.state().in_flight.remove(&self.id);
+        self.tracker.lock_state().in_flight.remove(&self.id);
         self.tracker.call_finished.notify_all();
     }
 }

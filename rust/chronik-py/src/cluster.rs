@@ -87,18 +87,18 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     fn engine(&self, py: Python<'_>) -> PyResult<&Arc<Engine>> {
-        self.owner.check().map_err(|failure| error::to_py_err(py, failure))?;
+        self.owner.check_not_forked().map_err(|failure| error::to_py_err(py, failure))?;
         let dropped_error = || error::to_py_err(py, BindingError::Panicked("the cluster is gone".to_owned()));
         self.engine.as_ref().ok_or_else(dropped_error)
     }
 
-    /// Runs a blocking operation on a worker thread. See [`Engine::call`].
-    fn call<T: Send + 'static>(
+    /// Runs a blocking operation on a worker thread. See [`Engine::call_on_worker`].
+    fn call_on_worker<T: Send + 'static>(
         &self,
         py: Python<'_>,
         work: impl FnOnce(&chronik_node::Cluster) -> Result<T, ClusterError> + Send + 'static,
     ) -> PyResult<T> {
-        self.engine(py)?.call(py, work)
+        self.engine(py)?.call_on_worker(py, work)
     }
 
     /// Runs a short operation, on the calling thread if no other call is in flight. See
@@ -265,25 +265,25 @@ impl Cluster {
 
     /// Returns the node ID of a partition's leader. Waits up to a timeout for a leader to be elected.
     fn leader(&self, py: Python<'_>, topic: String, partition: i32) -> PyResult<i32> {
-        self.call(py, move |cluster| cluster.leader(&topic, partition)).map(|node| node.0)
+        self.call_on_worker(py, move |cluster| cluster.leader(&topic, partition)).map(|node| node.0)
     }
 
     /// Returns the node IDs of a partition's followers.
     fn followers(&self, py: Python<'_>, topic: String, partition: i32) -> PyResult<Vec<i32>> {
-        let nodes = self.call(py, move |cluster| cluster.followers(&topic, partition))?;
+        let nodes = self.call_on_worker(py, move |cluster| cluster.followers(&topic, partition))?;
         Ok(nodes.into_iter().map(|node| node.0).collect())
     }
 
     /// Returns the node ID of the controller, the leader of the metadata group. Waits up to a timeout for one
     /// to be elected.
     fn controller(&self, py: Python<'_>) -> PyResult<i32> {
-        self.call(py, chronik_node::Cluster::controller).map(|node| node.0)
+        self.call_on_worker(py, chronik_node::Cluster::controller).map(|node| node.0)
     }
 
     /// Returns the best node for a cluster-wide request: the controller if it is running and not frozen,
     /// otherwise the first node that is. Does not wait.
     fn preferred_node(&self, py: Python<'_>) -> PyResult<i32> {
-        self.call_inline(py, chronik_node::Cluster::preferred_node).map(|node| node.0)
+        self.call_inline(py, chronik_node::Cluster::controller_or_live_node).map(|node| node.0)
     }
 
     /// Returns the leader of each partition of a topic, or `None` if the topic or any leader is unknown. Does
@@ -324,38 +324,38 @@ impl Cluster {
         replication_factor: Option<i16>,
         config: BTreeMap<String, String>,
     ) -> PyResult<()> {
-        self.call(py, move |cluster| {
+        self.call_on_worker(py, move |cluster| {
             cluster.create_topic(&name, Some(partitions), replication_factor, &config)
         })
     }
 
     /// Deletes a topic. Returns when no live node lists it any more.
     fn delete_topic(&self, py: Python<'_>, name: String) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.delete_topic(&name))
+        self.call_on_worker(py, move |cluster| cluster.delete_topic(&name))
     }
 
     /// Sets the password of a user, or deletes the user if `password` is `None`.
     fn set_password(&self, py: Python<'_>, user: String, password: Option<String>) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.set_password(&user, password.as_deref()))
+        self.call_on_worker(py, move |cluster| cluster.set_password(&user, password.as_deref()))
     }
 
     /// Adds access control entries.
     fn add_acls(&self, py: Python<'_>, entries: Vec<AclTuple>) -> PyResult<()> {
         let entries: Vec<AclEntry> = entries.into_iter().map(acl_entry).collect();
-        self.call(py, move |cluster| cluster.add_acls(&entries))
+        self.call_on_worker(py, move |cluster| cluster.add_acls(&entries))
     }
 
     /// Removes access control entries.
     fn remove_acls(&self, py: Python<'_>, entries: Vec<AclTuple>) -> PyResult<()> {
         let entries: Vec<AclEntry> = entries.into_iter().map(acl_entry).collect();
-        self.call(py, move |cluster| cluster.remove_acls(&entries))
+        self.call_on_worker(py, move |cluster| cluster.remove_acls(&entries))
     }
 
     /// Replaces the certificate that the nodes present to clients. `kind` is `expired`, `wrong-host` or
     /// `revoked`; any other value selects a valid certificate.
     fn use_certificate(&self, py: Python<'_>, kind: &str) -> PyResult<()> {
         let flaw = parse_certificate_flaw(kind);
-        self.call(py, move |cluster| cluster.replace_node_certificate(flaw))
+        self.call_on_worker(py, move |cluster| cluster.replace_node_certificate(flaw))
     }
 
     /// Returns the certificate of the certificate authority (CA), in PEM format.
@@ -390,43 +390,43 @@ impl Cluster {
 
     /// Returns the timeline's events as JSON lines, or `None` if the cluster records no timeline.
     fn timeline_events(&self, py: Python<'_>) -> PyResult<Option<String>> {
-        self.call(py, |cluster| Ok(cluster.timeline_events()))
+        self.call_on_worker(py, |cluster| Ok(cluster.timeline_events()))
     }
 
     /// Takes a snapshot of the state of all nodes.
     fn snapshot(&self, py: Python<'_>) -> PyResult<Snapshot> {
-        self.call(py, chronik_node::Cluster::snapshot).map(Snapshot)
+        self.call_on_worker(py, chronik_node::Cluster::snapshot).map(Snapshot)
     }
 
     /// Restores a snapshot of this cluster.
     fn restore(&self, py: Python<'_>, snapshot: &Snapshot) -> PyResult<()> {
         let snapshot = Arc::clone(&snapshot.0);
-        self.call(py, move |cluster| cluster.restore(&snapshot))
+        self.call_on_worker(py, move |cluster| cluster.restore(&snapshot))
     }
 
     /// Restores the state that the cluster had immediately after startup.
     fn reset(&self, py: Python<'_>) -> PyResult<()> {
-        self.call(py, chronik_node::Cluster::reset)
+        self.call_on_worker(py, chronik_node::Cluster::reset)
     }
 
     /// Returns the node ID of a group's coordinator.
     fn coordinator(&self, py: Python<'_>, group: String) -> PyResult<i32> {
-        self.call(py, move |cluster| cluster.coordinator(&group)).map(|node| node.0)
+        self.call_on_worker(py, move |cluster| cluster.coordinator(&group)).map(|node| node.0)
     }
 
     /// Starts a rebalance of a consumer group.
     fn rebalance(&self, py: Python<'_>, group: String) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.rebalance(&group))
+        self.call_on_worker(py, move |cluster| cluster.rebalance(&group))
     }
 
     /// Removes members of a group as if their sessions had expired.
     fn evict(&self, py: Python<'_>, group: String, client_id: Option<String>) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.evict(&group, client_id.as_deref()))
+        self.call_on_worker(py, move |cluster| cluster.evict(&group, client_id.as_deref()))
     }
 
     /// Compacts a topic. Returns when every running replica that can reach its leader has finished.
     fn compact(&self, py: Python<'_>, topic: String) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.compact(&topic))
+        self.call_on_worker(py, move |cluster| cluster.compact(&topic))
     }
 
     /// Sets or removes client quotas.
@@ -437,17 +437,19 @@ impl Cluster {
         user: Option<String>,
         rates: BTreeMap<String, Option<f64>>,
     ) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.set_quota(client_id.as_deref(), user.as_deref(), &rates))
+        self.call_on_worker(py, move |cluster| {
+            cluster.set_quota(client_id.as_deref(), user.as_deref(), &rates)
+        })
     }
 
     /// Shuts a node down in an orderly way.
     fn stop_node(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.stop_node(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.stop_node(NodeId(node)))
     }
 
     /// Advances the broker clock and waits until the cluster reflects the new time.
     fn advance(&self, py: Python<'_>, by_ms: i64) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.advance(by_ms))
+        self.call_on_worker(py, move |cluster| cluster.advance_clock(by_ms))
     }
 
     /// Starts to intercept the client requests that match `options`.
@@ -474,65 +476,65 @@ impl Cluster {
 
     /// Makes `to` the leader of a partition. Returns when every live node reports it as the leader.
     fn transfer_leader(&self, py: Python<'_>, topic: String, partition: i32, to: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.transfer_leader(&topic, partition, NodeId(to)))
+        self.call_on_worker(py, move |cluster| cluster.transfer_leader(&topic, partition, NodeId(to)))
     }
 
     /// Cuts the link between two nodes, or only the direction from `a` to `b` if `one_way` is set.
     fn cut(&self, py: Python<'_>, a: i32, b: i32, one_way: bool) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.cut(NodeId(a), NodeId(b), one_way))
+        self.call_on_worker(py, move |cluster| cluster.cut_link(NodeId(a), NodeId(b), one_way))
     }
 
     /// Cuts all links of a node.
     fn isolate(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.isolate(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.isolate(NodeId(node)))
     }
 
     /// Delays the messages between two nodes by `ms` milliseconds in each direction.
     fn delay(&self, py: Python<'_>, a: i32, b: i32, ms: u64) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.delay(NodeId(a), NodeId(b), ms))
+        self.call_on_worker(py, move |cluster| cluster.delay_link(NodeId(a), NodeId(b), ms))
     }
 
     /// Drops each message between two nodes with probability `ratio`.
     fn drop_ratio(&self, py: Python<'_>, a: i32, b: i32, ratio: f64) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.drop_ratio(NodeId(a), NodeId(b), ratio))
+        self.call_on_worker(py, move |cluster| cluster.set_drop_ratio(NodeId(a), NodeId(b), ratio))
     }
 
     /// Removes the faults from all links.
     fn recover(&self, py: Python<'_>) -> PyResult<()> {
-        self.call(py, chronik_node::Cluster::recover)
+        self.call_on_worker(py, chronik_node::Cluster::clear_link_faults)
     }
 
     /// Simulates a power failure: the running nodes lose the unsynced bytes of their in-memory disks and
     /// restart.
     fn power_cut(&self, py: Python<'_>) -> PyResult<()> {
-        self.call(py, chronik_node::Cluster::power_cut)
+        self.call_on_worker(py, chronik_node::Cluster::power_cut)
     }
 
     /// Adds a node to the cluster and returns its ID.
     fn add_node(&self, py: Python<'_>, rack: Option<String>, port: Option<u16>) -> PyResult<i32> {
         let new_node = NewNode { rack, port };
-        self.call(py, move |cluster| cluster.add_node(&new_node)).map(|node| node.0)
+        self.call_on_worker(py, move |cluster| cluster.add_node(&new_node)).map(|node| node.0)
     }
 
     /// Moves a node's replicas to the other nodes and then removes the node permanently. Returns warnings.
     fn remove_node(&self, py: Python<'_>, node: i32) -> PyResult<Vec<String>> {
-        self.call(py, move |cluster| cluster.remove_node(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.remove_node(NodeId(node)))
     }
 
     /// Cancels a removal that has not finished.
     fn cancel_removal(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.cancel_removal(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.cancel_removal(NodeId(node)))
     }
 
     /// Admits a node's new disk as the replacement for the disk that it lost. Returns a warning if partitions
     /// were lost.
     fn readmit(&self, py: Python<'_>, node: i32) -> PyResult<Option<String>> {
-        self.call(py, move |cluster| cluster.readmit(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.readmit(NodeId(node)))
     }
 
     /// Stops a node as `kill -9` would. Unsynced bytes survive, as they would in the OS page cache.
     fn kill(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.kill(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.kill(NodeId(node)))
     }
 
     /// Stops a node and drops, tears or keeps its unsynced bytes.
@@ -542,27 +544,27 @@ impl Cluster {
             "keep" => Unsynced::Keep,
             _ => Unsynced::Drop,
         };
-        self.call(py, move |cluster| cluster.crash(NodeId(node), unsynced))
+        self.call_on_worker(py, move |cluster| cluster.crash(NodeId(node), unsynced))
     }
 
     /// Erases a node's disk. Stops the node first if it is running.
     fn wipe(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.wipe(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.wipe(NodeId(node)))
     }
 
     /// Restarts a stopped node on the same address.
     fn restart(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.restart(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.restart(NodeId(node)))
     }
 
     /// Pauses a node; its sockets stay open.
     fn freeze(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.freeze(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.freeze(NodeId(node)))
     }
 
     /// Resumes a frozen node.
     fn thaw(&self, py: Python<'_>, node: i32) -> PyResult<()> {
-        self.call(py, move |cluster| cluster.thaw(NodeId(node)))
+        self.call_on_worker(py, move |cluster| cluster.thaw(NodeId(node)))
     }
 
     /// Returns the node's counters by name.

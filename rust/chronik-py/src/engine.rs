@@ -11,7 +11,7 @@ use std::time::Duration;
 use chronik_node::{Cluster, ClusterError, ClusterOptions};
 use pyo3::prelude::*;
 
-use crate::calls::{CallTracker, lifecycle_calls};
+use crate::calls::{CallTracker, lifecycle_call_tracker};
 use crate::gil;
 
 /// How long a call waits for older abandoned calls, and a stop for all older calls. Most calls take
@@ -32,7 +32,7 @@ pub(crate) struct Engine {
 impl Engine {
     /// Starts a cluster. If the call is interrupted, the cluster is stopped as soon as it has started.
     pub(crate) fn start(py: Python<'_>, options: ClusterOptions) -> PyResult<Arc<Engine>> {
-        let call = lifecycle_calls().begin();
+        let call = lifecycle_call_tracker().begin();
         let call_id = call.id();
         let started = gil::run_on_worker(py, move || {
             call.wait_for_abandoned(ABANDONED_LIFECYCLE_TIMEOUT);
@@ -40,7 +40,7 @@ impl Engine {
             // order, so the call finishes only after the cluster has stopped.
             Cluster::start(options).map(|cluster| (cluster, call))
         });
-        lifecycle_calls().abandon(call_id);
+        lifecycle_call_tracker().abandon(call_id);
         let (cluster, _call) = started?;
         Ok(Arc::new(Engine { cluster, calls: Arc::default(), is_stopping: AtomicBool::new(false) }))
     }
@@ -49,13 +49,13 @@ impl Engine {
     pub(crate) fn stop(self: &Arc<Self>, py: Python<'_>) -> PyResult<()> {
         self.is_stopping.store(true, Ordering::Relaxed);
         let engine = Arc::clone(self);
-        let call = lifecycle_calls().begin();
+        let call = lifecycle_call_tracker().begin();
         let call_id = call.id();
         let stopped = gil::run_on_worker(py, move || {
             let _call = call;
             engine.stop_blocking()
         });
-        lifecycle_calls().abandon(call_id);
+        lifecycle_call_tracker().abandon(call_id);
         stopped
     }
 
@@ -65,8 +65,8 @@ impl Engine {
             return;
         }
         let engine = Arc::clone(self);
-        let call = lifecycle_calls().begin();
-        lifecycle_calls().abandon(call.id());
+        let call = lifecycle_call_tracker().begin();
+        lifecycle_call_tracker().abandon(call.id());
         let stop = move || {
             let _call = call;
             // There is no caller to report an error to, and the nodes have logged it.
@@ -90,7 +90,7 @@ impl Engine {
 
     /// Runs a blocking operation on a worker thread, after waiting for older abandoned calls. A signal can
     /// interrupt the wait for the result.
-    pub(crate) fn call<T: Send + 'static>(
+    pub(crate) fn call_on_worker<T: Send + 'static>(
         self: &Arc<Self>,
         py: Python<'_>,
         work: impl FnOnce(&Cluster) -> Result<T, ClusterError> + Send + 'static,
@@ -113,7 +113,7 @@ impl Engine {
         py: Python<'_>,
         work: impl FnOnce(&Cluster) -> Result<T, ClusterError> + Send + 'static,
     ) -> PyResult<T> {
-        if self.calls.is_idle() { self.call_inline(py, work) } else { self.call(py, work) }
+        if self.calls.is_idle() { self.call_inline(py, work) } else { self.call_on_worker(py, work) }
     }
 
     /// Runs a non-blocking operation on the calling thread, without waiting for other calls.

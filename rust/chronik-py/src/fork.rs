@@ -14,12 +14,12 @@ use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::path::PathBuf;
 use std::sync::Once;
 
-use chronik_node::fork::{Claims, ForkGuard, lock_for_fork, take_claims};
+use chronik_node::fork::{Claims, ForkGuard, lock_for_fork, take_inherited_claims};
 use pyo3::prelude::*;
 use rustix::net::sockopt::socket_type;
 use rustix::net::{SocketType, getsockname};
 
-use crate::calls::{CallTrackerGuard, lifecycle_calls};
+use crate::calls::{CallTrackerGuard, lifecycle_call_tracker};
 use crate::logs::{self, LogReceiverGuard};
 
 thread_local! {
@@ -44,7 +44,11 @@ pub(crate) fn install_fork_handlers() {
 extern "C" fn lock_before_fork() {
     // An exiting thread may have destroyed its thread-local storage already. It then forks without the locks.
     let _ = FORK_LOCKS.try_with(|locks| {
-        locks.replace(Some((lock_for_fork(), logs::lock_receiver_for_fork(), lifecycle_calls().lock())))
+        locks.replace(Some((
+            lock_for_fork(),
+            logs::lock_receiver_for_fork(),
+            lifecycle_call_tracker().lock(),
+        )))
     });
 }
 
@@ -56,20 +60,20 @@ extern "C" fn unlock_after_fork() {
 /// child of a `fork`.
 #[pyfunction]
 pub(crate) fn reset_after_fork() {
-    lifecycle_calls().lock().clear();
-    // Leak the receiver, as `take_claims` leaks the sender: the channel has internal locks that another
+    lifecycle_call_tracker().lock().clear();
+    // Leak the receiver, as `take_inherited_claims` leaks the sender: the channel has internal locks that another
     // thread may have held during the fork.
     std::mem::forget(logs::lock_receiver_for_fork().take());
-    let claims = take_claims();
+    let claims = take_inherited_claims();
     if !claims.is_empty() {
-        close_claimed(&claims);
+        close_parent_descriptors(&claims);
     }
 }
 
 /// The directory that lists the open file descriptors of this process.
 const FD_DIRECTORY: &str = if cfg!(target_os = "linux") { "/proc/self/fd" } else { "/dev/fd" };
 
-fn close_claimed(claims: &Claims) {
+fn close_parent_descriptors(claims: &Claims) {
     // If the descriptors cannot be listed, the child keeps them, as the child of any other program does.
     let Ok(entries) = std::fs::read_dir(FD_DIRECTORY) else { return };
     let fds = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<RawFd>().ok());
@@ -89,9 +93,9 @@ fn is_claimed(fd: RawFd, claims: &Claims) -> bool {
     let descriptor = unsafe { BorrowedFd::borrow_raw(fd) };
     if let Ok(kind) = socket_type(descriptor) {
         let local = getsockname(descriptor).ok().and_then(|address| SocketAddr::try_from(address).ok());
-        return kind == SocketType::STREAM && local.is_some_and(|address| claims.has_socket(address));
+        return kind == SocketType::STREAM && local.is_some_and(|address| claims.covers_socket(address));
     }
-    path_of(descriptor).is_some_and(|path| claims.has_file(&path))
+    path_of(descriptor).is_some_and(|path| claims.covers_file(&path))
 }
 
 #[cfg(target_os = "linux")]

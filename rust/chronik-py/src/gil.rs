@@ -38,7 +38,7 @@ impl OwnerProcess {
     }
 
     /// Returns an error if called in the child of a `fork`.
-    pub(crate) fn check(self) -> Result<(), BindingError> {
+    pub(crate) fn check_not_forked(self) -> Result<(), BindingError> {
         if self.is_current() {
             return Ok(());
         }

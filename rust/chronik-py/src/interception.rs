@@ -91,12 +91,12 @@ impl Interception {
 
     /// Returns the number of intercepted requests.
     fn count(&self) -> u64 {
-        self.0.count()
+        self.0.intercepted_count()
     }
 
     /// Returns the most recently intercepted requests, oldest first.
     fn requests(&self) -> Vec<InterceptedRequest> {
-        self.0.requests().into_iter().map(InterceptedRequest::from).collect()
+        self.0.intercepted_requests().into_iter().map(InterceptedRequest::from).collect()
     }
 
     /// Whether the interception is still active, which it is until it is removed or has intercepted `times`

@@ -33,7 +33,7 @@ impl AwakeReplicas {
     }
 
     /// Counts one tick of the host and returns the replicas that receive it.
-    pub(crate) fn take_due(&mut self) -> Vec<PartitionKey> {
+    pub(crate) fn advance_tick(&mut self) -> Vec<PartitionKey> {
         let mut due = Vec::new();
         for (key, ticks_to_skip) in &mut self.0 {
             match ticks_to_skip.checked_sub(1) {
@@ -53,7 +53,7 @@ impl AwakeReplicas {
     }
 
     /// Makes an idle replica that has just been ticked skip the following ticks, if many replicas are awake.
-    pub(crate) fn slow_down(&mut self, key: PartitionKey, config: &HostConfig) {
+    pub(crate) fn reduce_tick_rate(&mut self, key: PartitionKey, config: &HostConfig) {
         let interval = self.idle_tick_interval(config);
         self.0.entry(key).and_modify(|ticks_to_skip| *ticks_to_skip = interval - 1);
     }

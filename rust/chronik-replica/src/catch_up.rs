@@ -8,10 +8,10 @@
 //! For example, when node 3 returns with an empty disk:
 //!
 //! 1. Its replicas respond to their leaders, and Raft wants to read the entries that they lack. Before a
-//!    leader passes a response to Raft, it checks [`CatchUp::may_read`] (see
+//!    leader passes a response to Raft, it checks [`CatchUp::may_read_from_disk`] (see
 //!    `replica/raft_member/replication`).
 //! 2. The first [`CATCH_UP_FOLLOWERS_MAX`](limits::CATCH_UP_FOLLOWERS_MAX) followers each get a slot. They
-//!    share one [window](CatchUp::window) of appends in flight.
+//!    share one [window](CatchUp::max_in_flight_appends) of appends in flight.
 //! 3. For the other followers, the storage reports the log as temporarily unavailable, and they join the
 //!    waiting set.
 //! 4. A follower releases its slot when it has the whole log. While others are waiting, it also loses the
@@ -56,7 +56,7 @@ impl CatchUp {
     /// Whether the leader may read entries from disk for this follower now. A follower with a slot may,
     /// unless the slot has expired and others are waiting. A follower without one may take a free slot if no
     /// follower is waiting; the metadata group may always take one.
-    pub(crate) fn may_read(&self, key: PartitionKey, follower: NodeId, now_ms: u64) -> bool {
+    pub(crate) fn may_read_from_disk(&self, key: PartitionKey, follower: NodeId, now_ms: u64) -> bool {
         match self.slots.get(&(key, follower)) {
             Some(slot) => self.waiting.is_empty() || now_ms < slot.granted_ms + limits::CATCH_UP_SLOT_MS,
             None => self.waiting.is_empty() && self.has_free_slot() || key == PartitionKey::META,
@@ -66,12 +66,12 @@ impl CatchUp {
     /// Returns the maximum number of appends in flight to a follower that catches up from disk. These
     /// followers share one window, because a full window for each would overflow the send queue to their
     /// node.
-    pub(crate) fn window(&self) -> usize {
+    pub(crate) fn max_in_flight_appends(&self) -> usize {
         limits::APPEND_MESSAGES_IN_FLIGHT_MAX.div_ceil(self.slots.len().max(1))
     }
 
     /// Records that entries were read from disk for the follower, which takes a slot if it has none.
-    pub(crate) fn on_read(&mut self, key: PartitionKey, follower: NodeId, now_ms: u64) {
+    pub(crate) fn on_disk_read(&mut self, key: PartitionKey, follower: NodeId, now_ms: u64) {
         let slot = self
             .slots
             .entry((key, follower))
@@ -88,7 +88,7 @@ impl CatchUp {
 
     /// Releases the follower's slot or removes it from the waiting set, because it has caught up or needs no
     /// more entries from disk.
-    pub(crate) fn release(&mut self, key: PartitionKey, follower: NodeId) {
+    pub(crate) fn release_follower(&mut self, key: PartitionKey, follower: NodeId) {
         self.slots.remove(&(key, follower));
         self.waiting.remove(&(key, follower));
     }
@@ -113,7 +113,7 @@ impl CatchUp {
     }
 
     /// Removes all followers of a group that this host no longer leads.
-    pub(crate) fn forget(&mut self, key: PartitionKey) {
+    pub(crate) fn forget_partition(&mut self, key: PartitionKey) {
         self.slots.retain(|(other, _), _| *other != key);
         let range = (key, NodeId(i32::MIN))..=(key, NodeId(i32::MAX));
         let waiting: Vec<LaggingFollower> = self.waiting.range(range).copied().collect();
@@ -169,9 +169,9 @@ mod tests {
 
     /// Simulates a read by Raft for the follower of `partition`. Returns whether the read was allowed.
     fn try_read(catch_up: &mut CatchUp, partition: i32, now_ms: u64) -> bool {
-        let is_allowed = catch_up.may_read(key(partition), FOLLOWER, now_ms);
+        let is_allowed = catch_up.may_read_from_disk(key(partition), FOLLOWER, now_ms);
         if is_allowed {
-            catch_up.on_read(key(partition), FOLLOWER, now_ms);
+            catch_up.on_disk_read(key(partition), FOLLOWER, now_ms);
         } else {
             catch_up.on_read_denied(key(partition), FOLLOWER);
         }
@@ -196,15 +196,15 @@ mod tests {
         assert!(try_read(&mut catch_up, 1, 0), "the follower keeps its slot");
         assert!(try_read(&mut catch_up, 0, 0), "metadata does not wait");
         assert_eq!(grant_next(&mut catch_up, 0), None);
-        catch_up.release(key(0), FOLLOWER);
-        catch_up.release(key(1), FOLLOWER);
+        catch_up.release_follower(key(0), FOLLOWER);
+        catch_up.release_follower(key(1), FOLLOWER);
         assert!(!try_read(&mut catch_up, 1, 0), "other followers are already waiting");
         assert_eq!(
             grant_next(&mut catch_up, 0),
             Some(1),
             "slots are granted in key order, not in order of arrival"
         );
-        catch_up.release(key(1), FOLLOWER);
+        catch_up.release_follower(key(1), FOLLOWER);
         assert_eq!(grant_next(&mut catch_up, 0), Some(MAX + 1));
         assert!(try_read(&mut catch_up, MAX + 1, 0));
         assert!(!catch_up.is_waiting(key(MAX + 1), FOLLOWER) && catch_up.is_waiting(key(MAX + 2), FOLLOWER));

@@ -36,12 +36,12 @@ pub(crate) struct LogChecksum {
 impl LogChecksum {
     /// Returns the checksum of a log without entries.
     pub(crate) fn empty() -> LogChecksum {
-        LogChecksum::restored(Index::ZERO, Some(0))
+        LogChecksum::from_snapshot(Index::ZERO, Some(0))
     }
 
     /// Restores the checksum from a snapshot taken at `applied`. `current` is `None` if the snapshot has no
     /// checksum.
-    pub(crate) fn restored(applied: Index, current: Option<u64>) -> LogChecksum {
+    pub(crate) fn from_snapshot(applied: Index, current: Option<u64>) -> LogChecksum {
         LogChecksum { applied, current, recent: VecDeque::new() }
     }
 
@@ -53,12 +53,12 @@ impl LogChecksum {
             self.recent.pop_front();
         }
         self.recent.push_back(previous);
-        let contents = u64::from(entry.crc()) << 8 | entry.kind as u64;
+        let contents = u64::from(entry.payload_crc()) << 8 | entry.kind as u64;
         self.current = Some(mix(mix(previous, entry.term.0), contents));
     }
 
     /// Resets the checksum at the applied index to zero.
-    pub(crate) fn restart(&mut self) {
+    pub(crate) fn reset_to_zero(&mut self) {
         self.current = Some(0);
     }
 

@@ -35,7 +35,7 @@ impl CompactionState {
 
     /// Applies a plan that the leader proposed at wall-clock time `now_ms`. A plan that repeats the current
     /// one, or covers less, is stale and is ignored.
-    pub(crate) fn apply(&mut self, plan: CompactionPlan, now_ms: i64) {
+    pub(crate) fn apply_plan(&mut self, plan: CompactionPlan, now_ms: i64) {
         let is_stale = |current: CompactionPlan| {
             plan.up_to < current.up_to || plan.tombstones_below < current.tombstones_below || plan == current
         };
@@ -51,7 +51,7 @@ impl CompactionState {
     /// Returns the offset below which tombstones may be removed, because consumers have had
     /// `delete_retention_ms` to read them since they were first compacted. Only one mark is tracked at a
     /// time, so tombstones that are compacted after the current mark can be kept about twice as long.
-    fn tombstones_below(&self, now_ms: i64, rules: &CompactionRules) -> Offset {
+    fn tombstone_removal_limit(&self, now_ms: i64, rules: &CompactionRules) -> Offset {
         let current_limit = self.current_plan.map_or(Offset::ZERO, |plan| plan.tombstones_below);
         let limit_ms = i64::try_from(rules.delete_retention_ms).unwrap_or(i64::MAX);
         let expired_mark = self.mark.filter(|mark| now_ms.saturating_sub(mark.since_ms) >= limit_ms);
@@ -81,10 +81,10 @@ impl CompactionState {
             },
             ..*rules
         };
-        let tombstones_below = self.tombstones_below(now_ms, rules);
+        let tombstones_below = self.tombstone_removal_limit(now_ms, rules);
         let file_bytes = log.config().segment_bytes.clamp(1, limits::COMPACTED_FILE_BYTES_MAX);
         let current = self.current_plan;
-        let new_end = log.compaction_candidate(now_ms, rules, limit);
+        let new_end = log.due_compaction_end(now_ms, rules, limit);
         let new_end = new_end.filter(|up_to| current.is_none_or(|plan| *up_to > plan.up_to));
         if let Some(up_to) = new_end {
             return Some(CompactionPlan { up_to, tombstones_below, file_bytes });
@@ -159,23 +159,27 @@ mod tests {
     fn tombstones_are_kept_for_delete_retention_after_their_first_compaction() {
         let rules = CompactionRules { delete_retention_ms: 100, ..CompactionRules::default() };
         let mut state = CompactionState::default();
-        assert_eq!(state.tombstones_below(1_000_000, &rules), Offset(0));
-        state.apply(plan(50, 0), 1_000);
-        state.apply(plan(80, 0), 1_050);
-        assert_eq!(state.tombstones_below(1_099, &rules), Offset(0));
-        assert_eq!(state.tombstones_below(1_100, &rules), Offset(50), "not 80: those were compacted later");
-        state.apply(plan(90, 50), 1_110);
-        assert_eq!(state.tombstones_below(1_209, &rules), Offset(50));
-        assert_eq!(state.tombstones_below(1_210, &rules), Offset(90));
+        assert_eq!(state.tombstone_removal_limit(1_000_000, &rules), Offset(0));
+        state.apply_plan(plan(50, 0), 1_000);
+        state.apply_plan(plan(80, 0), 1_050);
+        assert_eq!(state.tombstone_removal_limit(1_099, &rules), Offset(0));
+        assert_eq!(
+            state.tombstone_removal_limit(1_100, &rules),
+            Offset(50),
+            "not 80: those were compacted later"
+        );
+        state.apply_plan(plan(90, 50), 1_110);
+        assert_eq!(state.tombstone_removal_limit(1_209, &rules), Offset(50));
+        assert_eq!(state.tombstone_removal_limit(1_210, &rules), Offset(90));
     }
 
     #[test]
     fn an_older_plan_changes_nothing() {
         let mut state = CompactionState::default();
-        state.apply(plan(50, 20), 1_000);
+        state.apply_plan(plan(50, 20), 1_000);
         let before = state;
         for stale_plan in [plan(40, 20), plan(60, 10), plan(50, 20)] {
-            state.apply(stale_plan, 2_000);
+            state.apply_plan(stale_plan, 2_000);
             assert_eq!(state, before);
         }
     }
@@ -187,7 +191,7 @@ mod tests {
             let mut out = BytesMut::new();
             state.encode(&mut out);
             assert_eq!(CompactionState::decode(&mut Reader::new(out.freeze())), Ok(state));
-            state.apply(plan(50, 0), 1_000);
+            state.apply_plan(plan(50, 0), 1_000);
         }
     }
 }

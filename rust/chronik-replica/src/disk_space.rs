@@ -22,7 +22,7 @@ pub(crate) enum DiskSpace {
 }
 
 impl DiskSpace {
-    pub(crate) fn to_priority(self) -> i64 {
+    pub(crate) fn to_raft_priority(self) -> i64 {
         match self {
             DiskSpace::Available => 0,
             DiskSpace::Full => -1,
@@ -30,7 +30,7 @@ impl DiskSpace {
         }
     }
 
-    pub(crate) fn from_priority(priority: i64) -> DiskSpace {
+    pub(crate) fn from_raft_priority(priority: i64) -> DiskSpace {
         match priority {
             0.. => DiskSpace::Available,
             -1 => DiskSpace::Full,
@@ -54,23 +54,23 @@ impl DiskSpaceMonitor {
     }
 
     /// Measures the free space, unless the last measurement is recent.
-    pub(crate) fn check(&mut self, disk: &dyn Disk, reserve_bytes: u64, now_ms: u64) {
+    pub(crate) fn measure_if_due(&mut self, disk: &dyn Disk, reserve_bytes: u64, now_ms: u64) {
         if now_ms < self.next_check_ms {
             return;
         }
         self.next_check_ms = now_ms + limits::FREE_SPACE_CACHE_MS;
         // If the disk cannot be queried, the next write reports the real error.
-        self.update(disk.available_bytes().ok().flatten().unwrap_or(u64::MAX), reserve_bytes);
+        self.update_from_free_bytes(disk.available_bytes().ok().flatten().unwrap_or(u64::MAX), reserve_bytes);
     }
 
     /// Records that an append was rejected for lack of space. The disk counts as full until it has space for
     /// an append of that size.
-    pub(crate) fn on_rejected(&mut self, bytes: usize) {
+    pub(crate) fn on_append_rejected(&mut self, bytes: usize) {
         self.rejected_bytes = bytes as u64;
         self.space = self.space.min(DiskSpace::Full);
     }
 
-    fn update(&mut self, free_bytes: u64, reserve_bytes: u64) {
+    fn update_from_free_bytes(&mut self, free_bytes: u64, reserve_bytes: u64) {
         // Hysteresis: leaving a state takes 25 % more free space than the threshold for entering it, so that
         // small changes do not move leadership back and forth.
         let is_below = |state: DiskSpace, bytes: u64| {
@@ -98,7 +98,7 @@ mod tests {
 
     fn states_after<const N: usize>(monitor: &mut DiskSpaceMonitor, free_bytes: [u64; N]) -> [DiskSpace; N] {
         free_bytes.map(|free_bytes| {
-            monitor.update(free_bytes, 64);
+            monitor.update_from_free_bytes(free_bytes, 64);
             monitor.space()
         })
     }
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn the_disk_is_full_until_a_rejected_append_would_fit() {
         let mut monitor = DiskSpaceMonitor::default();
-        monitor.on_rejected(40);
+        monitor.on_append_rejected(40);
         assert_eq!(states_after(&mut monitor, [103, 104, 70]), [Full, Available, Available]);
     }
 }

@@ -44,7 +44,7 @@ mod tests {
     use chronik_wire::types::{PartitionIndex, TopicId};
     use std::collections::BTreeSet;
 
-    fn input(node: i32, term: u64, attempt: u64) -> TimeoutInput {
+    fn timeout_input(node: i32, term: u64, attempt: u64) -> TimeoutInput {
         let key = PartitionKey::new(TopicId(7), PartitionIndex(1));
         TimeoutInput { seed: 42, key, node: NodeId(node), term, attempt }
     }
@@ -55,8 +55,8 @@ mod tests {
         for node in 0..5 {
             for term in 0..20 {
                 for attempt in 0..5 {
-                    let ticks = timeout_ticks(input(node, term, attempt), 15);
-                    assert_eq!(ticks, timeout_ticks(input(node, term, attempt), 15));
+                    let ticks = timeout_ticks(timeout_input(node, term, attempt), 15);
+                    assert_eq!(ticks, timeout_ticks(timeout_input(node, term, attempt), 15));
                     assert!((15..30).contains(&ticks));
                     seen.insert(ticks);
                 }

@@ -52,7 +52,7 @@ pub(crate) fn base_offset(entry: &Entry) -> Option<Offset> {
 }
 
 /// Converts a Raft entry to a log entry without copying its data.
-pub(crate) fn to_log(entry: &Entry) -> LogEntry {
+pub(crate) fn to_log_entry(entry: &Entry) -> LogEntry {
     let kind = match entry {
         entry if is_member_change(entry) => EntryKind::ConfigChange,
         entry if is_control(entry) => EntryKind::Control,
@@ -63,7 +63,7 @@ pub(crate) fn to_log(entry: &Entry) -> LogEntry {
 }
 
 /// Converts a log entry to a Raft entry without copying its data.
-pub(crate) fn to_raft(entry: LogEntry) -> Entry {
+pub(crate) fn to_raft_entry(entry: LogEntry) -> Entry {
     let mut out = Entry { index: entry.index.0, term: entry.term.0, data: entry.data, ..Entry::default() };
     match entry.kind {
         EntryKind::Noop | EntryKind::Batch => {}

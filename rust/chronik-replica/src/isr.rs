@@ -109,7 +109,7 @@ impl IsrTracker {
 
     /// Stops measuring lag because the group hibernates. Followers that already exceed the allowed lag are
     /// expelled first.
-    pub(crate) fn pause(&mut self, lag_max_ms: u64, now_ms: u64) {
+    pub(crate) fn pause_lag_timers(&mut self, lag_max_ms: u64, now_ms: u64) {
         self.members
             .iter_mut()
             .filter(|member| !is_within_lag(member, lag_max_ms, now_ms))
@@ -119,7 +119,7 @@ impl IsrTracker {
 
     /// Resumes measuring lag after hibernation. Followers that were not expelled count as caught up at
     /// `now_ms`.
-    pub(crate) fn resume(&mut self, now_ms: u64) {
+    pub(crate) fn resume_lag_timers(&mut self, now_ms: u64) {
         if std::mem::take(&mut self.paused) {
             for member in self.members.iter_mut().filter(|member| !member.expelled) {
                 member.mark = member.mark.map(|(mark, _)| (mark, now_ms));
@@ -143,7 +143,11 @@ impl IsrTracker {
     }
 
     /// Returns the followers in the ISR, without the leader.
-    pub(crate) fn iter(&self, lag_max_ms: u64, now_ms: u64) -> impl Iterator<Item = NodeId> + '_ {
+    pub(crate) fn in_sync_followers(
+        &self,
+        lag_max_ms: u64,
+        now_ms: u64,
+    ) -> impl Iterator<Item = NodeId> + '_ {
         let nodes = self.members.iter().map(|member| member.node);
         nodes.filter(move |node| self.contains(*node, lag_max_ms, now_ms))
     }
@@ -191,7 +195,7 @@ mod tests {
         }
         assert!(isr.contains(PEER, 500, 5_000), "never at the end, always close");
         assert!(!isr.contains(NodeId(3), 500, 5_000), "it never responded");
-        assert_eq!(isr.iter(500, 5_000).collect::<Vec<_>>(), vec![PEER]);
+        assert_eq!(isr.in_sync_followers(500, 5_000).collect::<Vec<_>>(), vec![PEER]);
     }
 
     #[test]
@@ -224,11 +228,11 @@ mod tests {
     fn hibernation_pauses_lag_and_expelled_followers_stay_out() {
         let mut isr = new_tracker();
         isr.on_progress(PEER, Index(10), Index(10), 400);
-        isr.pause(500, 600);
+        isr.pause_lag_timers(500, 600);
         assert!(isr.contains(PEER, 500, 1_000_000));
         assert!(!isr.contains(NodeId(3), 500, 1_000_000), "it already lagged when the group hibernated");
         isr.on_progress(NodeId(3), Index(4), Index(10), 2_000_000);
-        isr.resume(2_000_000);
+        isr.resume_lag_timers(2_000_000);
         assert!(isr.contains(PEER, 500, 2_000_400));
         assert!(!isr.contains(NodeId(3), 500, 2_000_000), "far behind, although its response woke the group");
         isr.on_progress(NodeId(3), Index(10), Index(10), 2_000_100);

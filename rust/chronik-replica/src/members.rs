@@ -99,7 +99,7 @@ impl Members {
 
     /// Applies a change. Returns false and changes nothing if the change does not fit the current members,
     /// would remove the last voter, or would exceed the member limit.
-    pub(crate) fn apply(&mut self, change: MemberChange) -> bool {
+    pub(crate) fn try_apply_change(&mut self, change: MemberChange) -> bool {
         match change {
             MemberChange::Add(member) => {
                 let id = raft_id(member);
@@ -183,7 +183,7 @@ impl Members {
     }
 
     /// Whether the group has exactly the target members, and every member that must be a voter is one.
-    pub(crate) fn matches(&self, target: &[TargetMember]) -> bool {
+    pub(crate) fn matches_target(&self, target: &[TargetMember]) -> bool {
         let is_satisfied = |member: &TargetMember| {
             let id = raft_id(member.id);
             if member.is_voter { self.is_voter(id) } else { self.contains(id) }
@@ -237,7 +237,7 @@ impl Members {
     /// Whether a majority of the voters after `change` is live.
     pub(crate) fn has_majority_after(&self, change: MemberChange, is_live: impl Fn(u64) -> bool) -> bool {
         let mut after = self.clone();
-        after.apply(change);
+        after.try_apply_change(change);
         2 * after.voters.iter().filter(|id| is_live(**id)).count() > after.voters.len()
     }
 }
@@ -278,7 +278,7 @@ impl MemberChange {
     }
 
     /// Converts the change to Raft's configuration change.
-    pub(crate) fn to_raft(self) -> ConfChangeV2 {
+    pub(crate) fn to_conf_change(self) -> ConfChangeV2 {
         let (kind, member) = match self {
             MemberChange::Add(member) if is_injected(Mutant::JoiningMemberVotes) => {
                 (ConfChangeType::AddNode, member)
@@ -305,13 +305,13 @@ mod tests {
         MemberId { node: NodeId(node), generation }
     }
 
-    fn target(members: &[(i32, u32)]) -> Vec<TargetMember> {
+    fn target_voters(members: &[(i32, u32)]) -> Vec<TargetMember> {
         let to_voter =
             |(node, generation): &(i32, u32)| TargetMember { id: member(*node, *generation), is_voter: true };
         members.iter().map(to_voter).collect()
     }
 
-    fn initial(nodes: &[i32]) -> Members {
+    fn initial_members(nodes: &[i32]) -> Members {
         Members::from_voters(nodes.iter().map(|node| member(*node, 0)))
     }
 
@@ -332,7 +332,7 @@ mod tests {
                     steps.push(format!("lead {}", leader.node));
                 }
                 MembershipStep::Propose(change) => {
-                    assert!(members.apply(change), "{change:?} changes nothing");
+                    assert!(members.try_apply_change(change), "{change:?} changes nothing");
                     let voters_only_in =
                         |a: &Members, b: &Members| a.voters.iter().filter(|id| !b.is_voter(**id)).count();
                     assert!(
@@ -352,60 +352,79 @@ mod tests {
 
     #[test]
     fn new_members_are_promoted_before_old_ones_are_removed() {
-        let steps = steps_to_target(initial(&[1, 2, 3]), &target(&[(4, 1), (1, 0), (2, 0)]), member(1, 0));
+        let steps = steps_to_target(
+            initial_members(&[1, 2, 3]),
+            &target_voters(&[(4, 1), (1, 0), (2, 0)]),
+            member(1, 0),
+        );
         assert_eq!(steps, ["+4.1", "^4", "-3.0"]);
-        let steps = steps_to_target(initial(&[1, 2, 3]), &target(&[(4, 1), (5, 2), (6, 3)]), member(1, 0));
+        let steps = steps_to_target(
+            initial_members(&[1, 2, 3]),
+            &target_voters(&[(4, 1), (5, 2), (6, 3)]),
+            member(1, 0),
+        );
         assert_eq!(steps, ["+4.1", "^4", "+5.2", "^5", "+6.3", "^6", "-2.0", "-3.0", "lead 4", "-1.0"]);
         assert_eq!(
-            steps_to_target(initial(&[1]), &target(&[(2, 1)]), member(1, 0)),
+            steps_to_target(initial_members(&[1]), &target_voters(&[(2, 1)]), member(1, 0)),
             ["+2.1", "^2", "lead 2", "-1.0"]
         );
-        assert!(steps_to_target(initial(&[1, 2]), &target(&[(1, 0), (2, 0)]), member(2, 0)).is_empty());
+        assert!(
+            steps_to_target(initial_members(&[1, 2]), &target_voters(&[(1, 0), (2, 0)]), member(2, 0))
+                .is_empty()
+        );
     }
 
     #[test]
     fn member_on_a_lost_disk_is_removed_before_its_replacement_is_added() {
-        let steps = steps_to_target(initial(&[1, 2, 3]), &target(&[(1, 0), (2, 0), (3, 7)]), member(2, 0));
+        let steps = steps_to_target(
+            initial_members(&[1, 2, 3]),
+            &target_voters(&[(1, 0), (2, 0), (3, 7)]),
+            member(2, 0),
+        );
         assert_eq!(steps, ["-3.0", "+3.7", "^3"]);
     }
 
     #[test]
     fn removal_waits_for_new_voters_and_non_voters_are_not_promoted() {
-        let mut members = initial(&[1, 2, 3]);
-        let target = target(&[(1, 0), (2, 0), (4, 1)]);
-        members.apply(MemberChange::Add(member(4, 1)));
+        let mut members = initial_members(&[1, 2, 3]);
+        let target = target_voters(&[(1, 0), (2, 0), (4, 1)]);
+        members.try_apply_change(MemberChange::Add(member(4, 1)));
         assert_eq!(members.next_step(&target, 2, |_| false), MembershipStep::Wait);
         let follower = [TargetMember { id: member(4, 1), is_voter: false }];
         let all: Vec<TargetMember> =
-            self::target(&[(1, 0), (2, 0), (3, 0)]).into_iter().chain(follower).collect();
+            self::target_voters(&[(1, 0), (2, 0), (3, 0)]).into_iter().chain(follower).collect();
         assert_eq!(members.next_step(&all, 2, |_| true), MembershipStep::TargetReached);
     }
 
     #[test]
     fn a_dead_voter_is_removed_before_a_live_one_that_the_majority_needs() {
-        let members = initial(&[1, 2, 3]);
+        let members = initial_members(&[1, 2, 3]);
         let is_safe = |change| members.has_majority_after(change, |id| id != raft_id(member(3, 0)));
-        let step = |nodes: &[(i32, u32)]| members.next_step(&target(nodes), raft_id(member(1, 0)), is_safe);
+        let step =
+            |nodes: &[(i32, u32)]| members.next_step(&target_voters(nodes), raft_id(member(1, 0)), is_safe);
         assert_eq!(step(&[(1, 0)]), MembershipStep::Propose(MemberChange::Remove(member(3, 0))));
         assert_eq!(step(&[(1, 0), (3, 0)]), MembershipStep::Wait);
     }
 
     #[test]
     fn invalid_changes_are_ignored() {
-        let mut members = initial(&[1]);
-        assert!(!members.apply(MemberChange::Remove(member(1, 0))), "the last voter stays");
-        assert!(!members.apply(MemberChange::Promote(member(2, 0))), "only a joining member can be promoted");
-        assert!(!members.apply(MemberChange::Add(member(1, 5))), "a node has at most one member");
+        let mut members = initial_members(&[1]);
+        assert!(!members.try_apply_change(MemberChange::Remove(member(1, 0))), "the last voter stays");
+        assert!(
+            !members.try_apply_change(MemberChange::Promote(member(2, 0))),
+            "only a joining member can be promoted"
+        );
+        assert!(!members.try_apply_change(MemberChange::Add(member(1, 5))), "a node has at most one member");
         for node in 2..=limits::RAFT_MEMBERS_MAX as i32 {
-            assert!(members.apply(MemberChange::Add(member(node, 1))));
+            assert!(members.try_apply_change(MemberChange::Add(member(node, 1))));
         }
-        assert!(!members.apply(MemberChange::Add(member(1_000, 1))));
+        assert!(!members.try_apply_change(MemberChange::Add(member(1_000, 1))));
     }
 
     #[test]
     fn members_and_changes_round_trip_and_invalid_bytes_are_rejected() {
-        let mut members = initial(&[0, 1, i32::MAX]);
-        members.apply(MemberChange::Add(member(7, u32::MAX)));
+        let mut members = initial_members(&[0, 1, i32::MAX]);
+        members.try_apply_change(MemberChange::Add(member(7, u32::MAX)));
         assert_eq!(Members::decode(members.encode()), Ok(members.clone()));
         assert_eq!(
             members.encode(),

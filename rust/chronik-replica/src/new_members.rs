@@ -32,13 +32,13 @@ impl NewMemberSlots {
     }
 
     /// Frees the slots of a group, except those on nodes for which `should_keep` returns true.
-    pub(crate) fn retain(&mut self, key: PartitionKey, should_keep: impl Fn(NodeId) -> bool) {
+    pub(crate) fn release_except(&mut self, key: PartitionKey, should_keep: impl Fn(NodeId) -> bool) {
         self.slots.retain(|(group, node)| *group != key || should_keep(*node));
     }
 
     /// Frees all slots of a group.
     pub(crate) fn release(&mut self, key: PartitionKey) {
-        self.retain(key, |_| false);
+        self.release_except(key, |_| false);
     }
 
     /// Whether to log now that a group is waiting for `node`. The warning is rate-limited, because thousands

@@ -83,7 +83,7 @@ impl ReplicatedState {
 
 /// Whether a snapshot from another node can be decoded. This must be checked first, because Raft cannot
 /// reject a snapshot after it has stepped the message.
-pub(crate) fn is_valid(bytes: Bytes) -> bool {
+pub(crate) fn is_valid_snapshot(bytes: Bytes) -> bool {
     decode(bytes).is_ok()
 }
 
@@ -119,7 +119,7 @@ fn decode(bytes: Bytes) -> Result<DecodedSnapshot, DecodeError> {
     let state_machine = match reader.read_u8()? {
         0 => None,
         1 => {
-            let length = reader.read_bounded(limits::SNAPSHOT_BYTES_MAX)?;
+            let length = reader.read_bounded_varint(limits::SNAPSHOT_BYTES_MAX)?;
             Some(reader.take(length)?)
         }
         other => return Err(DecodeError::unknown("state machine flag", other)),
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn snapshot_format_is_stable() {
         let mut state = ReplicatedState::default();
-        state.producers.apply_clock(1_000, 0);
+        state.producers.advance_clock_and_expire(1_000, 0);
         let sequences = Some(SequenceRange { first: 5, last: 300 });
         for (producer, transactional) in [(7, false), (9_000, true)] {
             let batch = ProducerBatch { producer, epoch: 2, sequences, transactional };
@@ -162,7 +162,7 @@ mod tests {
         let [first, last, last_stable] = [30, 33, 31].map(Offset);
         state.aborted.push(AbortedRange { producer: 7, first, last, last_stable });
         let plan = CompactionPlan { up_to: Offset(90), tombstones_below: Offset(7), file_bytes: 1 << 20 };
-        state.compaction.apply(plan, 1_000);
+        state.compaction.apply_plan(plan, 1_000);
         let bytes = state.encode(None);
         assert_eq!(
             bytes,

@@ -57,11 +57,11 @@ impl Reassembly {
 
     /// Returns the chunks to request now, and marks them as requested: those in the window that were neither
     /// requested nor received.
-    pub(crate) fn take_requests(&mut self) -> Vec<Range<usize>> {
+    pub(crate) fn take_ranges_to_request(&mut self) -> Vec<Range<usize>> {
         let from = self.requested.max(self.received.len());
         self.requested = self.window_end();
         let positions = (from..self.requested).step_by(self.chunk_bytes);
-        positions.filter(|at| !self.out_of_order.contains_key(at)).map(|at| self.chunk_at(at)).collect()
+        positions.filter(|at| !self.out_of_order.contains_key(at)).map(|at| self.chunk_range_at(at)).collect()
     }
 
     /// Treats all outstanding requests as lost, so that the missing chunks are requested again.
@@ -70,13 +70,13 @@ impl Reassembly {
     }
 
     /// Adds a chunk. Duplicates, and chunks that cannot have been requested, are ignored.
-    pub(crate) fn add(&mut self, position: usize, chunk: Bytes) {
+    pub(crate) fn add_chunk(&mut self, position: usize, chunk: Bytes) {
         if is_injected(Mutant::SnapshotChunksUnordered) {
             return self.received.extend_from_slice(&chunk);
         }
         let is_expected = (self.received.len()..self.window_end()).contains(&position)
             && position.is_multiple_of(self.chunk_bytes)
-            && chunk.len() == self.chunk_at(position).len();
+            && chunk.len() == self.chunk_range_at(position).len();
         if is_expected {
             self.out_of_order.insert(position, chunk);
         }
@@ -97,7 +97,7 @@ impl Reassembly {
         self.length.min(self.received.len() + limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX * self.chunk_bytes)
     }
 
-    fn chunk_at(&self, position: usize) -> Range<usize> {
+    fn chunk_range_at(&self, position: usize) -> Range<usize> {
         position..self.length.min(position + self.chunk_bytes)
     }
 }
@@ -139,18 +139,18 @@ mod tests {
     fn only_missing_chunks_within_the_window_are_requested() {
         let snapshot: Bytes = (0..95).collect();
         let mut reassembly = Reassembly::new(snapshot.len(), 10);
-        assert_eq!(reassembly.take_requests().len(), limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX);
+        assert_eq!(reassembly.take_ranges_to_request().len(), limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX);
         // Two early chunks, a duplicate, one beyond the window, a misaligned one and a short one.
         for range in [20..30, 10..20, 10..20, 80..90, 35..45, 0..9] {
-            reassembly.add(range.start, snapshot.slice(range));
+            reassembly.add_chunk(range.start, snapshot.slice(range));
         }
-        assert!(reassembly.take_requests().is_empty());
+        assert!(reassembly.take_ranges_to_request().is_empty());
         reassembly.forget_requests();
-        assert_eq!(reassembly.take_requests(), [0..10, 30..40, 40..50, 50..60, 60..70, 70..80]);
-        reassembly.add(0, snapshot.slice(0..10));
-        assert_eq!(reassembly.take_requests(), [80..90, 90..95]);
+        assert_eq!(reassembly.take_ranges_to_request(), [0..10, 30..40, 40..50, 50..60, 60..70, 70..80]);
+        reassembly.add_chunk(0, snapshot.slice(0..10));
+        assert_eq!(reassembly.take_ranges_to_request(), [80..90, 90..95]);
         for at in (0..95).step_by(10).rev() {
-            reassembly.add(at, snapshot.slice(at..95.min(at + 10)));
+            reassembly.add_chunk(at, snapshot.slice(at..95.min(at + 10)));
         }
         assert!(reassembly.is_complete());
         assert_eq!(reassembly.into_bytes(), snapshot);

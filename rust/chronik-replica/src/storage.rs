@@ -88,7 +88,7 @@ impl LogStorage {
     }
 
     /// Ends the prefetch in flight, and returns the contexts of the sends that Raft must resume.
-    pub(crate) fn on_cold_read(&self) -> Vec<GetEntriesContext> {
+    pub(crate) fn on_cold_read_done(&self) -> Vec<GetEntriesContext> {
         let mut cold = self.cold.borrow_mut();
         cold.is_prefetching = false;
         std::mem::take(&mut cold.contexts)
@@ -96,7 +96,7 @@ impl LogStorage {
 
     /// Returns the first read error that is not transient. Once there is one, no message from Raft may be
     /// sent.
-    pub(crate) fn fault(&self) -> Option<Arc<LogError>> {
+    pub(crate) fn fatal_read_error(&self) -> Option<Arc<LogError>> {
         self.fault.get().cloned()
     }
 
@@ -111,7 +111,7 @@ impl LogStorage {
         self.has_postponed_read.set(false);
     }
 
-    fn record_fault(&self, error: LogError) {
+    fn record_fatal_read_error(&self, error: LogError) {
         // Keep only the first error, which is the root cause.
         let _ = self.fault.set(Arc::new(error));
     }
@@ -155,7 +155,7 @@ impl Storage for LogStorage {
         let is_blocking = !context.can_async() || misses >= limits::COLD_READ_TRIES_MAX;
         let (read, cold) = if is_blocking { (read(), None) } else { read_non_blocking(read) };
         if cold.is_some() && is_injected(Mutant::SlowReadIsCorruption) {
-            self.record_fault(read.expect_err("a non-blocking read of uncached bytes fails"));
+            self.record_fatal_read_error(read.expect_err("a non-blocking read of uncached bytes fails"));
             return Ok(Vec::new());
         }
         if let Some(bytes) = cold {
@@ -174,7 +174,7 @@ impl Storage for LogStorage {
             return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
         }
         match read {
-            Ok(entries) => Ok(entries.into_iter().map(entry::to_raft).collect()),
+            Ok(entries) => Ok(entries.into_iter().map(entry::to_raft_entry).collect()),
             // Raft repeats the send after the follower's next response.
             Err(error) if error.is_transient() && context.can_async() => {
                 Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable))
@@ -186,7 +186,7 @@ impl Storage for LogStorage {
                 Ok(Vec::new())
             }
             Err(error) if error.is_storage_fault() => {
-                self.record_fault(error);
+                self.record_fatal_read_error(error);
                 Ok(Vec::new())
             }
             Err(error) => Err(storage_error(error)),
@@ -207,11 +207,11 @@ impl Storage for LogStorage {
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
         let unavailable = raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable);
-        let stored = match self.log.snapshot() {
+        let stored = match self.log.snapshot_before_first_entry() {
             Ok(stored) => stored,
             Err(error) if error.is_transient() => return Err(unavailable),
             Err(error) => {
-                self.record_fault(error);
+                self.record_fatal_read_error(error);
                 return Err(unavailable);
             }
         };

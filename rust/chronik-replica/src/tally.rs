@@ -17,7 +17,7 @@ pub(crate) struct ChecksumTally {
 
 impl ChecksumTally {
     pub(crate) fn record_match(&mut self, member: u64, index: Index) {
-        if !self.differs(member) {
+        if !self.has_mismatch(member) {
             self.matching.retain(|(known, _)| *known != member);
             self.matching.push((member, index));
         }
@@ -26,7 +26,7 @@ impl ChecksumTally {
     /// Records that a member's log differs at or before `index`. Returns false if the mismatch was already
     /// known.
     pub(crate) fn record_mismatch(&mut self, member: u64, index: Index) -> bool {
-        let is_new = !self.differs(member);
+        let is_new = !self.has_mismatch(member);
         if is_new {
             self.matching.retain(|(known, _)| *known != member);
             self.differing.push((member, index));
@@ -34,7 +34,7 @@ impl ChecksumTally {
         is_new
     }
 
-    pub(crate) fn differs(&self, member: u64) -> bool {
+    pub(crate) fn has_mismatch(&self, member: u64) -> bool {
         self.differing.iter().any(|(known, _)| *known == member)
     }
 
@@ -49,7 +49,7 @@ impl ChecksumTally {
     }
 
     /// Whether a majority of the voters, including the leader, has the leader's log up to `index`.
-    pub(crate) fn is_leader_supported(&self, voters: &[u64], index: Index) -> bool {
+    pub(crate) fn majority_matches_leader(&self, voters: &[u64], index: Index) -> bool {
         let supports = |(member, matched): &&(u64, Index)| voters.contains(member) && *matched >= index;
         2 * (1 + self.matching.iter().filter(supports).count()) > voters.len()
     }
@@ -59,7 +59,7 @@ impl ChecksumTally {
     pub(crate) fn take_outvoted(&mut self, voters: &[u64]) -> Vec<u64> {
         let differing = std::mem::take(&mut self.differing);
         let (outvoted, undecided): (Vec<_>, Vec<_>) =
-            differing.into_iter().partition(|(_, index)| self.is_leader_supported(voters, *index));
+            differing.into_iter().partition(|(_, index)| self.majority_matches_leader(voters, *index));
         self.differing = undecided;
         outvoted.into_iter().map(|(member, _)| member).collect()
     }

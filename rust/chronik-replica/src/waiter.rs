@@ -24,9 +24,9 @@ impl Waiter {
     }
 
     /// Waits until at least one partition has changed, and takes all that have.
-    pub async fn wait(&self) -> Vec<PartitionKey> {
+    pub async fn wait_for_changes(&self) -> Vec<PartitionKey> {
         loop {
-            let changed = self.take();
+            let changed = self.take_changed_partitions();
             if !changed.is_empty() {
                 return changed;
             }
@@ -35,7 +35,7 @@ impl Waiter {
     }
 
     /// Takes the partitions that have changed since the last call, without waiting.
-    pub fn take(&self) -> Vec<PartitionKey> {
+    pub fn take_changed_partitions(&self) -> Vec<PartitionKey> {
         let mut changed = self.changed.lock();
         std::mem::take(&mut *changed).into_iter().collect()
     }
@@ -98,10 +98,10 @@ mod tests {
         parked.wake_all(key(1));
         waiter.wake(key(0));
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        assert_eq!(runtime.block_on(waiter.wait()), vec![key(0), key(1)]);
-        assert!(waiter.take().is_empty());
+        assert_eq!(runtime.block_on(waiter.wait_for_changes()), vec![key(0), key(1)]);
+        assert!(waiter.take_changed_partitions().is_empty());
         parked.unpark(&waiter);
         parked.wake_all(key(1));
-        assert!(waiter.take().is_empty(), "an unparked waiter is not woken");
+        assert!(waiter.take_changed_partitions().is_empty(), "an unparked waiter is not woken");
     }
 }

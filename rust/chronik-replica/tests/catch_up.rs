@@ -22,7 +22,7 @@ fn high_watermark(world: &World, node: i32, key: PartitionKey) -> Offset {
 fn hibernating_world() -> World {
     let mut world = World::new(3);
     for partition in 0..PARTITIONS {
-        world.create_all(key(partition), TopicSettings::default());
+        world.create_on_all_nodes(key(partition), TopicSettings::default());
     }
     world.tick_until("every partition has a leader", |world| {
         (0..PARTITIONS).all(|number| world.established_leader(key(number)).is_some())
@@ -30,7 +30,7 @@ fn hibernating_world() -> World {
     for partition in 0..PARTITIONS {
         let leader = world.established_leader(key(partition)).unwrap();
         let mut response = world.host(leader.0).append(key(partition), batch(&["a"]), Acks::All, NO_DEADLINE);
-        world.wait(&mut response).unwrap();
+        world.wait_for_response(&mut response).unwrap();
     }
     world.tick_until("all groups hibernate", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())
@@ -63,7 +63,7 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
     }
     let hibernating_count = |world: &World, node| {
         let host = world.nodes[&NodeId(node)].host.as_ref().unwrap();
-        host.keys().filter(|key| host.replica(*key).unwrap().is_hibernating()).count()
+        host.partition_keys().filter(|key| host.replica(*key).unwrap().is_hibernating()).count()
     };
     world.tick_until("the waiting followers hibernate", |world| {
         hibernating_count(world, 3) > PARTITIONS as usize / 2
@@ -77,8 +77,8 @@ fn wiped_followers_catch_up_a_few_at_a_time() {
         .unwrap();
     let mut gate = world.host(3).enter_gate(last, NO_DEADLINE);
     let since_ms = world.now_ms;
-    world.release();
-    world.wait(&mut gate).unwrap();
+    world.release_held_messages();
+    world.wait_for_response(&mut gate).unwrap();
     assert_eq!(high_watermark(&world, 3, last), Offset(1));
     assert!(
         world.now_ms < since_ms + limits::CATCH_UP_IDLE_TIMEOUT_MS,
@@ -151,7 +151,7 @@ fn reads_do_not_overrun_the_append_window_and_lost_appends_are_resent() {
             assert_eq!(sent, in_flight, "{status:?}");
 
             world.held.clear();
-            world.release();
+            world.release_held_messages();
             let end = Offset(LARGE_RECORDS as i64);
             world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == end);
             assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
@@ -169,7 +169,7 @@ fn catch_up_sends_megabytes_of_small_entries_with_few_duplicates() {
         let mut world = World::with_leader();
         world.kill(3);
         let mut responses: Vec<_> = (0..RECORDS).map(|_| world.append(1, batch(&[&value]))).collect();
-        world.wait(responses.last_mut().unwrap()).unwrap();
+        world.wait_for_response(responses.last_mut().unwrap()).unwrap();
         world.journal = Some(Vec::new());
         restart_node_3(&mut world, status);
         world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(RECORDS as i64));
@@ -184,7 +184,7 @@ fn followers_catching_up_from_disk_share_one_append_window() {
     // Node 1 is the designated leader of both partitions.
     let keys = [key(0), key(3)];
     let mut world = World::new(3);
-    keys.iter().for_each(|key| world.create_all(*key, TopicSettings::default()));
+    keys.iter().for_each(|key| world.create_on_all_nodes(*key, TopicSettings::default()));
     world.tick_until("node 1 leads both partitions", |world| {
         keys.iter().all(|key| world.established_leader(*key) == Some(NodeId(1)))
     });
@@ -192,7 +192,7 @@ fn followers_catching_up_from_disk_share_one_append_window() {
     world.notify_peer_down(3, true);
     for key in keys.repeat(window) {
         let mut response = world.host(1).append(key, large_batch(), Acks::All, NO_DEADLINE);
-        world.wait(&mut response).unwrap();
+        world.wait_for_response(&mut response).unwrap();
     }
     world.tick_until("node 1 hibernates and has dropped its cached entries", |world| {
         !world.nodes[&NodeId(1)].host.as_ref().unwrap().needs_ticks()
@@ -203,7 +203,7 @@ fn followers_catching_up_from_disk_share_one_append_window() {
     for key in keys {
         assert_eq!(world.held.iter().filter(|envelope| envelope.key == key).count(), window / 2);
     }
-    world.release();
+    world.release_held_messages();
     world.tick_until("node 3 caught up", |world| {
         keys.iter().all(|key| high_watermark(world, 3, *key) == Offset(window as i64))
     });

@@ -130,7 +130,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
     let mut world =
         World::with_config(3, |config| HostConfig { sync, seed, hibernate_after_ticks: 12, ..config });
     world.log_config = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
+    world.create_on_all_nodes(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
     world.seed(seed);
     let (mut client, mut readers) = (Client::default(), Readers::default());
     client.target = 1;
@@ -140,7 +140,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
         }
         if sync == SyncMode::Deferred {
             for node in 1..=3 {
-                world.node(node).hold_syncs = world.random(3) == 0;
+                world.node(node).hold_syncs = world.random_below(3) == 0;
             }
         }
         // Idle periods let the group hibernate.
@@ -191,7 +191,7 @@ fn check_logs(world: &mut World, client: &Client, seed: u64) {
         ends.iter().all(|end| *end == ends[0])
     });
     let start = world.view(1).log_start.0;
-    let values = world.values(1);
+    let values = world.record_values(1);
     for (sequence, offset) in &client.acked {
         assert_eq!(*offset, i64::from(*sequence), "seed {seed}: one record per batch, no duplicate, no gap");
     }
@@ -200,7 +200,7 @@ fn check_logs(world: &mut World, client: &Client, seed: u64) {
     assert!(values == expected, "seed {seed}: log differs from what was sent");
     for node in [2, 3] {
         assert_eq!(world.view(node).log_start.0, start, "seed {seed}");
-        assert!(world.values(node) == values, "seed {seed}: node {node} differs");
+        assert!(world.record_values(node) == values, "seed {seed}: node {node} differs");
     }
 }
 

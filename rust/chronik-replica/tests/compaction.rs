@@ -20,13 +20,13 @@ fn keyed_batch(key: &str, value: Option<&str>) -> BytesMut {
     record.build_mut().unwrap()
 }
 
-fn settings() -> TopicSettings {
+fn compacted_topic_settings() -> TopicSettings {
     let rules = CompactionRules { delete_retention_ms: 1_000, ..CompactionRules::default() };
     TopicSettings { retention_ms: None, compaction: Some(rules), ..TopicSettings::default() }
 }
 
 /// Returns a cluster of three nodes with one compacted partition, led by node 1.
-fn world() -> World {
+fn world_with_compacted_topic() -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig {
         segment_bytes: 1_500,
@@ -34,7 +34,7 @@ fn world() -> World {
         tail_bytes: 1,
         ..LogConfig::default()
     });
-    world.create_all(KEY, settings());
+    world.create_on_all_nodes(KEY, compacted_topic_settings());
     world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world
 }
@@ -50,7 +50,7 @@ fn produce_keyed(world: &mut World, leader: i32, from: usize, count: usize) {
 }
 
 fn compact(world: &mut World, now_ms: i64) {
-    for node in world.ids() {
+    for node in world.node_ids() {
         if let Some(host) = world.node(node.0).host.as_mut() {
             host.run_retention(now_ms);
         }
@@ -98,7 +98,7 @@ fn assert_same_records_on_all_nodes(world: &mut World) {
 
 #[test]
 fn all_replicas_compact_to_the_same_records() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     produce_keyed(&mut world, 1, 0, 80);
     let before = latest_values(&mut world, 1);
     let all = records(&mut world, 1);
@@ -139,7 +139,7 @@ fn all_replicas_compact_to_the_same_records() {
 
 #[test]
 fn tombstones_expire_after_delete_retention_ms_without_new_writes() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     produce_keyed(&mut world, 1, 0, 80);
     compact(&mut world, HOUR_MS);
     let tombstones = |world: &mut World| {
@@ -159,7 +159,7 @@ fn tombstones_expire_after_delete_retention_ms_without_new_writes() {
 
 #[test]
 fn a_replica_that_compacts_late_ends_with_the_same_records() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     world.node(2).hold_compactions = true;
     produce_keyed(&mut world, 1, 0, 80);
     let before = latest_values(&mut world, 1);
@@ -187,13 +187,13 @@ fn a_replica_that_compacts_late_ends_with_the_same_records() {
 /// Returns a cluster in which the isolated node 3 has only the first 3 of 123 records, and the other nodes
 /// have compacted past them.
 fn world_with_a_follower_behind() -> World {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     produce_keyed(&mut world, 1, 0, 3);
     world.isolate(3);
     // Wait for node 3 to leave the ISR, because compaction does not pass the position of an in-sync replica.
     produce_keyed(&mut world, 1, 3, 120);
     world.now_ms += 60_000;
-    world.ticks(5);
+    world.run_ticks(5);
     compact(&mut world, HOUR_MS);
     assert!(compacted_to(&world, 1) > Offset(60));
     assert_eq!(world.view(3).high_watermark, Offset(3));
@@ -242,7 +242,7 @@ fn lost_or_duplicated_chunks_and_receiver_crashes_only_delay_the_transfer() {
         world.heal_network();
         (world.drop_percent, world.duplicate_percent, world.delay_percent) = (15, 15, 15);
         for round in 0..6 {
-            world.ticks(12);
+            world.run_ticks(12);
             if round % 2 == 0 {
                 world.crash(3, UnsyncedPolicy::Torn { seed: seed + round });
                 world.restart(3);
@@ -282,7 +282,7 @@ fn keyed_transactional_batch(producer: i64, sequence: i32, key: &str, value: &st
 }
 
 fn check_compaction_of_transactions() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     let mut sequence = 0;
     for round in 0..30 {
         let commits = round % 3 != 1;
@@ -301,7 +301,8 @@ fn check_compaction_of_transactions() {
         world.committed_values(node).into_iter().map(|value| value.trim_end().to_owned()).collect()
     };
     let before = committed(&mut world, 1);
-    let aborted_count = |world: &mut World, node| world.host(node).replica(KEY).unwrap().aborted_count();
+    let aborted_count =
+        |world: &mut World, node| world.host(node).replica(KEY).unwrap().aborted_transaction_count();
     assert_eq!(aborted_count(&mut world, 1), 10);
     for now_ms in [HOUR_MS, HOUR_MS + 2_000] {
         compact(&mut world, now_ms);
@@ -333,7 +334,7 @@ fn compaction_removes_aborted_records_and_stops_at_an_open_transaction() {
 
 #[test]
 fn an_idle_segment_is_closed_by_age_and_compacted() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     world.log_config =
         Arc::new(LogConfig { segment_bytes: 1 << 20, segment_ms: Some(60_000), ..LogConfig::default() });
     let log = Arc::clone(&world.log_config);
@@ -358,7 +359,7 @@ fn is_compaction_caught_up_on_all_nodes(world: &mut World, now_ms: i64) -> bool 
 }
 
 /// Configures all nodes to roll the active segment when it is one minute old.
-fn roll_by_age(world: &mut World, segment_bytes: u64) {
+fn enable_segment_roll_by_age(world: &mut World, segment_bytes: u64) {
     let log = Arc::new(LogConfig { segment_bytes, segment_ms: Some(60_000), ..LogConfig::default() });
     for node in 1..=3 {
         world.host(node).set_log_config(KEY, Arc::clone(&log));
@@ -367,10 +368,13 @@ fn roll_by_age(world: &mut World, segment_bytes: u64) {
 
 #[test]
 fn retention_by_size_in_the_same_check_does_not_stop_compaction() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     produce_keyed(&mut world, 1, 0, 80);
-    roll_by_age(&mut world, 1_500);
-    world.host(1).set_settings(KEY, TopicSettings { retention_bytes: Some(6_000), ..settings() });
+    enable_segment_roll_by_age(&mut world, 1_500);
+    world.host(1).set_topic_settings(
+        KEY,
+        TopicSettings { retention_bytes: Some(6_000), ..compacted_topic_settings() },
+    );
     assert!(!is_compaction_caught_up_on_all_nodes(&mut world, HOUR_MS));
     // Rolling the aged segment proposes a new log start just before the compaction plan is proposed.
     world.host(1).run_compaction(HOUR_MS);
@@ -383,7 +387,7 @@ fn retention_by_size_in_the_same_check_does_not_stop_compaction() {
 
 #[test]
 fn deleting_records_in_the_same_turn_does_not_stop_compaction() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     for round in 0..2 {
         produce_keyed(&mut world, 1, 80 * round, 80);
         world.host(1).run_compaction(HOUR_MS);
@@ -396,13 +400,17 @@ fn deleting_records_in_the_same_turn_does_not_stop_compaction() {
 
 #[test]
 fn one_retention_check_moves_the_log_start_expires_producers_and_compacts() {
-    let mut world = world();
+    let mut world = world_with_compacted_topic();
     world.produce(1, idempotent_batch(9, 0, 0, "old")).unwrap();
     for round in 0..2 {
-        world.host(1).set_settings(KEY, settings());
+        world.host(1).set_topic_settings(KEY, compacted_topic_settings());
         produce_keyed(&mut world, 1, 80 * round, 80);
-        let bounded = TopicSettings { retention_bytes: Some(9_000), producer_expiry_ms: 1_000, ..settings() };
-        world.host(1).set_settings(KEY, bounded);
+        let bounded = TopicSettings {
+            retention_bytes: Some(9_000),
+            producer_expiry_ms: 1_000,
+            ..compacted_topic_settings()
+        };
+        world.host(1).set_topic_settings(KEY, bounded);
         let log_start = world.view(2).log_start;
         compact(&mut world, HOUR_MS * (1 + round as i64));
         assert!(world.view(2).log_start > log_start, "round {round}");
@@ -419,7 +427,7 @@ fn a_follower_that_cannot_store_a_snapshot_does_not_stop_compaction() {
     produce_keyed(&mut world, 1, 123, 80);
     world.heal_network();
     world.tick_until("a snapshot is in flight", |world| world.counters(1).snapshots_sent.get() > 0);
-    world.ticks(20);
+    world.run_ticks(20);
     compact(&mut world, 2 * HOUR_MS);
     assert_eq!(world.counters(3).snapshots_installed.get(), 0);
     assert!(compacted_to(&world, 1) > Offset(180));
@@ -427,8 +435,8 @@ fn a_follower_that_cannot_store_a_snapshot_does_not_stop_compaction() {
 
 #[test]
 fn an_expired_marker_at_the_end_is_served_as_an_empty_data_batch() {
-    let mut world = world();
-    roll_by_age(&mut world, 1 << 20);
+    let mut world = world_with_compacted_topic();
+    enable_segment_roll_by_age(&mut world, 1 << 20);
     world.produce(1, keyed_transactional_batch(9, 0, "key", "value")).unwrap();
     world.end_transaction(1, end_marker(9, 0, true)).unwrap();
     compact(&mut world, HOUR_MS);

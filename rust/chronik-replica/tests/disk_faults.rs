@@ -44,9 +44,9 @@ impl DiskFaultRun {
         // These limits are small enough that segments roll and old entries are read from disk.
         world.log_config =
             Arc::new(LogConfig { segment_bytes: 2048, tail_bytes: 300, ..LogConfig::default() });
-        world.create_all(KEY, TopicSettings::default());
+        world.create_on_all_nodes(KEY, TopicSettings::default());
         world.seed(seed);
-        world.ticks(5);
+        world.run_ticks(5);
         DiskFaultRun {
             seed,
             world,
@@ -75,12 +75,12 @@ impl DiskFaultRun {
             }
             if self.world.view(node).role == Role::Leader {
                 self.sent += 1;
-                let value = format!("{}-{}", self.sent, "y".repeat(self.world.random(200) as usize));
+                let value = format!("{}-{}", self.sent, "y".repeat(self.world.random_below(200) as usize));
                 let deadline_ms = self.world.now_ms + 1_000;
                 let response = self.world.try_append(node, batch(&[&value]), deadline_ms).unwrap();
                 self.pending_appends.push((value, response));
             }
-            if self.world.random(4) == 0 {
+            if self.world.random_below(4) == 0 {
                 let end = self.acked.keys().next_back().map_or(Offset(0), |offset| Offset(offset + 1));
                 let deadline_ms = self.world.now_ms + 500;
                 let gate = self.world.enter_gate_until(node, deadline_ms);
@@ -122,7 +122,7 @@ impl DiskFaultRun {
         }
         let view = self.world.view(node);
         assert!(view.high_watermark >= end, "seed {}: stale read at {node}", self.seed);
-        let from = Offset(self.world.random(view.high_watermark.0 as u64 + 1) as i64);
+        let from = Offset(self.world.random_below(view.high_watermark.0 as u64 + 1) as i64);
         let Ok(batches) = self.world.host(node).read(KEY, from, view.high_watermark, 1_000, true) else {
             return;
         };
@@ -139,19 +139,20 @@ impl DiskFaultRun {
     fn inject_fault(&mut self) {
         let node = match self.victim {
             Some(node) => node,
-            None => 1 + self.world.random(3) as i32,
+            None => 1 + self.world.random_below(3) as i32,
         };
         self.victim = Some(node);
-        match self.world.random(30) {
+        match self.world.random_below(30) {
             5..8 => self.world.node(node).disk.cut_power_after(self.seed % 7),
             8..16 => self.flip_random_bit(node),
             0 if self.corrupt_node.is_none() => self.restart_with_corruption(node),
-            1..5 => self.restart(node),
+            1..5 => self.crash_and_restart(node),
             kind => {
                 let fault = FAULTS[kind as usize % FAULTS.len()];
-                let (skip, times) = (self.world.random(3) as u32, 1 + self.world.random(2) as u32);
+                let (skip, times) =
+                    (self.world.random_below(3) as u32, 1 + self.world.random_below(2) as u32);
                 let scope = FileScope::everywhere();
-                self.world.node(node).disk.inject(FaultPlan { fault, scope, skip, times });
+                self.world.node(node).disk.inject_fault(FaultPlan { fault, scope, skip, times });
             }
         }
     }
@@ -160,7 +161,7 @@ impl DiskFaultRun {
     /// recovers.
     fn flip_random_bit(&mut self, node: i32) {
         self.undo_bit_flip(node);
-        let seed = self.world.random(100_000);
+        let seed = self.world.random_below(100_000);
         let scope = FileScope::everywhere().with_suffix(".log");
         self.flipped_bit = self.world.node(node).disk.flip_random_bit(seed, &scope);
     }
@@ -172,18 +173,18 @@ impl DiskFaultRun {
     }
 
     /// Simulates a power failure with torn writes, and restarts the node after a random pause.
-    fn restart(&mut self, node: i32) {
-        let seed = self.world.random(1_000);
+    fn crash_and_restart(&mut self, node: i32) {
+        let seed = self.world.random_below(1_000);
         self.world.crash(node, UnsyncedPolicy::Torn { seed });
-        let pause = self.world.random(30) as usize;
-        self.world.ticks(pause);
+        let pause = self.world.random_below(30) as usize;
+        self.world.run_ticks(pause);
         self.reopen(node);
     }
 
     /// Crashes the node, permanently flips a bit in one of its segments, and restarts it.
     fn restart_with_corruption(&mut self, node: i32) {
         self.world.crash(node, UnsyncedPolicy::Drop);
-        let seed = self.world.random(1_000);
+        let seed = self.world.random_below(1_000);
         let scope = FileScope::everywhere().with_suffix(".log");
         self.world.node(node).disk.flip_random_bit(seed, &scope);
         self.reopen(node);
@@ -196,7 +197,7 @@ impl DiskFaultRun {
         self.world.node(node).partitions.clear();
         self.world.restart(node);
         for _ in 0..2 {
-            let spec = self.world.spec(KEY, TopicSettings::default());
+            let spec = self.world.replica_spec(KEY, TopicSettings::default());
             let opened = self.world.host(node).create_replica(spec);
             let is_corrupt =
                 matches!(opened, Err(ReplicaError::Log { source: LogError::Corrupt { .. }, .. }));
@@ -220,19 +221,19 @@ impl DiskFaultRun {
         }
         if !self.is_replica_running(node) || self.world.node(node).disk.is_power_cut() {
             self.world.node(node).disk.clear_faults();
-            return self.restart(node);
+            return self.crash_and_restart(node);
         }
         let leader = self.world.established_leader(KEY).map(|leader| leader.0);
         let caught_up =
             leader.is_some_and(|leader| self.world.view(leader).applied == self.world.view(node).applied);
-        if caught_up && self.world.random(3) == 0 {
+        if caught_up && self.world.random_below(3) == 0 {
             self.world.node(node).disk.clear_faults();
             self.undo_bit_flip(node);
             self.victim = None;
         }
     }
 
-    fn finish(mut self) -> (u64, usize) {
+    fn heal_and_check(mut self) -> (u64, usize) {
         for node in 1..=3 {
             self.world.node(node).disk.clear_faults();
             if self.victim == Some(node) {
@@ -241,15 +242,15 @@ impl DiskFaultRun {
             if self.corrupt_node != Some(node)
                 && (!self.is_replica_running(node) || self.world.node(node).disk.is_power_cut())
             {
-                self.restart(node);
+                self.crash_and_restart(node);
             }
         }
         let healthy: Vec<i32> = (1..=3).filter(|node| self.corrupt_node != Some(*node)).collect();
         self.world.tick_until("a leader", |world| world.established_leader(KEY).is_some());
-        self.world.ticks(100);
+        self.world.run_ticks(100);
         let leader = self.world.established_leader(KEY).unwrap().0;
         let end = self.world.produce(leader, batch(&["end"])).unwrap().base_offset;
-        self.world.ticks(300);
+        self.world.run_ticks(300);
         for node in &healthy {
             let replica = self.world.nodes[&NodeId(*node)].host.as_ref().and_then(|host| host.replica(KEY));
             let state =
@@ -263,7 +264,7 @@ impl DiskFaultRun {
                 self.victim,
             );
         }
-        let values = self.world.values(leader);
+        let values = self.world.record_values(leader);
         for (offset, value) in &self.acked {
             assert_eq!(
                 &values[*offset as usize], value,
@@ -272,7 +273,7 @@ impl DiskFaultRun {
             );
         }
         for node in healthy {
-            assert!(self.world.values(node) == values, "seed {}: replicas differ", self.seed);
+            assert!(self.world.record_values(node) == values, "seed {}: replicas differ", self.seed);
         }
         let fired = FAULTS
             .iter()
@@ -293,7 +294,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, usize) {
         run.recover_victim();
     }
     assert!(run.acked.len() > 30, "seed {seed}: only {} acknowledged", run.acked.len());
-    run.finish()
+    run.heal_and_check()
 }
 
 #[test]

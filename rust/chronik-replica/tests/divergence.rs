@@ -28,27 +28,27 @@ fn wait_for_leader(world: &mut World) -> i32 {
 }
 
 /// Restarts two nodes and commits one batch for each element of `batches`. The nodes keep running.
-fn commit_with(world: &mut World, nodes: [i32; 2], batches: &[&[&str]]) {
+fn restart_pair_and_commit(world: &mut World, nodes: [i32; 2], batches: &[&[&str]]) {
     nodes.into_iter().for_each(|node| world.restart(node));
     let leader = wait_for_leader(world);
     for values in batches {
         world.produce(leader, batch(values)).unwrap();
     }
-    world.ticks(5);
+    world.run_ticks(5);
 }
 
 /// Returns a cluster with two conflicting committed logs. Nodes 1 and 3 commit `first`. Node 3 is then
 /// restored from an older copy and commits `second` with node 2, in the same term. Node 1 is still down.
 fn world_with_diverged_logs(first: &[&[&str]], second: &[&[&str]]) -> World {
     let mut world = World::with_leader();
-    world.ticks(5);
+    world.run_ticks(5);
     (1..=3).for_each(|node| world.kill(node));
     let copy = world.node(3).disk.capture_image();
-    commit_with(&mut world, [1, 3], first);
+    restart_pair_and_commit(&mut world, [1, 3], first);
     let term = replica(&world, 1).term();
     [1, 3].into_iter().for_each(|node| world.kill(node));
-    world.node(3).disk.restore(&copy);
-    commit_with(&mut world, [2, 3], second);
+    world.node(3).disk.restore_image(&copy);
+    restart_pair_and_commit(&mut world, [2, 3], second);
     assert_eq!(replica(&world, 2).term(), term);
     world
 }
@@ -60,11 +60,11 @@ fn assert_only_node_1_diverges(world: &mut World) {
     assert_eq!(world.host(1).take_corrupt_replicas(), [KEY]);
     let leader = wait_for_leader(world);
     world.produce(leader, batch(&["after"])).unwrap();
-    world.ticks(50);
+    world.run_ticks(50);
     for node in [2, 3] {
         world.pass_gate(node).unwrap();
     }
-    assert_eq!(world.values(2), world.values(3));
+    assert_eq!(world.record_values(2), world.record_values(3));
     assert_eq!(stopped_nodes(world), [1]);
 }
 
@@ -101,7 +101,7 @@ fn divergence_is_detected_for_any_log_length_and_batch_layout() {
                 let mut world = world_with_diverged_logs(first, second);
                 if elects_again {
                     [2, 3].into_iter().for_each(|node| world.kill(node));
-                    commit_with(&mut world, [2, 3], &[]);
+                    restart_pair_and_commit(&mut world, [2, 3], &[]);
                 }
                 world.restart(1);
                 world.notify_peer_up(1);
@@ -119,7 +119,7 @@ fn a_diverged_leader_stops_and_its_followers_keep_their_logs() {
     world.settle();
     assert!(world.counters(1).elections_won.get() >= 2, "node 1 has the longest log and campaigns first");
     assert_only_node_1_diverges(&mut world);
-    assert_eq!(world.values(2), ["c", "after"]);
+    assert_eq!(world.record_values(2), ["c", "after"]);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn two_conflicting_replicas_serve_no_reads_until_the_third_decides() {
     let mut world = world_with_diverged_logs(&[&["b"]], &[&["c"]]);
     world.kill(3);
     world.restart(1);
-    world.ticks(300);
+    world.run_ticks(300);
     assert!(world.sum_counter(|counters| &counters.log_conflicts) > 0);
     assert_eq!(stopped_nodes(&world), []);
     for node in [1, 2] {
@@ -154,12 +154,12 @@ fn world_with_snapshots(level: Level) -> World {
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
     (1..=3).for_each(|node| world.host(node).set_level(level));
     world.journal = Some(Vec::new());
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     for _ in 0..40 {
         world.produce(1, batch(&[&"v".repeat(1_000)])).unwrap();
     }
     world.host(1).move_log_start(KEY, Offset(30)).unwrap();
-    world.ticks(5);
+    world.run_ticks(5);
     world
 }
 
@@ -195,7 +195,12 @@ fn logs_of_level_1_get_a_common_checksum_after_the_upgrade_to_level_2() {
         let mut world = world_with_snapshots(Level::V1);
         world.pass_gate(2).unwrap();
         assert!(
-            world.journal.take().unwrap().iter().all(|(_, envelope)| envelope.message.level() == Level::V1)
+            world
+                .journal
+                .take()
+                .unwrap()
+                .iter()
+                .all(|(_, envelope)| envelope.message.required_level() == Level::V1)
         );
         for node in restarted {
             world.kill(*node);
@@ -215,7 +220,7 @@ fn logs_of_level_1_get_a_common_checksum_after_the_upgrade_to_level_2() {
 fn at_level_1_a_conflict_with_a_committed_entry_stops_reads_and_changes_nothing() {
     let mut world = world_with_diverged_logs(&[&["b"], &["b"]], &[]);
     [2, 3].into_iter().for_each(|node| world.kill(node));
-    commit_with(&mut world, [2, 3], &[]);
+    restart_pair_and_commit(&mut world, [2, 3], &[]);
     world.restart(1);
     (1..=3).for_each(|node| world.host(node).set_level(Level::V1));
     world.tick_until("the conflict", |world| world.sum_counter(|counters| &counters.log_conflicts) > 0);

@@ -16,15 +16,15 @@ fn empty_world(nodes: i32) -> World {
 }
 
 /// Returns a cluster in which node 1 leads a partition with one record.
-fn world() -> World {
+fn world_with_one_record() -> World {
     let mut world = empty_world(3);
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
     world
 }
 
 /// Changes the free space of a disk, and runs the periodic check of the I/O layer.
-fn set_free(world: &mut World, node: i32, free_bytes: Option<u64>) {
+fn set_free_disk_bytes(world: &mut World, node: i32, free_bytes: Option<u64>) {
     let disk = &world.node(node).disk;
     disk.set_quota(free_bytes.map(|free_bytes| disk.used_bytes() + free_bytes));
     world.now_ms += limits::FREE_SPACE_CACHE_MS;
@@ -36,7 +36,7 @@ fn set_free(world: &mut World, node: i32, free_bytes: Option<u64>) {
 /// Fills the node's disk to just inside the reserve, so that it rejects produce requests but can still
 /// replicate as a follower.
 fn fill_disk(world: &mut World, node: i32) {
-    set_free(world, node, Some(RESERVE_BYTES - 1024));
+    set_free_disk_bytes(world, node, Some(RESERVE_BYTES - 1024));
 }
 
 fn wait_for_hibernation(world: &mut World) {
@@ -55,24 +55,24 @@ fn wait_for_leader_other_than(world: &mut World, node: i32) -> i32 {
 #[test]
 fn a_leader_with_a_full_disk_transfers_leadership_and_writes_continue() {
     for (level, free_bytes) in [(Level::V1, RESERVE_BYTES - 1024), (Level::V2, 0)] {
-        let mut world = world();
+        let mut world = world_with_one_record();
         (1..=3).for_each(|node| world.host(node).set_level(level));
-        set_free(&mut world, 1, Some(free_bytes));
+        set_free_disk_bytes(&mut world, 1, Some(free_bytes));
         assert_eq!(world.produce(1, batch(&["rejected"])), Err(AppendError::Storage));
         let leader = wait_for_leader_other_than(&mut world, 1);
-        assert_eq!(world.produce(leader, batch(&["b"])), ok(1));
-        world.ticks(200);
+        assert_eq!(world.produce(leader, batch(&["b"])), appended_at(1));
+        world.run_ticks(200);
         assert_eq!(world.sum_counter(|counters| &counters.disk_full_transfers), 1);
         assert_eq!(world.established_leader(KEY), Some(NodeId(leader)));
-        set_free(&mut world, 1, None);
+        set_free_disk_bytes(&mut world, 1, None);
         world.tick_until("node 1 catches up", |world| world.view(1).high_watermark == Offset(2));
-        assert_eq!(world.values(1), ["a", "b"]);
+        assert_eq!(world.record_values(1), ["a", "b"]);
     }
 }
 
 #[test]
 fn a_hibernating_leader_with_a_full_disk_transfers_without_a_client_request() {
-    let mut world = world();
+    let mut world = world_with_one_record();
     wait_for_hibernation(&mut world);
     fill_disk(&mut world, 1);
     wait_for_leader_other_than(&mut world, 1);
@@ -82,7 +82,7 @@ fn a_hibernating_leader_with_a_full_disk_transfers_without_a_client_request() {
 #[test]
 fn the_successor_is_a_member_with_space() {
     let mut world = empty_world(5);
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     wait_for_hibernation(&mut world);
     fill_disk(&mut world, 2);
     fill_disk(&mut world, 1);
@@ -91,7 +91,7 @@ fn the_successor_is_a_member_with_space() {
 
 #[test]
 fn leadership_moves_only_when_a_majority_has_free_space() {
-    let mut world = world();
+    let mut world = world_with_one_record();
     wait_for_hibernation(&mut world);
     fill_disk(&mut world, 2);
     fill_disk(&mut world, 1);
@@ -99,52 +99,52 @@ fn leadership_moves_only_when_a_majority_has_free_space() {
     assert!((1..=3).all(|node| world.pass_gate(node).is_ok()), "reads continue");
     wait_for_hibernation(&mut world);
     assert_eq!(world.sum_counter(|counters| &counters.elections_won), 1);
-    set_free(&mut world, 2, None);
+    set_free_disk_bytes(&mut world, 2, None);
     let leader = wait_for_leader_other_than(&mut world, 1);
-    assert_eq!(world.produce(leader, batch(&["b"])), ok(1));
+    assert_eq!(world.produce(leader, batch(&["b"])), appended_at(1));
 }
 
 #[test]
 fn a_member_that_is_down_does_not_count_as_having_space() {
-    let mut world = world();
+    let mut world = world_with_one_record();
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, true);
     fill_disk(&mut world, 1);
-    world.ticks(100);
+    world.run_ticks(100);
     assert_eq!(world.sum_counter(|counters| &counters.leader_transfers), 0);
 }
 
 #[test]
 fn a_transfer_to_a_full_member_is_rejected_until_it_has_space() {
-    let mut world = world();
+    let mut world = world_with_one_record();
     wait_for_hibernation(&mut world);
     fill_disk(&mut world, 2);
     let rejected = world.host(1).transfer_leader(KEY, NodeId(2));
     assert!(matches!(rejected, Err(ReplicaError::DiskFull { node: NodeId(2), .. })), "{rejected:?}");
     wait_for_hibernation(&mut world);
-    set_free(&mut world, 2, None);
+    set_free_disk_bytes(&mut world, 2, None);
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     assert_eq!(wait_for_leader_other_than(&mut world, 1), 2);
 }
 
 #[test]
 fn a_full_member_ignores_a_transfer_from_a_leader_that_missed_its_report() {
-    let mut world = world();
+    let mut world = world_with_one_record();
     wait_for_hibernation(&mut world);
-    world.cut(2, 1);
+    world.cut_link_one_way(2, 1);
     fill_disk(&mut world, 2);
     world.heal_network();
     world.host(1).transfer_leader(KEY, NodeId(2)).unwrap();
     let heartbeat_ticks = world.host(1).config().heartbeat_ticks;
-    world.ticks(heartbeat_ticks + 1);
-    assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the next report cancels the transfer");
+    world.run_ticks(heartbeat_ticks + 1);
+    assert_eq!(world.produce(1, batch(&["b"])), appended_at(1), "the next report cancels the transfer");
     assert_eq!(world.counters(2).elections_won.get(), 0);
 }
 
 #[test]
 fn a_leader_that_stops_prefers_a_successor_with_space_and_accepts_a_full_one() {
     for (full, successor) in [(&[2][..], 3), (&[2, 3], 2)] {
-        let mut world = world();
+        let mut world = world_with_one_record();
         wait_for_hibernation(&mut world);
         full.iter().for_each(|node| fill_disk(&mut world, *node));
         world.host(1).step_down(KEY).unwrap();
@@ -155,7 +155,7 @@ fn a_leader_that_stops_prefers_a_successor_with_space_and_accepts_a_full_one() {
 #[test]
 fn a_full_member_leaves_an_election_to_a_member_with_space() {
     for (full, is_certain) in [(2, true), (3, true), (2, false), (3, false)] {
-        let mut world = world();
+        let mut world = world_with_one_record();
         fill_disk(&mut world, full);
         world.crash(1, UnsyncedPolicy::Drop);
         world.notify_peer_down(1, is_certain);
@@ -165,7 +165,7 @@ fn a_full_member_leaves_an_election_to_a_member_with_space() {
 
 #[test]
 fn a_full_member_is_elected_if_no_other_can_be() {
-    let mut world = world();
+    let mut world = world_with_one_record();
     world.isolate(3);
     world.produce(1, batch(&["b"])).unwrap();
     fill_disk(&mut world, 2);
@@ -185,19 +185,19 @@ fn a_full_follower_leaves_the_isr_and_delays_no_acknowledgement() {
         replica_lag_max_ms: 300,
         ..TopicSettings::default()
     };
-    let mut world = world();
-    world.host(1).set_settings(KEY, settings(2));
-    set_free(&mut world, 3, Some(0));
+    let mut world = world_with_one_record();
+    world.host(1).set_topic_settings(KEY, settings(2));
+    set_free_disk_bytes(&mut world, 3, Some(0));
     let mut response = world.append(1, batch(&["b"]));
     world.settle();
-    assert_eq!(response.try_recv().unwrap(), ok(1));
+    assert_eq!(response.try_recv().unwrap(), appended_at(1));
     world.tick_until("node 3 leaves the ISR", |world| world.view(1).in_sync == [NodeId(1), NodeId(2)]);
-    world.host(1).set_settings(KEY, settings(3));
+    world.host(1).set_topic_settings(KEY, settings(3));
     let rejected = Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 });
     assert_eq!(world.produce(1, batch(&["c"])), rejected);
-    set_free(&mut world, 3, None);
+    set_free_disk_bytes(&mut world, 3, None);
     world.tick_until("node 3 rejoins the ISR", |world| world.view(1).in_sync.len() == 3);
-    assert_eq!(world.produce(1, batch(&["c"])), ok(2));
+    assert_eq!(world.produce(1, batch(&["c"])), appended_at(2));
 }
 
 /// A state machine without state. A group with a state machine counts as an internal (metadata or
@@ -222,7 +222,7 @@ impl StateMachine for Stateless {
 fn leadership_of_internal_partitions_moves_to_disks_with_reserve_left() {
     let mut world = empty_world(3);
     for node in 1..=3 {
-        let spec = world.spec(KEY, TopicSettings::default());
+        let spec = world.replica_spec(KEY, TopicSettings::default());
         world
             .host(node)
             .create_replica(ReplicaSpec { state_machine: Some(Box::new(Stateless)), ..spec })
@@ -234,10 +234,10 @@ fn leadership_of_internal_partitions_moves_to_disks_with_reserve_left() {
     fill_disk(&mut world, 3);
     fill_disk(&mut world, 2);
     wait_for_hibernation(&mut world);
-    assert_eq!(world.produce(2, batch(&["a"])), ok(0), "equally full disks keep their leader");
-    set_free(&mut world, 2, Some(RESERVE_BYTES / 32));
+    assert_eq!(world.produce(2, batch(&["a"])), appended_at(0), "equally full disks keep their leader");
+    set_free_disk_bytes(&mut world, 2, Some(RESERVE_BYTES / 32));
     let leader = wait_for_leader_other_than(&mut world, 2);
-    assert_eq!(world.produce(leader, batch(&["b"])), ok(1));
+    assert_eq!(world.produce(leader, batch(&["b"])), appended_at(1));
 }
 
 #[cfg(feature = "mutants")]

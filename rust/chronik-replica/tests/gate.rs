@@ -7,9 +7,9 @@ use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-fn world(gate: GateMode) -> World {
+fn world_with_gate_mode(gate: GateMode) -> World {
     let mut world = World::with_config(3, |config| HostConfig { faults: Faults { gate }, ..config });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world
 }
 
@@ -23,7 +23,7 @@ fn raft_type(envelope: &Envelope) -> Option<MessageType> {
 /// Reads at node 3 while it still lacks an acknowledged record. Returns the high watermark that the read
 /// sees, and the number of ReadIndex rounds at node 3.
 fn read_at_a_lagging_follower(gate: GateMode) -> (Offset, u64) {
-    let mut world = world(gate);
+    let mut world = world_with_gate_mode(gate);
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(3) && raft_type(envelope) == Some(MessageType::MsgAppend)
     }));
@@ -31,7 +31,7 @@ fn read_at_a_lagging_follower(gate: GateMode) -> (Offset, u64) {
     let mut gate = world.enter_gate(3);
     world.settle();
     let passed = gate.try_recv().unwrap_or_else(|_| {
-        world.release();
+        world.release_held_messages();
         gate.try_recv().unwrap()
     });
     passed.unwrap();
@@ -47,7 +47,7 @@ fn a_lagging_follower_serves_acknowledged_records_only_with_the_read_gate() {
 /// Isolates the leader and lets a new leader acknowledge a record. Returns whether a read then passes the
 /// gate at the old leader.
 fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
-    let mut world = world(gate);
+    let mut world = world_with_gate_mode(gate);
     world.produce(1, batch(&["v1"])).unwrap();
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
@@ -56,9 +56,9 @@ fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
     world.produce(leader.0, batch(&["v2"])).unwrap();
     assert_eq!(world.view(1).role, Role::Leader, "node 1 still considers itself the leader");
     let mut gate = world.enter_gate_until(1, NO_DEADLINE);
-    world.ticks(20);
+    world.run_ticks(20);
     world.no_ticks.clear();
-    let passed = world.wait(&mut gate).is_ok();
+    let passed = world.wait_for_response(&mut gate).is_ok();
     assert_eq!(world.view(1).high_watermark, Offset(1));
     passed
 }
@@ -75,13 +75,13 @@ fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
     world.produce(1, batch(&["v1"])).unwrap();
     // Start a read at the leader. The periodic heartbeat repeats the read's context, so node 3 responds to it
     // at least twice.
-    world.cut(1, 2);
+    world.cut_link_one_way(1, 2);
     world.hold = Some(Box::new(|envelope| {
         envelope.from == NodeId(3) && raft_type(envelope) == Some(MessageType::MsgHeartbeatResponse)
     }));
     let mut first = world.enter_gate(1);
     world.settle();
-    world.ticks(3);
+    world.run_ticks(3);
     let mut delayed: Vec<Envelope> = std::mem::take(&mut world.held);
     world.hold = None;
     let context = |envelope: &Envelope| match &envelope.message {
@@ -118,7 +118,7 @@ fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
     }
     assert!(world.counters(1).read_gate_retries.get() >= 1, "the reader's rounds were sent again");
     world.no_ticks.clear();
-    let error = world.wait(&mut reader).unwrap_err();
+    let error = world.wait_for_response(&mut reader).unwrap_err();
     assert!(matches!(error.kind, GateErrorKind::NoLeader | GateErrorKind::Behind));
 }
 
@@ -164,7 +164,10 @@ fn without_a_leader_a_read_is_rejected_at_its_deadline() {
     world.tick_until("no node knows a leader", |world| (1..=3).all(|node| world.view(node).leader.is_none()));
     let deadline_ms = world.now_ms + 300;
     let mut gate = world.enter_gate_until(2, deadline_ms);
-    assert_eq!(world.wait(&mut gate), Err(GateError { kind: GateErrorKind::NoLeader, leader: None }),);
+    assert_eq!(
+        world.wait_for_response(&mut gate),
+        Err(GateError { kind: GateErrorKind::NoLeader, leader: None }),
+    );
     assert_eq!(world.now_ms, deadline_ms);
     assert_eq!(world.counters(2).read_gate_timeouts.get(), 1);
     // A read without a deadline of its own fails after the maximum wait.
@@ -177,9 +180,9 @@ fn without_a_leader_a_read_is_rejected_at_its_deadline() {
 fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
     let mut world = World::with_leader();
     world.produce(1, batch(&["v1"])).unwrap();
-    world.cut(3, 1);
-    world.cut(1, 3);
-    world.cut(3, 2);
+    world.cut_link_one_way(3, 1);
+    world.cut_link_one_way(1, 3);
+    world.cut_link_one_way(3, 2);
     // Node 2 wins with the vote of node 1, but its no-op entry is held.
     world.hold = Some(Box::new(|envelope| {
         envelope.from == NodeId(2) && raft_type(envelope) == Some(MessageType::MsgAppend)
@@ -189,12 +192,12 @@ fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
     assert!(!world.view(2).is_established_leader);
     let mut at_leader = world.enter_gate(2);
     let mut at_follower = world.enter_gate(1);
-    world.ticks(2);
+    world.run_ticks(2);
     assert!(is_pending(&mut at_leader) && is_pending(&mut at_follower));
-    world.release();
-    let passed = world.wait(&mut at_leader).unwrap();
+    world.release_held_messages();
+    let passed = world.wait_for_response(&mut at_leader).unwrap();
     assert!(passed.index >= Index(3), "the read index must include the new leader's no-op: {passed:?}");
-    world.wait(&mut at_follower).unwrap();
+    world.wait_for_response(&mut at_follower).unwrap();
     assert!(world.view(2).is_established_leader);
 }
 
@@ -209,7 +212,7 @@ fn a_follower_read_fails_if_the_leader_never_commits_in_its_term() {
     world.tick_until("node 1 follows node 2", |world| world.view(1).leader == Some(NodeId(2)));
     let deadline_ms = world.now_ms + 400;
     let mut gate = world.enter_gate_until(1, deadline_ms);
-    let error = world.wait(&mut gate).unwrap_err();
+    let error = world.wait_for_response(&mut gate).unwrap_err();
     assert_eq!(error, GateError { kind: GateErrorKind::Behind, leader: Some(NodeId(2)) });
     assert!(world.counters(2).barriers_parked.get() >= 1, "the leader queued the request");
     assert!(
@@ -255,7 +258,7 @@ fn pending_reads_succeed_after_their_node_loses_leadership() {
         world.deliver(response);
     }
     world.settle();
-    assert!(world.wait(&mut gate).is_ok());
+    assert!(world.wait_for_response(&mut gate).is_ok());
     assert_eq!(world.established_leader(KEY), Some(NodeId(3)));
     assert_eq!(world.counters(1).reads_at_deposed_leader.get(), 1);
     assert_eq!(world.counters(1).leader_transfers.get(), 1);
@@ -279,7 +282,7 @@ fn a_lost_message_of_any_kind_only_delays_the_read() {
             world.held.clear();
             world.hold = None;
             let start_ms = world.now_ms;
-            assert!(world.wait(&mut gate).is_ok(), "{message_kind} lost, node {node}");
+            assert!(world.wait_for_response(&mut gate).is_ok(), "{message_kind} lost, node {node}");
             let took_ms = world.now_ms - start_ms;
             assert!(took_ms <= 150, "{message_kind} lost, node {node}: {took_ms} ms");
         }
@@ -305,7 +308,7 @@ fn duplicated_messages_are_harmless() {
 fn world_with_a_held_response() -> (World, GateReceiver) {
     let mut world = World::with_leader();
     world.produce(1, batch(&["v1"])).unwrap();
-    world.ticks(1);
+    world.run_ticks(1);
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(3)
             && (raft_type(envelope) == Some(MessageType::MsgAppend)
@@ -334,8 +337,8 @@ fn a_read_that_arrives_during_a_round_waits_for_the_next_round() {
     world.settle();
     assert!(early.try_recv().unwrap().is_ok(), "the early read needs only the first record");
     assert!(is_pending(&mut late), "the late read began after the second record was acknowledged");
-    world.release();
-    assert!(world.wait(&mut late).is_ok());
+    world.release_held_messages();
+    assert!(world.wait_for_response(&mut late).is_ok());
     assert_eq!(world.view(3).high_watermark, Offset(2));
 }
 
@@ -349,8 +352,8 @@ fn a_response_to_a_timed_out_round_releases_no_later_read() {
     world.deliver(response);
     world.settle();
     assert!(is_pending(&mut late), "the late read belongs to the second round");
-    world.release();
-    assert!(world.wait(&mut late).is_ok());
+    world.release_held_messages();
+    assert!(world.wait_for_response(&mut late).is_ok());
 }
 
 #[test]
@@ -373,30 +376,30 @@ fn the_read_gate_and_the_leaders_read_index_queue_are_bounded() {
     assert_eq!(world.counters(1).barriers_refused.get(), 10);
     world.settle();
     world.held.clear();
-    world.ticks(10);
+    world.run_ticks(10);
     assert_eq!(world.counters(1).barriers_refused.get(), flood, "every request must get a response");
 }
 
 /// Runs one seed with random faults, writes, and reads at every node. Returns the number of stale reads and
 /// the total number of reads that passed the gate.
 fn run_with_random_faults(seed: u64, gate: GateMode) -> (u64, u64) {
-    let mut world = world(gate);
+    let mut world = world_with_gate_mode(gate);
     world.seed(seed);
     let (mut acked, mut stale, mut passes) = (0, 0, 0);
     let mut writes: Vec<AppendReceiver> = Vec::new();
     let mut reads: Vec<(i32, i64, GateReceiver)> = Vec::new();
     for step in 0..600 {
         if step % 40 == 0 {
-            world.drop_percent = [0, 0, 10, 30][world.random(4) as usize];
-            world.delay_percent = [0, 10, 40][world.random(3) as usize];
-            world.duplicate_percent = [0, 20][world.random(2) as usize];
+            world.drop_percent = [0, 0, 10, 30][world.random_below(4) as usize];
+            world.delay_percent = [0, 10, 40][world.random_below(3) as usize];
+            world.duplicate_percent = [0, 20][world.random_below(2) as usize];
             world.heal_network();
             world.no_ticks.clear();
             let leader = world.established_leader(KEY).map_or(1, |node| node.0);
-            let victim = if world.random(2) == 0 { leader } else { 1 + world.random(3) as i32 };
-            match world.random(4) {
+            let victim = if world.random_below(2) == 0 { leader } else { 1 + world.random_below(3) as i32 };
+            match world.random_below(4) {
                 0 => world.isolate(victim),
-                1 => world.cut(victim, 1 + victim % 3),
+                1 => world.cut_link_one_way(victim, 1 + victim % 3),
                 2 => {
                     world.isolate(victim);
                     world.no_ticks.insert(NodeId(victim));

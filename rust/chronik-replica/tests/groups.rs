@@ -10,7 +10,7 @@ use harness::*;
 #[test]
 fn the_designated_voter_leads_without_waiting() {
     let mut world = World::new(3);
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     assert_eq!(world.established_leader(KEY), Some(NodeId(1)), "elected without a single tick");
     for node in 1..=3 {
         let view = world.view(node);
@@ -48,7 +48,7 @@ fn a_turn_handles_a_bounded_number_of_replicas_and_starves_none() {
 fn groups_that_wait_longer_than_an_election_timeout_for_a_turn_elect_once() {
     let mut world = World::with_config(3, |config| HostConfig { election_ticks: 10, ..config });
     let groups = 12 * limits::REPLICAS_PER_TURN_MAX as i32;
-    for node in world.ids() {
+    for node in world.node_ids() {
         (0..groups).for_each(|at| world.open_replica(node, key(at), TopicSettings::default()));
     }
     let all_hibernate = (0..300).any(|_| {
@@ -69,8 +69,8 @@ fn a_candidate_does_not_campaign_again_while_its_vote_is_being_synced() {
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
     world.node(1).hold_syncs = true;
     world.no_ticks.extend([NodeId(2), NodeId(3)]);
-    world.create_all(KEY, TopicSettings::default());
-    world.ticks(100);
+    world.create_on_all_nodes(KEY, TopicSettings::default());
+    world.run_ticks(100);
     world.node(1).hold_syncs = false;
     world.settle();
     assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
@@ -80,11 +80,11 @@ fn a_candidate_does_not_campaign_again_while_its_vote_is_being_synced() {
 #[test]
 fn batches_get_offsets_and_reach_every_replica() {
     let mut world = World::with_leader();
-    assert_eq!(world.produce(1, batch(&["a", "b", "c"])), ok(0));
-    assert_eq!(world.produce(1, batch(&["d", "e"])), ok(3));
+    assert_eq!(world.produce(1, batch(&["a", "b", "c"])), appended_at(0));
+    assert_eq!(world.produce(1, batch(&["d", "e"])), appended_at(3));
     for node in 1..=3 {
         assert_eq!(world.view(node).high_watermark, Offset(5));
-        assert_eq!(world.values(node), ["a", "b", "c", "d", "e"]);
+        assert_eq!(world.record_values(node), ["a", "b", "c", "d", "e"]);
     }
     let batches = world.host(2).read(KEY, Offset(3), Offset(5), 1, true).unwrap();
     let header = chronik_wire::batch::BatchHeader::parse(&batches[0]).unwrap();
@@ -98,7 +98,7 @@ fn batches_of_one_turn_share_one_ready() {
     let mut responses: Vec<_> = (0..100).map(|_| world.append(1, batch(&["x"]))).collect();
     world.settle();
     for (offset, response) in responses.iter_mut().enumerate() {
-        assert_eq!(response.try_recv().unwrap(), ok(offset as i64));
+        assert_eq!(response.try_recv().unwrap(), appended_at(offset as i64));
     }
     assert!(world.delivered <= 12, "{} messages for 100 batches", world.delivered);
 }
@@ -121,17 +121,17 @@ fn leadership_moves_when_the_leader_is_isolated_and_on_request() {
     world.isolate(1);
     world.tick_until("another leader", |world| matches!(world.established_leader(KEY), Some(NodeId(2 | 3))));
     let leader = world.established_leader(KEY).unwrap();
-    assert_eq!(world.produce(leader.0, batch(&["b"])), ok(1));
+    assert_eq!(world.produce(leader.0, batch(&["b"])), appended_at(1));
     world.tick_until("the old leader steps down", |world| world.view(1).role == Role::Follower);
     world.heal_network();
     world.tick_until("the old leader follows", |world| world.view(1).high_watermark == Offset(2));
-    assert_eq!(world.values(1), ["a", "b"]);
+    assert_eq!(world.record_values(1), ["a", "b"]);
 
     let target = if leader == NodeId(2) { NodeId(3) } else { NodeId(2) };
     world.host(leader.0).transfer_leader(KEY, target).unwrap();
     world.settle();
     assert_eq!(world.established_leader(KEY), Some(target), "a transfer takes no tick");
-    assert_eq!(world.produce(target.0, batch(&["c"])), ok(2));
+    assert_eq!(world.produce(target.0, batch(&["c"])), appended_at(2));
     let lost = world.host(leader.0).take_leader_changes().pop().unwrap();
     assert_eq!((lost.leader.is_some_and(|node| node == leader), lost.isr), (false, vec![]));
     world.host(target.0).step_down(KEY).unwrap();
@@ -142,8 +142,8 @@ fn leadership_moves_when_the_leader_is_isolated_and_on_request() {
 #[test]
 fn a_single_replica_group_commits_alone_and_reads_without_waiting() {
     let mut world = World::new(1);
-    world.create_all(KEY, TopicSettings::default());
-    assert_eq!(world.produce(1, batch(&["a"])), ok(0));
+    world.create_on_all_nodes(KEY, TopicSettings::default());
+    assert_eq!(world.produce(1, batch(&["a"])), appended_at(0));
     let passed = world.enter_gate(1).try_recv().unwrap().unwrap();
     assert!(!passed.waited, "the read passes immediately");
 }
@@ -151,18 +151,18 @@ fn a_single_replica_group_commits_alone_and_reads_without_waiting() {
 #[test]
 fn a_single_replica_leads_as_soon_as_it_has_replayed_its_log() {
     let mut world = World::new(1);
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     let large = "x".repeat(700_000);
     for offset in 0..5 {
-        assert_eq!(world.produce(1, batch(&[&large])), ok(offset));
+        assert_eq!(world.produce(1, batch(&[&large])), appended_at(offset));
     }
     // Give the replica time to write its commit index.
-    world.ticks(2);
+    world.run_ticks(2);
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
     let ticks = world.tick_until("a leader again", |world| world.established_leader(KEY).is_some());
     assert!(ticks <= 1, "{ticks} ticks; a single replica must not wait for an election timeout");
-    assert_eq!(world.produce(1, batch(&["after"])), ok(5));
+    assert_eq!(world.produce(1, batch(&["after"])), appended_at(5));
 }
 
 #[test]
@@ -179,12 +179,12 @@ fn everything_survives_the_crash_of_all_nodes() {
     }
     world.tick_until("a leader again", |world| world.established_leader(KEY).is_some());
     let leader = world.established_leader(KEY).unwrap().0;
-    assert_eq!(world.produce(leader, batch(&["after"])), ok(20));
+    assert_eq!(world.produce(leader, batch(&["after"])), appended_at(20));
     world
         .tick_until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(21)));
     for node in 1..=3 {
-        assert_eq!(world.values(node).len(), 21);
-        assert_eq!(world.values(node)[20], "after");
+        assert_eq!(world.record_values(node).len(), 21);
+        assert_eq!(world.record_values(node)[20], "after");
     }
     assert!(world.view(1).leader_epoch > LeaderEpoch(1));
 }
@@ -194,7 +194,7 @@ fn a_leader_known_to_be_down_is_replaced_within_a_few_ticks() {
     for partition in 0..6 {
         let mut world = World::new(3);
         let key = key(partition);
-        world.create_all(key, TopicSettings::default());
+        world.create_on_all_nodes(key, TopicSettings::default());
         let leader = world.established_leader(key).unwrap();
         world.crash(leader.0, UnsyncedPolicy::Drop);
         world.notify_peer_down(leader.0, true);
@@ -215,14 +215,14 @@ fn messages_for_a_group_that_does_not_exist_yet_wait_for_it() {
     world.open_replica(NodeId(2), KEY, TopicSettings::default());
     world.settle();
     assert_eq!(world.established_leader(KEY), Some(NodeId(1)), "no tick was needed");
-    world.ticks(200);
+    world.run_ticks(200);
     assert!(world.counters(3).early_messages_dropped.get() > 0, "node 3 never created the replica");
 }
 
 #[test]
 fn a_panic_stops_only_the_affected_replica() {
     let mut world = World::with_leader();
-    world.create_all(key(3), TopicSettings::default());
+    world.create_on_all_nodes(key(3), TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
     // An append whose entries leave a gap violates an invariant of raft-rs. It is passed directly to the
     // host, because the codec would reject it.
@@ -244,10 +244,14 @@ fn a_panic_stops_only_the_affected_replica() {
     assert_eq!(world.counters(2).replicas_stopped.get(), 1);
     let rejected = world.enter_gate(2).try_recv().unwrap().unwrap_err();
     assert_eq!(rejected.kind, GateErrorKind::Stopped);
-    assert_eq!(world.produce(1, batch(&["b"])), ok(1), "the other two replicas keep working");
+    assert_eq!(world.produce(1, batch(&["b"])), appended_at(1), "the other two replicas keep working");
     let other = world.established_leader(key(3)).unwrap().0;
     let mut response = world.host(other).append(key(3), batch(&["c"]), Acks::All, NO_DEADLINE);
-    assert_eq!(world.wait(&mut response), ok(0), "the host's other groups keep working");
+    assert_eq!(
+        world.wait_for_response(&mut response),
+        appended_at(0),
+        "the host's other groups keep working"
+    );
     world.host(2).close_replica(KEY).unwrap();
     world.open_replica(NodeId(2), KEY, TopicSettings::default());
     world.tick_until("the reopened replica caught up", |world| world.view(2).high_watermark == Offset(2));
@@ -259,14 +263,14 @@ fn removing_a_replica_fails_pending_reads_and_wakes_parked_waiters() {
     world.isolate(2);
     let mut gate = world.enter_gate(2);
     let waiter = Waiter::new();
-    assert!(world.host(2).park(KEY, &waiter));
+    assert!(world.host(2).park_waiter(KEY, &waiter));
     world.settle();
     assert!(is_pending(&mut gate));
-    assert!(remove_with_data(world.host(2)));
+    assert!(remove_replica_and_data(world.host(2)));
     assert_eq!(gate.try_recv().unwrap().unwrap_err().kind, GateErrorKind::Removed);
-    assert_eq!(waiter.take(), vec![KEY]);
+    assert_eq!(waiter.take_changed_partitions(), vec![KEY]);
     assert!(world.host(2).view(KEY).is_err());
-    assert!(!world.host(2).park(KEY, &waiter));
+    assert!(!world.host(2).park_waiter(KEY, &waiter));
     let entered = world.enter_gate(2).try_recv().unwrap().unwrap_err();
     assert_eq!(entered.kind, GateErrorKind::Removed);
     assert_eq!(world.counters(2).replicas_removed.get(), 1);
@@ -276,14 +280,14 @@ fn removing_a_replica_fails_pending_reads_and_wakes_parked_waiters() {
 fn parked_waiters_wake_when_the_high_watermark_advances() {
     let mut world = World::with_leader();
     let waiter = Waiter::new();
-    assert!(world.host(3).park(KEY, &waiter));
+    assert!(world.host(3).park_waiter(KEY, &waiter));
     world.produce(1, batch(&["a"])).unwrap();
-    assert_eq!(waiter.take(), vec![KEY]);
-    world.ticks(10);
-    assert!(waiter.take().is_empty(), "heartbeats must not wake the waiter");
-    world.host(3).unpark(KEY, &waiter);
+    assert_eq!(waiter.take_changed_partitions(), vec![KEY]);
+    world.run_ticks(10);
+    assert!(waiter.take_changed_partitions().is_empty(), "heartbeats must not wake the waiter");
+    world.host(3).unpark_waiter(KEY, &waiter);
     world.produce(1, batch(&["b"])).unwrap();
-    assert!(waiter.take().is_empty());
+    assert!(waiter.take_changed_partitions().is_empty());
 }
 
 #[test]
@@ -292,7 +296,7 @@ fn elections_are_deterministic_and_split_votes_resolve() {
         // Hibernation is disabled, because this test does not notify the followers that their leader is down.
         let mut world =
             World::with_config(5, |config| HostConfig { seed, hibernate_after_ticks: 0, ..config });
-        world.create_all(KEY, TopicSettings::default());
+        world.create_on_all_nodes(KEY, TopicSettings::default());
         let mut trace = Vec::new();
         for _ in 0..6 {
             let leader = world.established_leader(KEY).unwrap();
@@ -302,7 +306,7 @@ fn elections_are_deterministic_and_split_votes_resolve() {
             });
             trace.push((ticks, world.established_leader(KEY).unwrap()));
             world.heal_network();
-            world.ticks(40);
+            world.run_ticks(40);
         }
         trace
     };
@@ -318,7 +322,7 @@ fn elections_are_deterministic_and_split_votes_resolve() {
 fn a_thousand_groups_elect_leaders_without_waiting_for_a_timeout() {
     let mut world = World::new(3);
     for partition in 0..1_000 {
-        for id in world.ids() {
+        for id in world.node_ids() {
             world.open_replica(id, key(partition), TopicSettings::default());
         }
     }

@@ -7,7 +7,7 @@ use chronik_log::UnsyncedPolicy;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 
-fn all_hibernate(world: &World) -> bool {
+fn are_all_hibernating(world: &World) -> bool {
     let running = world.nodes.values().filter_map(|node| node.host.as_ref());
     running.into_iter().all(|host| !host.needs_ticks())
 }
@@ -15,7 +15,7 @@ fn all_hibernate(world: &World) -> bool {
 fn hibernating_world() -> World {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
-    world.tick_until("the group hibernates", all_hibernate);
+    world.tick_until("the group hibernates", are_all_hibernating);
     world
 }
 
@@ -32,7 +32,7 @@ fn an_idle_group_hibernates_and_sends_no_messages() {
     }
     world.delivered = 0;
     let campaigns = world.sum_counter(|counters| &counters.campaigns);
-    world.ticks(500);
+    world.run_ticks(500);
     assert_eq!(world.delivered, 0);
     assert_eq!(
         world.sum_counter(|counters| &counters.campaigns),
@@ -45,9 +45,9 @@ fn an_idle_group_hibernates_and_sends_no_messages() {
 #[test]
 fn a_group_that_no_client_has_used_hibernates_after_a_heartbeat() {
     let mut world = World::with_leader();
-    let unused = world.tick_until("the new group hibernates", all_hibernate);
+    let unused = world.tick_until("the new group hibernates", are_all_hibernating);
     world.produce(1, batch(&["a"])).unwrap();
-    let used = world.tick_until("the used group hibernates", all_hibernate);
+    let used = world.tick_until("the used group hibernates", are_all_hibernating);
     let config = world.host(1).config().clone();
     assert!(unused <= 3 * config.heartbeat_ticks, "{unused} ticks");
     assert!(used >= config.hibernate_after_ticks, "{used} ticks");
@@ -74,19 +74,19 @@ fn a_group_hibernates_on_a_host_whose_ticks_are_late() {
         world.now_ms += config.tick_ms * config.election_ticks as u64;
         world.tick();
     }
-    assert!(all_hibernate(&world));
+    assert!(are_all_hibernating(&world));
     assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }
 
 #[test]
 fn a_follower_that_can_send_but_not_receive_stays_out_of_the_isr() {
     let mut world = World::new(3);
-    world.create_all(KEY, with_short_max_lag());
+    world.create_on_all_nodes(KEY, with_short_max_lag());
     world.produce(1, batch(&["a"])).unwrap();
     // Node 3 behaves as if it had restarted at an address that its peers do not know: its vote requests
     // arrive, but it receives nothing.
-    world.cut(1, 3);
-    world.cut(2, 3);
+    world.cut_link_one_way(1, 3);
+    world.cut_link_one_way(2, 3);
     world.crash(3, UnsyncedPolicy::Keep);
     world.restart(3);
     let in_sync = |world: &World| world.view(1).in_sync.len();
@@ -97,7 +97,7 @@ fn a_follower_that_can_send_but_not_receive_stays_out_of_the_isr() {
     }
     world.heal_network();
     world.tick_until("node 3 rejoined the ISR", |world| in_sync(world) == 3);
-    world.tick_until("the group hibernates", all_hibernate);
+    world.tick_until("the group hibernates", are_all_hibernating);
 }
 
 #[test]
@@ -112,28 +112,28 @@ fn a_new_leader_excludes_nodes_known_to_be_down_from_the_isr() {
     world.restart(3);
     world.notify_peer_up(3);
     world.tick_until("node 3 rejoined the ISR", |world| world.view(2).in_sync.len() == 3);
-    assert_eq!(world.values(3), ["a"]);
+    assert_eq!(world.record_values(3), ["a"]);
 }
 
 #[test]
 fn a_proposal_wakes_the_group() {
     let mut world = hibernating_world();
-    world.ticks(500);
-    assert_eq!(world.produce(1, batch(&["b"])), ok(1));
-    assert!(!all_hibernate(&world));
+    world.run_ticks(500);
+    assert_eq!(world.produce(1, batch(&["b"])), appended_at(1));
+    assert!(!are_all_hibernating(&world));
     assert_eq!(world.view(3).high_watermark, Offset(2));
-    world.tick_until("the group hibernates again", all_hibernate);
+    world.tick_until("the group hibernates again", are_all_hibernating);
 }
 
 #[test]
 fn a_read_at_any_replica_runs_read_index_and_wakes_the_group() {
     for node in 1..=3 {
         let mut world = hibernating_world();
-        world.ticks(500);
+        world.run_ticks(500);
         world.pass_gate(node).unwrap();
         assert!(world.counters(1).read_index_calls.get() > 0, "the leader ran a ReadIndex round");
-        assert!(!all_hibernate(&world));
-        world.tick_until("the group hibernates again", all_hibernate);
+        assert!(!are_all_hibernating(&world));
+        world.tick_until("the group hibernates again", are_all_hibernating);
     }
 }
 
@@ -141,14 +141,14 @@ fn a_read_at_any_replica_runs_read_index_and_wakes_the_group() {
 fn a_hibernating_group_replaces_a_dead_leader_after_a_peer_event_or_a_read() {
     let mut world = hibernating_world();
     world.crash(1, UnsyncedPolicy::Drop);
-    world.ticks(100);
-    assert!(all_hibernate(&world), "the followers have not noticed the crash yet");
+    world.run_ticks(100);
+    assert!(are_all_hibernating(&world), "the followers have not noticed the crash yet");
     for node in [2, 3] {
-        world.host(node).set_settings(KEY, with_short_max_lag());
+        world.host(node).set_topic_settings(KEY, with_short_max_lag());
     }
     world.notify_peer_down(1, false);
     world.tick_until("another leader", |world| world.established_leader(KEY).is_some());
-    world.tick_until("the two remaining replicas hibernate", all_hibernate);
+    world.tick_until("the two remaining replicas hibernate", are_all_hibernating);
 
     // Without a notification that the leader's node is down, a read detects the failure.
     let mut world = hibernating_world();
@@ -172,7 +172,7 @@ fn a_briefly_unresponsive_follower_stays_in_the_isr_and_allows_hibernation() {
     let mut world = hibernating_world();
     world.host(1).on_peer_down(NodeId(3), false);
     world.host(1).on_peer_up(NodeId(3));
-    world.tick_until("the group hibernates", all_hibernate);
+    world.tick_until("the group hibernates", are_all_hibernating);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
@@ -213,15 +213,15 @@ fn an_active_group_fails_over_before_the_hibernating_groups() {
     let groups = 3 * (2 * limits::PEER_EVENTS_PER_TICK_MAX as i32);
     let mut world = World::new(3);
     for partition in 1..=groups {
-        world.create_all(key(partition), TopicSettings::default());
+        world.create_on_all_nodes(key(partition), TopicSettings::default());
     }
-    world.tick_until("all groups hibernate", all_hibernate);
-    world.create_all(KEY, TopicSettings::default());
+    world.tick_until("all groups hibernate", are_all_hibernating);
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.produce(1, batch(&["a"])).unwrap();
     assert!(!world.host(2).replica(KEY).unwrap().is_hibernating());
     let awake = |world: &World| {
         let host = world.nodes[&NodeId(2)].host.as_ref().unwrap();
-        host.keys().filter(|key| !host.replica(*key).unwrap().is_hibernating()).count()
+        host.partition_keys().filter(|key| !host.replica(*key).unwrap().is_hibernating()).count()
     };
     world.crash(1, UnsyncedPolicy::Keep);
     world.notify_peer_down(1, true);
@@ -231,22 +231,22 @@ fn an_active_group_fails_over_before_the_hibernating_groups() {
         |world: &World| (1..=groups).any(|partition| world.established_leader(key(partition)).is_none());
     assert!(leaderless(&world), "all groups held their elections at the same time");
     world.tick_until("all groups have a leader", |world| !leaderless(world));
-    world.tick_until("all groups hibernate", all_hibernate);
+    world.tick_until("all groups hibernate", are_all_hibernating);
 }
 
 #[test]
 fn a_group_hibernates_while_a_follower_is_down_and_catches_it_up_later() {
     let mut world = World::new(3);
-    world.create_all(KEY, with_short_max_lag());
+    world.create_on_all_nodes(KEY, with_short_max_lag());
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, false);
     world.produce(1, batch(&["a"])).unwrap();
-    world.tick_until("the two remaining replicas hibernate", all_hibernate);
+    world.tick_until("the two remaining replicas hibernate", are_all_hibernating);
     assert_eq!(world.view(1).in_sync, [NodeId(1), NodeId(2)], "the ISR shrank before the group hibernated");
     world.restart(3);
     world.notify_peer_up(3);
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.tick_until("the group hibernates", all_hibernate);
+    world.tick_until("the group hibernates", are_all_hibernating);
     assert_eq!(world.view(1).in_sync.len(), 3);
 }
 
@@ -258,12 +258,12 @@ fn a_member_that_is_behind_keeps_the_group_awake() {
             && matches!(&envelope.message, ReplicaMessage::Raft(message) if !message.get_entries().is_empty())
     }));
     world.produce(1, batch(&["a"])).unwrap();
-    world.ticks(300);
+    world.run_ticks(300);
     assert_eq!(world.sum_counter(|counters| &counters.group_sleeps), 0);
     world.held.clear();
     world.hold = None;
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(1));
-    world.tick_until("the group hibernates", all_hibernate);
+    world.tick_until("the group hibernates", are_all_hibernating);
 }
 
 #[test]
@@ -275,22 +275,22 @@ fn a_lost_hibernate_message_or_a_follower_restart_keeps_the_leader() {
     world.tick_until("node 1 hibernates", |world| world.counters(1).group_sleeps.get() == 1);
     world.held.clear();
     world.hold = None;
-    world.ticks(200);
-    world.tick_until("the group hibernates", all_hibernate);
+    world.run_ticks(200);
+    world.tick_until("the group hibernates", are_all_hibernating);
     assert_eq!(world.established_leader(KEY), Some(NodeId(1)), "the leader stayed");
     world.crash(2, UnsyncedPolicy::Drop);
     world.restart(2);
     world.tick_until("node 2 is back", |world| world.view(2).leader == Some(NodeId(1)));
-    world.tick_until("the group hibernates", all_hibernate);
+    world.tick_until("the group hibernates", are_all_hibernating);
     assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }
 
 #[test]
 fn hibernation_can_be_switched_off() {
     let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
-    world.create_all(KEY, TopicSettings::default());
-    world.ticks(500);
-    assert!(!all_hibernate(&world));
+    world.create_on_all_nodes(KEY, TopicSettings::default());
+    world.run_ticks(500);
+    assert!(!are_all_hibernating(&world));
     assert_eq!(world.sum_counter(|counters| &counters.group_sleeps), 0);
 }
 
@@ -307,7 +307,7 @@ fn hours_of_hibernation_do_not_expire_deadlines_or_shrink_the_isr() {
     world.tick();
     assert_eq!(world.counters(1).barriers_refused.get(), 0);
     assert_eq!(world.view(1).in_sync.len(), 3, "time spent in hibernation does not count as lag");
-    world.ticks(3);
+    world.run_ticks(3);
     assert_eq!(world.view(1).in_sync.len(), 3);
     assert_eq!(world.established_leader(KEY), Some(NodeId(1)));
 }

@@ -13,14 +13,14 @@ const ELECTION_TICKS: usize = 15;
 /// Returns a cluster of three nodes with `groups` groups that never hibernate.
 fn world_without_hibernation(groups: i32) -> World {
     let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
-    (0..groups).for_each(|partition| world.create_all(key(partition), TopicSettings::default()));
+    (0..groups).for_each(|partition| world.create_on_all_nodes(key(partition), TopicSettings::default()));
     world
 }
 
 fn messages_per_group(groups: i32) -> u64 {
     let mut world = world_without_hibernation(groups);
     world.delivered = 0;
-    world.ticks(4 * ELECTION_TICKS);
+    world.run_ticks(4 * ELECTION_TICKS);
     assert_eq!(world.sum_counter(|counters| &counters.campaigns), groups as u64, "heartbeats came too late");
     world.delivered / groups as u64
 }
@@ -33,9 +33,9 @@ fn many_idle_groups_send_a_quarter_of_the_heartbeats() {
 #[test]
 fn followers_at_the_full_tick_rate_do_not_depose_a_leader_at_a_reduced_rate() {
     let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     (1..GROUPS).for_each(|partition| world.open_replica(NodeId(1), key(partition), TopicSettings::default()));
-    world.ticks(10 * ELECTION_TICKS);
+    world.run_ticks(10 * ELECTION_TICKS);
     assert_eq!(world.counters(2).campaigns.get() + world.counters(3).campaigns.get(), 0);
 }
 
@@ -55,7 +55,7 @@ fn idle_groups_whose_leader_is_down_elect_within_the_normal_timeout() {
     let mut world = world_without_hibernation(GROUPS);
     world.crash(1, UnsyncedPolicy::Drop);
     world.notify_peer_down(1, false);
-    world.ticks(2 * ELECTION_TICKS + 4);
+    world.run_ticks(2 * ELECTION_TICKS + 4);
     let leaderless =
         (0..GROUPS).filter(|partition| world.established_leader(key(*partition)).is_none()).count();
     // A few groups may have had a split vote.
@@ -66,7 +66,7 @@ fn idle_groups_whose_leader_is_down_elect_within_the_normal_timeout() {
 fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
     let mut world = World::with_config(1, |config| HostConfig { sync: SyncMode::Deferred, ..config });
     let (node, active_key) = (NodeId(1), key(GROUPS));
-    world.create_all(active_key, TopicSettings::default());
+    world.create_on_all_nodes(active_key, TopicSettings::default());
     (0..GROUPS).for_each(|partition| world.open_replica(node, key(partition), TopicSettings::default()));
     let now_ms = world.now_ms;
     let host = world.host(1);
@@ -78,11 +78,11 @@ fn a_write_is_not_synced_together_with_the_votes_of_all_idle_groups() {
     host.on_synced(first.run());
 
     let second = host.turn(now_ms).sync.unwrap();
-    let (id, logs) = (second.id(), second.into_logs());
+    let (id, logs) = (second.id(), second.into_log_syncs());
     assert_eq!(logs.len(), 1 + limits::IDLE_LOGS_PER_SYNC_MAX);
     host.on_synced(SyncReport::new(id, logs.into_iter().map(LogSync::run).collect()));
     let third = host.turn(now_ms).sync.unwrap();
-    assert_eq!(response.try_recv().unwrap(), ok(0));
+    assert_eq!(response.try_recv().unwrap(), appended_at(0));
 
     host.on_synced(third.run());
     world.settle();

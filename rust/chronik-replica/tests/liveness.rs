@@ -19,7 +19,7 @@ fn wait_for_hibernation(world: &mut World) {
 }
 
 /// Returns the size of the ISR that node 1 announced last, if it has announced one since the previous call.
-fn announced_isr(world: &mut World) -> Option<usize> {
+fn take_announced_isr_size(world: &mut World) -> Option<usize> {
     world.host(1).take_leader_changes().pop().map(|change| change.isr.len())
 }
 
@@ -32,7 +32,7 @@ fn world_with_a_slow_restarted_follower() -> World {
     world.crash(3, UnsyncedPolicy::Drop);
     world.notify_peer_down(3, true);
     world.tick_until("the leader hibernates", |world| is_hibernating(world, 1));
-    assert_eq!(announced_isr(&mut world), Some(2));
+    assert_eq!(take_announced_isr_size(&mut world), Some(2));
     world.hold = Some(Box::new(|envelope| envelope.from == NodeId(3)));
     world.restart(3);
     world.notify_peer_up(3);
@@ -44,8 +44,8 @@ fn world_with_a_slow_restarted_follower() -> World {
 #[test]
 fn a_voter_whose_responses_are_late_is_announced_as_in_sync() {
     let mut world = world_with_a_slow_restarted_follower();
-    world.release();
-    assert_eq!(announced_isr(&mut world), Some(3), "without a tick");
+    world.release_held_messages();
+    assert_eq!(take_announced_isr_size(&mut world), Some(3), "without a tick");
     wait_for_hibernation(&mut world);
     assert_eq!(world.sum_counter(|counters| &counters.elections_won), 1);
 }
@@ -54,9 +54,9 @@ fn a_voter_whose_responses_are_late_is_announced_as_in_sync() {
 fn a_voter_whose_responses_are_lost_is_announced_as_in_sync() {
     let mut world = world_with_a_slow_restarted_follower();
     world.held.clear();
-    world.release();
+    world.release_held_messages();
     wait_for_hibernation(&mut world);
-    assert_eq!(announced_isr(&mut world), Some(3));
+    assert_eq!(take_announced_isr_size(&mut world), Some(3));
     assert_eq!(world.sum_counter(|counters| &counters.elections_won), 1);
 }
 
@@ -65,11 +65,13 @@ fn an_isr_that_changes_between_turns_requests_a_turn() {
     let mut world = World::with_leader();
     world.isolate(3);
     world.produce(1, batch(&["a"])).unwrap();
-    world.ticks(10);
-    assert_eq!(announced_isr(&mut world), Some(3));
-    world.host(1).set_settings(KEY, TopicSettings { replica_lag_max_ms: 50, ..TopicSettings::default() });
+    world.run_ticks(10);
+    assert_eq!(take_announced_isr_size(&mut world), Some(3));
+    world
+        .host(1)
+        .set_topic_settings(KEY, TopicSettings { replica_lag_max_ms: 50, ..TopicSettings::default() });
     assert!(world.host(1).needs_turn(), "the I/O layer collects changes only after a turn");
-    assert_eq!(announced_isr(&mut world), Some(2));
+    assert_eq!(take_announced_isr_size(&mut world), Some(2));
 }
 
 #[test]
@@ -81,7 +83,7 @@ fn a_group_does_not_hibernate_before_it_reports_a_completed_reassignment() {
     world.hold = Some(Box::new(
         move |envelope| matches!(&envelope.message, ReplicaMessage::Raft(message) if envelope.to == NodeId(1) && message.commit > old_commit),
     ));
-    world.set_target(&[(1, 0), (2, 0)]);
+    world.set_target_voters(&[(1, 0), (2, 0)]);
     world.tick_until("node 3 is removed", |world| world.voters(1) == [1, 2]);
     let is_heartbeat_response = |envelope: &Envelope| {
         matches!(&envelope.message, ReplicaMessage::Raft(message)
@@ -99,8 +101,8 @@ fn a_group_does_not_hibernate_before_it_reports_a_completed_reassignment() {
     }
     assert!(world.host(1).take_completed_reassignments().is_empty());
     world.held.retain(is_heartbeat_response);
-    world.release();
-    world.ticks(10);
+    world.release_held_messages();
+    world.run_ticks(10);
     assert_eq!(world.host(1).take_completed_reassignments(), [KEY]);
 }
 
@@ -112,7 +114,7 @@ fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
     world.log_config = Arc::new(LogConfig { segment_bytes: 500, ..LogConfig::default() });
     let compaction = Some(CompactionRules::default());
     let settings = TopicSettings { compaction, replica_lag_max_ms: 300, ..TopicSettings::default() };
-    world.create_all(KEY, settings);
+    world.create_on_all_nodes(KEY, settings);
     for _ in 0..20 {
         world.produce(1, batch(&["a"])).unwrap();
     }
@@ -120,7 +122,7 @@ fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
     world.host(1).run_compaction(2_000);
     wait_for_hibernation(&mut world);
     let scope = FileScope::everywhere();
-    world.node(node).disk.inject(FaultPlan { fault: DiskFault::Write, scope, skip: 0, times: 1 });
+    world.node(node).disk.inject_fault(FaultPlan { fault: DiskFault::Write, scope, skip: 0, times: 1 });
     world.node(node).hold_compactions = false;
     if is_notice_lost {
         world.isolate(node);
@@ -148,7 +150,7 @@ fn a_follower_that_stops_in_hibernation_leaves_the_isr() {
         let mut world = world_with_a_stop_in_hibernation(3, is_notice_lost);
         world.settle();
         world.tick_until("the leader hibernates again", |world| is_hibernating(world, 1));
-        assert_eq!(announced_isr(&mut world), Some(2));
+        assert_eq!(take_announced_isr_size(&mut world), Some(2));
     }
 }
 
@@ -157,7 +159,7 @@ fn a_log_start_write_that_fails_on_a_full_disk_is_retried() {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a", "b"])).unwrap();
     let (fault, scope) = (DiskFault::FullOnOverwrite, FileScope::everywhere());
-    world.node(3).disk.inject(FaultPlan { fault, scope, skip: 0, times: 1 });
+    world.node(3).disk.inject_fault(FaultPlan { fault, scope, skip: 0, times: 1 });
     world.host(1).move_log_start(KEY, Offset(1)).unwrap();
     world.settle();
     assert_eq!((world.view(3).applied, world.view(3).log_start), (world.view(1).applied, Offset(0)));

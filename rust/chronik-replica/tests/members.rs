@@ -41,11 +41,11 @@ fn check_member_replacement() {
     let mut world = world_with_three_members(4);
     produce_records(&mut world, 20);
     world.create_member(4, 1);
-    world.set_target(&[(4, 1), (1, 0), (2, 0)]);
+    world.set_target_voters(&[(4, 1), (1, 0), (2, 0)]);
     wait_for_target(&mut world);
     assert_eq!(world.voters(1), [1, 2, 4]);
     world.tick_until("node 4 caught up", |world| world.view(4).high_watermark == Offset(20));
-    assert_eq!(world.values(4), world.values(1));
+    assert_eq!(world.record_values(4), world.record_values(1));
     world.pass_gate(4).unwrap();
     assert_eq!(world.counters(1).member_changes.get(), 3, "added, promoted, removed");
     // The removed node 3 no longer counts: a quorum needs two of nodes 1, 2 and 4.
@@ -53,7 +53,7 @@ fn check_member_replacement() {
     assert!(world.produce(1, batch(&["two are enough"])).is_ok());
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["one is not"]));
-    world.ticks(100);
+    world.run_ticks(100);
     assert!(!matches!(response.try_recv(), Ok(Ok(_))), "the removed member still counts");
     world.drop_replica(3);
     world.restart(2);
@@ -73,7 +73,7 @@ fn a_leaving_leader_transfers_leadership_and_is_removed_by_its_successor() {
     let mut world = world_with_three_members(4);
     produce_records(&mut world, 5);
     world.create_member(4, 1);
-    world.set_target(&[(2, 0), (3, 0), (4, 1)]);
+    world.set_target_voters(&[(2, 0), (3, 0), (4, 1)]);
     wait_for_target(&mut world);
     assert_eq!(world.counters(1).leaders_leaving.get(), 1);
     let leader = world.established_leader(KEY).unwrap().0;
@@ -90,7 +90,7 @@ fn all_members_are_replaced_while_writes_continue() {
     for (node, generation) in [(4, 1), (5, 2), (6, 3)] {
         world.create_member(node, generation);
     }
-    world.set_target(&[(4, 1), (5, 2), (6, 3)]);
+    world.set_target_voters(&[(4, 1), (5, 2), (6, 3)]);
     let mut acknowledged = 10;
     for number in 0..400 {
         if let Some(leader) = world.established_leader(KEY) {
@@ -111,7 +111,7 @@ fn all_members_are_replaced_while_writes_continue() {
         world.tick_until("the new member has all acknowledged records", |world| {
             world.view(node).high_watermark.0 >= acknowledged
         });
-        assert_eq!(world.values(node), world.values(leader));
+        assert_eq!(world.record_values(node), world.record_values(leader));
     }
     assert!(acknowledged > 300, "only {acknowledged} records were acknowledged during the reassignment");
     assert_no_replica_stopped(&world);
@@ -121,9 +121,9 @@ fn all_members_are_replaced_while_writes_continue() {
 fn a_removed_replica_rejects_reads() {
     let mut world = world_with_three_members(3);
     produce_records(&mut world, 3);
-    world.set_target(&[(1, 0), (2, 0)]);
+    world.set_target_voters(&[(1, 0), (2, 0)]);
     wait_for_target(&mut world);
-    world.ticks(5);
+    world.run_ticks(5);
     assert_eq!(world.voters(1), [1, 2]);
     assert_eq!(world.counters(3).members_left.get(), 1, "node 3 learned of its removal");
     assert!(matches!(world.pass_gate(3), Err(GateError { kind: GateErrorKind::Removed, .. })));
@@ -136,12 +136,12 @@ fn a_replica_unaware_of_its_removal_does_not_disrupt_the_group() {
     let mut world = world_with_three_members(4);
     world.isolate(3);
     world.create_member(4, 1);
-    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target_voters(&[(1, 0), (2, 0), (4, 1)]);
     wait_for_target(&mut world);
     let term = world.host(1).replica(KEY).unwrap().term();
-    world.ticks(200);
+    world.run_ticks(200);
     world.heal_network();
-    world.ticks(300);
+    world.run_ticks(300);
     assert!(world.counters(3).campaigns.get() > 0, "node 3 never campaigned");
     assert!(world.sum_counter(|counters| &counters.votes_refused_left) > 0);
     assert_eq!(world.host(1).replica(KEY).unwrap().term(), term, "the term must not change");
@@ -164,7 +164,7 @@ fn a_new_member_catches_up_from_a_snapshot_taken_before_it_joined() {
     world.host(1).move_log_start(KEY, Offset(30)).unwrap();
     world.settle();
     world.create_member(4, 1);
-    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target_voters(&[(1, 0), (2, 0), (4, 1)]);
     wait_for_target(&mut world);
     world.tick_until("node 4 caught up", |world| world.view(4).high_watermark == Offset(40));
     assert!(world.counters(4).snapshots_installed.get() > 0);
@@ -192,11 +192,11 @@ fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
             produce_records(&mut world, 8);
             world.create_member(4, 1);
             world.create_member(5, 2);
-            world.set_target(&[(1, 0), (4, 1), (5, 2)]);
-            world.ticks(crash_tick);
+            world.set_target_voters(&[(1, 0), (4, 1), (5, 2)]);
+            world.run_ticks(crash_tick);
             world.crash(victim, UnsyncedPolicy::Drop);
             world.notify_peer_down(victim, crash_tick % 2 == 0);
-            world.ticks(crash_tick * 3);
+            world.run_ticks(crash_tick * 3);
             world.restart(victim);
             world.notify_peer_up(victim);
             wait_for_target(&mut world);
@@ -206,7 +206,7 @@ fn a_crash_at_any_step_delays_the_change_and_loses_nothing() {
             for node in [1, 4, 5] {
                 let description = format!("catch-up of node {node}, victim {victim} at {crash_tick}");
                 world.tick_until(&description, |world| world.view(node).high_watermark == Offset(9));
-                assert_eq!(world.values(node), world.values(leader));
+                assert_eq!(world.record_values(node), world.record_values(leader));
             }
             assert_no_replica_stopped(&world);
         }
@@ -219,8 +219,8 @@ fn a_membership_change_completes_after_all_nodes_crash() {
         let mut world = world_with_three_members(4);
         produce_records(&mut world, 8);
         world.create_member(4, 1);
-        world.set_target(&[(1, 0), (2, 0), (4, 1)]);
-        world.ticks(crash_tick);
+        world.set_target_voters(&[(1, 0), (2, 0), (4, 1)]);
+        world.run_ticks(crash_tick);
         for node in 1..=4 {
             world.crash(node, UnsyncedPolicy::Drop);
         }
@@ -231,7 +231,7 @@ fn a_membership_change_completes_after_all_nodes_crash() {
         produce_records(&mut world, 1);
         let leader = world.established_leader(KEY).unwrap().0;
         assert_eq!(world.voters(leader), [1, 2, 4]);
-        assert_eq!(world.values(leader).len(), 9);
+        assert_eq!(world.record_values(leader).len(), 9);
     }
 }
 
@@ -243,12 +243,12 @@ fn a_minority_cannot_change_the_members() {
     // Partition the network into nodes 1 and 4 on one side, and nodes 2 and 3 on the other.
     for node in [1, 4] {
         for other in [2, 3] {
-            world.cut(node, other);
-            world.cut(other, node);
+            world.cut_link_one_way(node, other);
+            world.cut_link_one_way(other, node);
         }
     }
-    world.set_target(&[(1, 0), (4, 1)]);
-    world.ticks(300);
+    world.set_target_voters(&[(1, 0), (4, 1)]);
+    world.run_ticks(300);
     assert_eq!(world.voters(1), [1, 2, 3], "nothing was committed");
     world.heal_network();
     wait_for_target(&mut world);
@@ -262,9 +262,9 @@ fn a_reverted_target_restores_the_original_members() {
     produce_records(&mut world, 3);
     for ticks in 0..6 {
         world.create_member(4, 10 + ticks as u32);
-        world.set_target(&[(1, 0), (2, 0), (4, 10 + ticks as u32)]);
-        world.ticks(ticks);
-        world.set_target(&[(1, 0), (2, 0), (3, 0)]);
+        world.set_target_voters(&[(1, 0), (2, 0), (4, 10 + ticks as u32)]);
+        world.run_ticks(ticks);
+        world.set_target_voters(&[(1, 0), (2, 0), (3, 0)]);
         wait_for_target(&mut world);
         world.drop_replica(4);
         let leader = world.established_leader(KEY).unwrap().0;
@@ -281,13 +281,13 @@ fn a_hibernating_group_wakes_for_a_membership_change_and_hibernates_again() {
     produce_records(&mut world, 3);
     let is_hibernating =
         |world: &mut World| (1..=2).all(|node| world.host(node).replica(KEY).unwrap().is_hibernating());
-    world.ticks(200);
+    world.run_ticks(200);
     assert!(is_hibernating(&mut world));
     world.create_member(4, 1);
-    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target_voters(&[(1, 0), (2, 0), (4, 1)]);
     wait_for_target(&mut world);
     world.drop_replica(3);
-    world.ticks(200);
+    world.run_ticks(200);
     assert!(is_hibernating(&mut world) && world.host(4).replica(KEY).unwrap().is_hibernating());
     produce_records(&mut world, 1);
 }
@@ -297,11 +297,13 @@ fn the_isr_reflects_membership_changes() {
     let mut world = world_with_three_members(4);
     produce_records(&mut world, 3);
     world.create_member(4, 1);
-    world.set_target(&[(1, 0), (2, 0), (4, 1)]);
+    world.set_target_voters(&[(1, 0), (2, 0), (4, 1)]);
     wait_for_target(&mut world);
     let nodes = |world: &World| world.view(1).in_sync.iter().map(|node| node.0).collect::<Vec<_>>();
     assert_eq!(nodes(&world), [1, 2, 4]);
-    world.host(1).set_settings(KEY, TopicSettings { min_insync_replicas: 3, ..TopicSettings::default() });
+    world
+        .host(1)
+        .set_topic_settings(KEY, TopicSettings { min_insync_replicas: 3, ..TopicSettings::default() });
     assert!(world.produce(1, batch(&["held by three"])).is_ok());
 }
 
@@ -314,7 +316,7 @@ fn readmitting_a_wiped_node_restores_fault_tolerance() {
     world.restart_wiped(3, VoterStatus::Learner);
     world.tick_until("node 3 caught up as a learner", |world| world.view(3).high_watermark == Offset(20));
     world.create_member(3, 1);
-    world.set_target(&[(1, 0), (2, 0), (3, 1)]);
+    world.set_target_voters(&[(1, 0), (2, 0), (3, 1)]);
     wait_for_target(&mut world);
     produce_records(&mut world, 1);
     world.crash(1, UnsyncedPolicy::Drop);
@@ -323,7 +325,7 @@ fn readmitting_a_wiped_node_restores_fault_tolerance() {
     });
     produce_records(&mut world, 1);
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(22));
-    assert_eq!(world.values(3).len(), 22);
+    assert_eq!(world.record_values(3).len(), 22);
     assert_no_replica_stopped(&world);
 }
 
@@ -335,11 +337,11 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
     produce_records(&mut world, 20);
     world.node(3).partitions.remove(&KEY);
     world.restart_wiped(3, VoterStatus::Learner);
-    let spec = ReplicaSpec { successor: Some(77), ..world.spec(KEY, TopicSettings::default()) };
+    let spec = ReplicaSpec { successor: Some(77), ..world.replica_spec(KEY, TopicSettings::default()) };
     world.host(3).create_replica(spec).unwrap();
     world.tick_until("node 3 caught up as a learner", |world| world.view(3).high_watermark == Offset(20));
     assert_eq!(world.host(3).replica(KEY).unwrap().member_id().generation, 0);
-    world.set_target(&[(1, 0), (2, 0), (3, 77)]);
+    world.set_target_voters(&[(1, 0), (2, 0), (3, 77)]);
     wait_for_target(&mut world);
     assert_eq!(world.host(3).replica(KEY).unwrap().member_id().generation, 77);
     produce_records(&mut world, 1);
@@ -347,7 +349,7 @@ fn an_unadmitted_replica_becomes_the_new_member_in_place() {
     for _ in 0..2 {
         world.crash(3, UnsyncedPolicy::Drop);
         world.restart(3);
-        let spec = ReplicaSpec { successor: Some(77), ..world.spec(KEY, TopicSettings::default()) };
+        let spec = ReplicaSpec { successor: Some(77), ..world.replica_spec(KEY, TopicSettings::default()) };
         world.host(3).create_replica(spec).unwrap();
         world.tick_until("node 3 caught up after the restart", |world| {
             world.view(3).high_watermark == Offset(21)
@@ -371,11 +373,11 @@ fn late_acks_of_an_earlier_generation_do_not_affect_the_new_member() {
         envelope.from == NodeId(3) && is_ack
     }));
     produce_records(&mut world, 5);
-    world.set_target(&[(1, 0), (2, 0)]);
+    world.set_target_voters(&[(1, 0), (2, 0)]);
     wait_for_target(&mut world);
     world.create_member(3, 1);
-    world.set_target(&[(1, 0), (2, 0), (3, 1)]);
-    world.ticks(3);
+    world.set_target_voters(&[(1, 0), (2, 0), (3, 1)]);
+    world.run_ticks(3);
     let late = std::mem::take(&mut world.held);
     assert!(!late.is_empty());
     world.hold = None;
@@ -384,7 +386,7 @@ fn late_acks_of_an_earlier_generation_do_not_affect_the_new_member() {
     }
     wait_for_target(&mut world);
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(5));
-    assert_eq!(world.values(3), world.values(1));
+    assert_eq!(world.record_values(3), world.record_values(1));
     assert_no_replica_stopped(&world);
 }
 
@@ -406,9 +408,9 @@ fn the_number_of_members_joining_on_one_node_is_limited() {
         members.iter().map(to_voter).collect::<Vec<_>>()
     };
     for number in 0..groups {
-        world.host(1).set_target(key(number), to_target(&[(1, 0), (2, 1)]));
+        world.host(1).set_target_members(key(number), to_target(&[(1, 0), (2, 1)]));
     }
-    world.ticks(20);
+    world.run_ticks(20);
     let joining = |world: &mut World| {
         (0..groups)
             .filter(|number| !world.host(1).replica(key(*number)).unwrap().membership().joining.is_empty())
@@ -419,11 +421,11 @@ fn the_number_of_members_joining_on_one_node_is_limited() {
         let spec = ReplicaSpec {
             generation: 1,
             voter_status: Some(VoterStatus::Voter),
-            ..world.spec(key(number), TopicSettings::default())
+            ..world.replica_spec(key(number), TopicSettings::default())
         };
         world.host(2).create_replica(spec).unwrap();
     }
-    world.ticks(100);
+    world.run_ticks(100);
     for number in 0..groups {
         assert!(world.host(1).replica(key(number)).unwrap().has_reached_target(), "group {number}");
     }
@@ -434,10 +436,10 @@ fn the_number_of_members_joining_on_one_node_is_limited() {
 fn a_live_voter_is_not_removed_while_the_majority_needs_it() {
     let mut world = world_with_three_members(3);
     produce_records(&mut world, 3);
-    world.ticks(200);
+    world.run_ticks(200);
     world.crash(3, UnsyncedPolicy::Drop);
-    world.set_target(&[(1, 0), (3, 0)]);
-    world.ticks(100);
+    world.set_target_voters(&[(1, 0), (3, 0)]);
+    world.run_ticks(100);
     assert_eq!(world.voters(1), [1, 2, 3]);
     produce_records(&mut world, 1);
     world.restart(3);
@@ -457,18 +459,18 @@ fn reassignments_to_a_dead_node_do_not_block_other_reassignments() {
     for number in 0..=last {
         world.open_replica(NodeId(1), key(number), TopicSettings::default());
         world.settle();
-        world.host(1).set_target(key(number), vec![voter(1, 0), voter(3, 1)]);
+        world.host(1).set_target_members(key(number), vec![voter(1, 0), voter(3, 1)]);
     }
-    world.ticks(20);
+    world.run_ticks(20);
     let spec = ReplicaSpec {
         generation: 2,
         voter_status: Some(VoterStatus::Voter),
-        ..world.spec(key(last), TopicSettings::default())
+        ..world.replica_spec(key(last), TopicSettings::default())
     };
     world.host(2).create_replica(spec).unwrap();
     // This group waits for a slot on node 3 as well.
-    world.host(1).set_target(key(last), vec![voter(1, 0), voter(3, 1), voter(2, 2)]);
-    world.ticks(100);
+    world.host(1).set_target_members(key(last), vec![voter(1, 0), voter(3, 1), voter(2, 2)]);
+    world.run_ticks(100);
     assert_eq!(
         world.host(1).replica(key(last)).unwrap().membership().voters,
         [voter(1, 0).id, voter(2, 2).id]
@@ -489,8 +491,8 @@ mod mutants {
         // Node 4 receives no appends from any leader, so it is never promoted to voter.
         world.isolate(4);
         world.create_member(4, 1);
-        world.set_target(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
-        world.ticks(10);
+        world.set_target_voters(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
+        world.run_ticks(10);
         let membership = world.host(1).replica(KEY).unwrap().membership();
         assert_eq!(membership.joining.len() + membership.voters.len(), 4, "{membership:?}");
         assert!(
@@ -503,11 +505,11 @@ mod mutants {
     fn a_removed_member_does_not_count_toward_the_quorum() {
         let mut world = world_with_three_members(3);
         produce_records(&mut world, 5);
-        world.set_target(&[(1, 0), (2, 0)]);
+        world.set_target_voters(&[(1, 0), (2, 0)]);
         wait_for_target(&mut world);
         world.crash(2, UnsyncedPolicy::Drop);
         let mut response = world.append(1, batch(&["one is not enough"]));
-        world.ticks(100);
+        world.run_ticks(100);
         assert!(
             !matches!(response.try_recv(), Ok(Ok(_))),
             "the removed member must not count toward the quorum"
@@ -519,8 +521,8 @@ mod mutants {
         let mut world = world_with_three_members(4);
         world.create_member(4, 1);
         world.isolate(1);
-        world.no_ticks.extend(world.ids());
-        world.set_target(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
+        world.no_ticks.extend(world.node_ids());
+        world.set_target_voters(&[(1, 0), (2, 0), (3, 0), (4, 1)]);
         let membership = world.host(1).replica(KEY).unwrap().membership();
         assert!(membership.joining.is_empty(), "the leader applied an uncommitted membership change");
     }

@@ -23,7 +23,7 @@ fn an_idle_replica_costs_about_eight_kilobytes() {
     let mut world = World::new(3);
     let before = resident_bytes();
     for partition in 0..PARTITIONS {
-        world.create_all(key(partition), TopicSettings::default());
+        world.create_on_all_nodes(key(partition), TopicSettings::default());
     }
     world.tick_until("all groups hibernate", |world| {
         world.nodes.values().all(|node| !node.host.as_ref().unwrap().needs_ticks())

@@ -15,11 +15,11 @@ use harness::{KEY, World};
 
 #[test]
 fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {
-    let abandon: fn(SyncJob) -> SyncReport = |job| job.abandon("no thread");
+    let abandon: fn(SyncJob) -> SyncReport = |job| job.into_failed_report("no thread");
     let panic: fn(SyncJob) -> SyncReport = SyncJob::run;
     let panic_on_threads: fn(SyncJob) -> SyncReport = |job| {
         let id = job.id();
-        let threads = job.into_logs().into_iter().map(|log| std::thread::spawn(|| log.run()));
+        let threads = job.into_log_syncs().into_iter().map(|log| std::thread::spawn(|| log.run()));
         SyncReport::new(
             id,
             threads.map(|thread| thread.join().expect("the sync catches the panic")).collect(),
@@ -33,7 +33,7 @@ fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {
         let mut host = Host::new(config, Arc::new(disk.clone()), counters, Arc::new(|| {}));
         let world = World::new(1);
         for key in keys.clone() {
-            host.create_replica(world.spec(key, TopicSettings::default())).unwrap();
+            host.create_replica(world.replica_spec(key, TopicSettings::default())).unwrap();
         }
         disk.panics.store(true, Ordering::Relaxed);
         let job = host.turn(1_000).sync.expect("the first term must be synced");

@@ -37,7 +37,7 @@ impl RawGroup {
     }
 
     /// Processes every `Ready` of one node, and returns its outgoing messages and read states.
-    fn drain(&mut self, id: u64) -> (Vec<Message>, Vec<ReadState>) {
+    fn drain_readies(&mut self, id: u64) -> (Vec<Message>, Vec<ReadState>) {
         let node = self.node(id);
         let (mut messages, mut reads) = (Vec::new(), Vec::new());
         while node.has_ready() {
@@ -64,7 +64,7 @@ impl RawGroup {
         loop {
             let mut made_progress = false;
             for id in members {
-                for message in self.drain(*id).0 {
+                for message in self.drain_readies(*id).0 {
                     if members.contains(&message.to) {
                         made_progress = true;
                         let to = message.to;
@@ -99,13 +99,13 @@ fn deposed_leader_with_a_delayed_response() -> (RawGroup, Message) {
     assert_eq!(group.node(1).raft.raft_log.committed, 2);
 
     group.node(1).read_index(b"A".to_vec());
-    let mut heartbeats = group.drain(1).0;
+    let mut heartbeats = group.drain_readies(1).0;
     group.node(1).ping();
-    heartbeats.extend(group.drain(1).0);
+    heartbeats.extend(group.drain_readies(1).0);
     let mut responses = Vec::new();
     for heartbeat in heartbeats.into_iter().filter(|message| message.to == 3) {
         group.step(heartbeat);
-        responses.extend(group.drain(3).0);
+        responses.extend(group.drain_readies(3).0);
     }
     assert_eq!(responses.len(), 2);
     assert!(responses.iter().all(|response| {
@@ -114,7 +114,7 @@ fn deposed_leader_with_a_delayed_response() -> (RawGroup, Message) {
     let delayed = responses.pop().unwrap();
     group.step(responses.pop().unwrap());
     assert_eq!(
-        group.drain(1).1,
+        group.drain_readies(1).1,
         vec![ReadState { index: 2, request_ctx: b"A".to_vec() }],
         "the first read is confirmed correctly"
     );
@@ -134,44 +134,48 @@ fn deposed_leader_with_a_delayed_response() -> (RawGroup, Message) {
 
 /// Starts reads with these contexts at the deposed leader and delivers the delayed response. Returns the
 /// context and index of each read that raft-rs releases.
-fn reads_released(contexts: &[&str]) -> Vec<(String, u64)> {
+fn run_reads_at_deposed_leader(contexts: &[&str]) -> Vec<(String, u64)> {
     let (mut group, delayed) = deposed_leader_with_a_delayed_response();
     for context in contexts {
         group.node(1).read_index(context.as_bytes().to_vec());
     }
-    group.drain(1);
+    group.drain_readies(1);
     group.step(delayed);
-    let released = group.drain(1).1;
+    let released = group.drain_readies(1).1;
     released.into_iter().map(|state| (String::from_utf8(state.request_ctx).unwrap(), state.index)).collect()
 }
 
 #[test]
 fn a_reused_context_releases_stale_reads_on_a_deposed_leader() {
     let stale = |context: &str| (context.to_owned(), 2);
-    assert_eq!(reads_released(&["B", "A"]), [stale("B"), stale("A")], "though index 4 is committed");
-    assert_eq!(reads_released(&["A", "B"]), [stale("A")]);
+    assert_eq!(
+        run_reads_at_deposed_leader(&["B", "A"]),
+        [stale("B"), stale("A")],
+        "though index 4 is committed"
+    );
+    assert_eq!(run_reads_at_deposed_leader(&["A", "B"]), [stale("A")]);
 }
 
 #[test]
 fn a_fresh_context_releases_nothing() {
-    assert!(reads_released(&["B", "C"]).is_empty());
-    assert!(reads_released(&["C", "B"]).is_empty());
+    assert!(run_reads_at_deposed_leader(&["B", "C"]).is_empty());
+    assert!(run_reads_at_deposed_leader(&["C", "B"]).is_empty());
 }
 
 #[test]
 fn raft_silently_drops_read_index_requests() {
     let mut group = RawGroup::new();
     group.node(2).read_index(b"no leader".to_vec());
-    assert_eq!(group.drain(2).1, vec![]);
+    assert_eq!(group.drain_readies(2).1, vec![]);
 
     group.node(1).campaign().unwrap();
     let mut iterations = 0;
     while group.node(1).raft.state != StateRole::Leader {
-        for message in group.drain(1).0 {
+        for message in group.drain_readies(1).0 {
             group.step(message);
         }
         for id in [2, 3] {
-            for message in group.drain(id).0 {
+            for message in group.drain_readies(id).0 {
                 group.step(message);
             }
         }
@@ -208,7 +212,7 @@ fn a_batched_append_can_carry_the_wrong_previous_index() {
     (rejection.from, rejection.to, rejection.term) = (3, 1, 1);
     (rejection.reject, rejection.index, rejection.reject_hint, rejection.log_term) = (true, 4, 1, 1);
     group.node(1).step(rejection).unwrap();
-    let sent = group.drain(1).0;
+    let sent = group.drain_readies(1).0;
     let append = sent.iter().find(|message| message.to == 3 && !message.entries.is_empty()).unwrap();
     assert_eq!(append.entries[0].index, 2);
     assert_eq!(

@@ -25,12 +25,12 @@ fn kilobyte_value() -> String {
 fn world_with_records(adjust: impl Fn(HostConfig) -> HostConfig) -> World {
     let mut world = World::with_config(3, adjust);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     for _ in 0..40 {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
     for node in 1..=3 {
-        world.host(node).set_settings(KEY, with_retention_bytes(8 * 1024));
+        world.host(node).set_topic_settings(KEY, with_retention_bytes(8 * 1024));
     }
     world
 }
@@ -64,7 +64,7 @@ fn retention_frees_a_full_disk() {
 fn a_fast_producer_does_not_outrun_retention_by_size() {
     let mut world = World::with_config(3, |config| config);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
-    world.create_all(KEY, with_retention_bytes(8 * 1024));
+    world.create_on_all_nodes(KEY, with_retention_bytes(8 * 1024));
     for _ in 0..200 {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
@@ -135,7 +135,7 @@ fn appends_to_a_lagging_follower_respect_the_size_and_window_limits() {
     }));
     world.heal_network();
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(120));
-    assert_eq!(world.values(3).len(), 120);
+    assert_eq!(world.record_values(3).len(), 120);
     let message_bytes_max = limits::APPEND_MESSAGE_BYTES_MAX as usize;
     let stats = stats.borrow();
     assert!(stats.largest <= message_bytes_max, "an append of {} bytes", stats.largest);
@@ -152,50 +152,50 @@ fn appends_to_a_lagging_follower_respect_the_size_and_window_limits() {
 fn a_duplicate_batch_also_waits_for_min_insync_replicas() {
     let mut world = World::new(3);
     let settings = TopicSettings { min_insync_replicas: 3, ..TopicSettings::default() };
-    world.create_all(KEY, settings);
+    world.create_on_all_nodes(KEY, settings);
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(3)
             && matches!(&envelope.message, ReplicaMessage::Raft(message) if !message.get_entries().is_empty())
     }));
     let deadline_ms = world.now_ms + 100;
     let mut first = world.host(1).append(KEY, idempotent_batch(9, 0, 0, "a"), Acks::All, deadline_ms);
-    assert_eq!(world.wait(&mut first), Err(AppendError::NotEnoughReplicasAfterAppend));
+    assert_eq!(world.wait_for_response(&mut first), Err(AppendError::NotEnoughReplicasAfterAppend));
     let mut retry = world.append(1, idempotent_batch(9, 0, 0, "a"));
     world.settle();
     assert!(is_pending(&mut retry), "still only two of three replicas have the batch");
     let deadline_ms = world.now_ms + 100;
     let mut short_deadline =
         world.host(1).append(KEY, idempotent_batch(9, 0, 0, "a"), Acks::All, deadline_ms);
-    assert_eq!(world.wait(&mut short_deadline), Err(AppendError::NotEnoughReplicasAfterAppend));
+    assert_eq!(world.wait_for_response(&mut short_deadline), Err(AppendError::NotEnoughReplicasAfterAppend));
     let mut leader_ack = world.host(1).append(KEY, idempotent_batch(9, 0, 0, "a"), Acks::Leader, NO_DEADLINE);
     world.settle();
     assert!(leader_ack.try_recv().unwrap().unwrap().duplicate, "acks=1 waits only for the leader");
-    world.release();
-    let retry = world.wait(&mut retry).unwrap();
+    world.release_held_messages();
+    let retry = world.wait_for_response(&mut retry).unwrap();
     assert_eq!((retry.base_offset, retry.duplicate), (Offset(0), true));
-    assert_eq!(world.values(3), ["a"]);
+    assert_eq!(world.record_values(3), ["a"]);
 }
 
 #[test]
 fn a_late_sync_of_a_removed_replica_does_not_affect_its_replacement() {
     let mut world = World::with_config(1, |config| HostConfig { sync: SyncMode::Deferred, ..config });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     for _ in 0..10 {
         world.produce(1, batch(&["old"])).unwrap();
     }
     world.node(1).hold_syncs = true;
     let mut lost = world.append(1, batch(&["old"]));
     world.settle();
-    assert!(remove_with_data(world.host(1)));
+    assert!(remove_replica_and_data(world.host(1)));
     assert_eq!(lost.try_recv().unwrap(), Err(AppendError::TimedOut));
     world.open_replica(NodeId(1), KEY, TopicSettings::default());
     world.node(1).hold_syncs = false;
-    assert_eq!(world.produce(1, batch(&["new"])), ok(0));
+    assert_eq!(world.produce(1, batch(&["new"])), appended_at(0));
     assert!(!world.view(1).stopped);
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
     world.tick_until("node 1 leads again", |world| world.established_leader(KEY) == Some(NodeId(1)));
-    assert_eq!(world.values(1), ["new"]);
+    assert_eq!(world.record_values(1), ["new"]);
 }
 
 #[test]

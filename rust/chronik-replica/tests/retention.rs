@@ -15,7 +15,7 @@ fn world_with_closed_segments(sync: SyncMode) -> World {
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
     world.node(1).hold_compactions = true;
     world.node(1).hold_snapshots = true;
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     for _ in 0..30 {
         world.produce(1, batch(&[&"x".repeat(1_000)])).unwrap();
     }
@@ -23,7 +23,7 @@ fn world_with_closed_segments(sync: SyncMode) -> World {
 }
 
 fn count_files(world: &mut World, suffix: &str) -> usize {
-    let dir = world.host(1).replica(KEY).unwrap().log().dir().to_owned();
+    let dir = world.host(1).replica(KEY).unwrap().log().dir_name().to_owned();
     world.node(1).disk.list(&dir).unwrap().iter().filter(|name| name.ends_with(suffix)).count()
 }
 

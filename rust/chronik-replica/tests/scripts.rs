@@ -33,7 +33,7 @@ fn name_of(path: &Path) -> &str {
     path.file_stem().and_then(|name| name.to_str()).unwrap()
 }
 
-fn is_update() -> bool {
+fn should_update_scripts() -> bool {
     std::env::var_os("UPDATE_SCRIPTS").is_some()
 }
 
@@ -44,7 +44,7 @@ fn every_script_matches_its_golden_trace() {
         let script = Script::read(&path);
         let actual = script.run(RunOptions::default());
         assert_eq!(actual, script.run(RunOptions::default()), "{} is not deterministic", path.display());
-        if is_update() {
+        if should_update_scripts() {
             std::fs::write(&path, actual.to_text()).unwrap();
         } else {
             differences.extend(script.first_difference(name_of(&path), &actual));
@@ -55,7 +55,7 @@ fn every_script_matches_its_golden_trace() {
 
 #[test]
 fn read_gate_scripts_produce_different_traces_without_the_gate() {
-    if is_update() {
+    if should_update_scripts() {
         // The other test is rewriting the script files.
         return;
     }

@@ -22,7 +22,7 @@ fn world_with_a_follower_behind() -> World {
         ..config
     });
     world.log_config = Arc::new(LogConfig { segment_bytes: 1_000, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world.isolate(3);
     for producer in 0..END.0 {
@@ -35,7 +35,7 @@ fn world_with_a_follower_behind() -> World {
 
 fn assert_catches_up(world: &mut World) {
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == END);
-    assert_eq!(world.values(3), world.values(2));
+    assert_eq!(world.record_values(3), world.record_values(2));
 }
 
 fn chunk_position(envelope: &Envelope) -> Option<usize> {
@@ -46,7 +46,7 @@ fn chunk_position(envelope: &Envelope) -> Option<usize> {
 }
 
 /// Reconnects node 3, delivers the first `count` chunks and holds the next window of chunks.
-fn stall_after(world: &mut World, count: usize) {
+fn stall_transfer_after_chunks(world: &mut World, count: usize) {
     world.hold = Some(Box::new(move |envelope| chunk_position(envelope) >= Some(count * CHUNK_BYTES)));
     world.heal_network();
     world.tick_until("chunks are held", |world| !world.held.is_empty());
@@ -55,10 +55,10 @@ fn stall_after(world: &mut World, count: usize) {
 #[test]
 fn the_follower_limits_the_chunks_in_flight() {
     let mut world = world_with_a_follower_behind();
-    stall_after(&mut world, 3);
+    stall_transfer_after_chunks(&mut world, 3);
     assert_eq!(world.held.len(), SNAPSHOT_CHUNKS_IN_FLIGHT_MAX);
     world.held.reverse();
-    world.release();
+    world.release_held_messages();
     assert_catches_up(&mut world);
     assert_eq!(world.counters(1).snapshots_sent.get(), 1);
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
@@ -82,7 +82,7 @@ fn loss_reordering_and_crashes_only_delay_the_transfer() {
         world.seed(seed);
         world.heal_network();
         (world.drop_percent, world.duplicate_percent, world.delay_percent) = (15, 15, 15);
-        world.ticks(30);
+        world.run_ticks(30);
         world.crash(3, UnsyncedPolicy::Torn { seed });
         world.restart(3);
         assert_catches_up(&mut world);
@@ -94,10 +94,10 @@ fn loss_reordering_and_crashes_only_delay_the_transfer() {
 #[test]
 fn a_corrupt_chunk_fails_the_checksum_and_the_snapshot_is_fetched_again() {
     let mut world = world_with_a_follower_behind();
-    stall_after(&mut world, 6);
+    stall_transfer_after_chunks(&mut world, 6);
     let ReplicaMessage::SnapshotChunk { bytes, .. } = &mut world.held[0].message else { unreachable!() };
     *bytes = bytes.iter().map(|byte| byte ^ 1).collect::<Bytes>();
-    world.release();
+    world.release_held_messages();
     assert_eq!(world.counters(3).snapshots_installed.get(), 0);
     assert_catches_up(&mut world);
 }
@@ -105,7 +105,7 @@ fn a_corrupt_chunk_fails_the_checksum_and_the_snapshot_is_fetched_again() {
 #[test]
 fn a_new_leader_continues_the_transfer() {
     let mut world = world_with_a_follower_behind();
-    stall_after(&mut world, 10);
+    stall_transfer_after_chunks(&mut world, 10);
     world.crash(1, UnsyncedPolicy::Drop);
     (world.hold, world.held, world.journal) = (None, Vec::new(), Some(Vec::new()));
     assert_catches_up(&mut world);

@@ -15,12 +15,12 @@ use raft::eraftpb::MessageType;
 
 fn world_with_deferred_sync() -> World {
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.tick_until("a leader", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world
 }
 
-fn small_segments() -> Arc<LogConfig> {
+fn small_segment_config() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() })
 }
 
@@ -43,7 +43,7 @@ fn a_follower_acknowledges_only_after_its_sync() {
     );
     world.node(2).hold_syncs = false;
     world.settle();
-    assert_eq!(response.try_recv().unwrap(), ok(0));
+    assert_eq!(response.try_recv().unwrap(), appended_at(0));
 }
 
 #[test]
@@ -59,14 +59,14 @@ fn a_leader_sends_before_its_own_sync_and_acks_after_it() {
     assert!(is_pending(&mut leader) && is_pending(&mut all));
     world.node(1).hold_syncs = false;
     world.settle();
-    assert_eq!(leader.try_recv().unwrap(), ok(0));
-    assert_eq!(all.try_recv().unwrap(), ok(1));
+    assert_eq!(leader.try_recv().unwrap(), appended_at(0));
+    assert_eq!(all.try_recv().unwrap(), appended_at(1));
 }
 
 #[test]
 fn appends_that_arrive_during_a_sync_share_the_next_sync() {
     let mut world = world_with_deferred_sync();
-    world.create_all(key(3), TopicSettings::default());
+    world.create_on_all_nodes(key(3), TopicSettings::default());
     world.tick_until("a second leader", |world| world.established_leader(key(3)) == Some(NodeId(1)));
     let before = world.node(1).disk.sync_count();
     world.node(1).hold_syncs = true;
@@ -92,13 +92,13 @@ fn a_vote_is_durable_before_it_is_sent() {
     world.isolate(1);
     world.node(2).hold_syncs = true;
     world.node(3).hold_syncs = true;
-    world.ticks(120);
+    world.run_ticks(120);
     assert!(
         [2, 3].iter().all(|node| world.view(*node).role == Role::Follower),
         "no candidate wins while no vote is durable"
     );
     world.node(2).hold_syncs = false;
-    world.ticks(120);
+    world.run_ticks(120);
     assert_eq!(
         world.view(2).role,
         Role::Follower,
@@ -117,13 +117,13 @@ fn a_read_waits_until_committed_entries_are_synced_locally() {
     let mut world = world_with_deferred_sync();
     world.node(3).hold_syncs = true;
     world.produce(1, batch(&["a"])).unwrap();
-    world.ticks(5);
+    world.run_ticks(5);
     let mut reader = world.enter_gate(3);
-    world.ticks(1);
+    world.run_ticks(1);
     assert_eq!(world.view(3).high_watermark, Offset(0), "written and not persisted, so not applied");
     assert!(is_pending(&mut reader));
     world.node(3).hold_syncs = false;
-    assert!(world.wait(&mut reader).is_ok());
+    assert!(world.wait_for_response(&mut reader).is_ok());
     assert_eq!(world.view(3).high_watermark, Offset(1));
 }
 
@@ -182,14 +182,14 @@ fn a_vote_recovered_from_the_page_cache_is_synced_before_it_is_sent() {
 fn uncommitted_records_are_not_visible_after_a_restart() {
     let mut world = world_with_deferred_sync();
     world.produce(1, batch(&["a"])).unwrap();
-    world.ticks(2);
+    world.run_ticks(2);
     world.isolate(1);
     let mut pending = world.append(1, batch(&["b"]));
     world.settle();
     assert!(is_pending(&mut pending));
     world.crash(1, UnsyncedPolicy::Keep);
     world.restart(1);
-    world.ticks(5);
+    world.run_ticks(5);
     assert_eq!(world.view(1).high_watermark, Offset(1));
 }
 
@@ -200,7 +200,7 @@ fn a_failed_deferred_sync_stops_the_replica() {
     disk.fail_next_syncs(1);
     world.produce(1, batch(&["a"])).unwrap();
     assert!(world.view(3).stopped);
-    assert_eq!(world.produce(1, batch(&["b"])), ok(1));
+    assert_eq!(world.produce(1, batch(&["b"])), appended_at(1));
     assert_eq!(world.enter_gate(3).try_recv().unwrap().unwrap_err().kind, GateErrorKind::Stopped);
     assert_eq!(world.counters(3).sync_failures.get(), 1);
 }
@@ -208,12 +208,12 @@ fn a_failed_deferred_sync_stops_the_replica() {
 #[test]
 fn a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error() {
     let mut world = world_with_deferred_sync();
-    world.log_config = small_segments();
+    world.log_config = small_segment_config();
     world.produce(1, batch(&["a"])).unwrap();
     world.node(3).hold_syncs = true;
     world.produce(1, batch(&["b"])).unwrap();
     // Leave a partial record on the disk, as a power failure would.
-    let dir = world.spec(KEY, TopicSettings::default()).dir;
+    let dir = world.replica_spec(KEY, TopicSettings::default()).dir;
     let disk = world.node(3).disk.clone();
     let segment = disk.list(&dir).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
     let torn = disk.open(&dir, &segment).unwrap();
@@ -229,7 +229,7 @@ fn a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error() {
 
     world.crash(3, UnsyncedPolicy::Keep);
     assert!(disk.flip_bit(&dir, &segment, 100, 1), "the bit must be inside a synced entry");
-    let spec = world.spec(KEY, TopicSettings::default());
+    let spec = world.replica_spec(KEY, TopicSettings::default());
     world.node(3).partitions.clear();
     world.restart(3);
     let error = world.host(3).create_replica(spec).unwrap_err();
@@ -241,37 +241,41 @@ fn a_torn_tail_is_truncated_but_corruption_of_synced_data_is_an_error() {
 /// its offset on all replicas.
 fn run_with_random_crashes(seed: u64, sync: SyncMode) {
     let mut world = World::with_config(3, |config| HostConfig { sync, ..config });
-    world.log_config = small_segments();
-    world.create_all(KEY, TopicSettings::default());
+    world.log_config = small_segment_config();
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.seed(seed);
     let (mut acked, mut sent) = (Vec::<(i64, String)>::new(), 0);
     let mut pending: Vec<(String, AppendReceiver)> = Vec::new();
     for step in 0..400 {
         if step % 25 == 24 {
-            let policy = if world.random(2) == 0 {
+            let policy = if world.random_below(2) == 0 {
                 UnsyncedPolicy::Drop
             } else {
-                UnsyncedPolicy::Torn { seed: world.random(1_000) }
+                UnsyncedPolicy::Torn { seed: world.random_below(1_000) }
             };
-            let victims = if world.random(4) == 0 { vec![1, 2, 3] } else { vec![1 + world.random(3) as i32] };
+            let victims = if world.random_below(4) == 0 {
+                vec![1, 2, 3]
+            } else {
+                vec![1 + world.random_below(3) as i32]
+            };
             for node in &victims {
                 world.crash(*node, policy);
             }
-            let pause = world.random(40) as usize;
-            world.ticks(pause);
+            let pause = world.random_below(40) as usize;
+            world.run_ticks(pause);
             for node in victims {
                 world.restart(node);
             }
         }
         if sync == SyncMode::Deferred {
             for node in 1..=3 {
-                world.node(node).hold_syncs = world.random(3) == 0;
+                world.node(node).hold_syncs = world.random_below(3) == 0;
             }
         }
         for node in 1..=3 {
             if world.view(node).role == Role::Leader {
                 sent += 1;
-                let value = format!("{sent}-{}", "y".repeat(world.random(300) as usize));
+                let value = format!("{sent}-{}", "y".repeat(world.random_below(300) as usize));
                 let deadline_ms = world.now_ms + 1_000;
                 if let Some(response) = world.try_append(node, batch(&[&value]), deadline_ms) {
                     pending.push((value, response));
@@ -298,7 +302,7 @@ fn run_with_random_crashes(seed: u64, sync: SyncMode) {
     world.tick_until("all nodes applied the last record", |world| {
         (1..=3).all(|node| world.view(node).high_watermark == Offset(last.0 + 1))
     });
-    let values = world.values(1);
+    let values = world.record_values(1);
     assert!(acked.len() > 50, "seed {seed}: only {} acknowledged", acked.len());
     for (offset, value) in acked {
         assert_eq!(
@@ -307,7 +311,7 @@ fn run_with_random_crashes(seed: u64, sync: SyncMode) {
         );
     }
     for node in [2, 3] {
-        assert!(world.values(node) == values, "seed {seed}: replicas differ");
+        assert!(world.record_values(node) == values, "seed {seed}: replicas differ");
     }
 }
 
@@ -322,8 +326,8 @@ fn crashes_with_unsynced_bytes_lose_nothing_acknowledged() {
 /// Fills several segments and moves the log start past some of them while node 3 is isolated.
 fn world_with_a_moved_log_start() -> World {
     let mut world = World::new(3);
-    world.log_config = small_segments();
-    world.create_all(KEY, TopicSettings::default());
+    world.log_config = small_segment_config();
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.produce(1, idempotent_batch(9, 0, 0, "first")).unwrap();
     world.isolate(3);
     for sequence in 1..40 {
@@ -346,7 +350,7 @@ fn a_follower_behind_the_log_start_catches_up_by_snapshot() {
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     assert_eq!(world.view(3).log_start, Offset(30));
-    assert_eq!(world.values(3), world.values(1));
+    assert_eq!(world.record_values(3), world.record_values(1));
     assert_eq!(world.produce(1, batch(&["more"])).unwrap().base_offset, Offset(40));
     assert_eq!(world.view(3).high_watermark, Offset(41));
 
@@ -365,8 +369,8 @@ fn a_follower_behind_the_log_start_catches_up_by_snapshot() {
 #[test]
 fn a_snapshot_keeps_the_producer_state_of_deleted_records() {
     let mut world = World::new(3);
-    world.log_config = small_segments();
-    world.create_all(KEY, TopicSettings::default());
+    world.log_config = small_segment_config();
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.isolate(3);
     world.produce(1, idempotent_batch(8, 0, 0, "once")).unwrap();
     for sequence in 0..39 {
@@ -387,7 +391,7 @@ fn a_snapshot_keeps_the_producer_state_of_deleted_records() {
 fn a_snapshot_that_cannot_be_opened_now_is_sent_later() {
     let mut world = world_with_a_moved_log_start();
     let scope = FileScope::everywhere().with_suffix(".bin");
-    world.node(1).disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: 2 });
+    world.node(1).disk.inject_fault(FaultPlan { fault: DiskFault::Open, scope, skip: 0, times: 2 });
     world.heal_network();
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.node(1).disk.faults_fired(DiskFault::Open), 2);
@@ -398,7 +402,7 @@ fn a_snapshot_that_cannot_be_opened_now_is_sent_later() {
 fn a_leader_that_cannot_read_its_snapshot_stops_and_its_successor_sends_one() {
     let mut world = world_with_a_moved_log_start();
     let scope = FileScope::everywhere().with_suffix(".bin");
-    world.node(1).disk.inject(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: 1 });
+    world.node(1).disk.inject_fault(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: 1 });
     world.heal_network();
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(40));
     let reason = world.host(1).replica(KEY).unwrap().stop_reason().unwrap().to_owned();
@@ -448,7 +452,7 @@ fn a_corrupt_snapshot_is_not_installed() {
 fn a_restarted_replica_rebuilds_producer_state_from_snapshot_and_log() {
     let mut world = world_with_a_moved_log_start();
     world.heal_network();
-    world.ticks(2);
+    world.run_ticks(2);
     for node in 1..=3 {
         world.crash(node, UnsyncedPolicy::Keep);
     }
@@ -461,7 +465,7 @@ fn a_restarted_replica_rebuilds_producer_state_from_snapshot_and_log() {
     assert_eq!(world.view(leader).log_start, Offset(30));
     let retry = world.produce(leader, idempotent_batch(9, 0, 38, &kilobyte_value())).unwrap();
     assert_eq!((retry.base_offset, retry.duplicate), (Offset(38), true));
-    let follower = world.ids().into_iter().find(|node| node.0 != leader).unwrap().0;
+    let follower = world.node_ids().into_iter().find(|node| node.0 != leader).unwrap().0;
     world.pass_gate(follower).unwrap();
     assert!(world.view(follower).high_watermark >= Offset(40));
 }
@@ -469,10 +473,10 @@ fn a_restarted_replica_rebuilds_producer_state_from_snapshot_and_log() {
 #[test]
 fn retention_is_proposed_by_the_leader_and_applied_by_all_replicas() {
     let mut world = World::new(3);
-    world.log_config = small_segments();
+    world.log_config = small_segment_config();
     let settings =
         TopicSettings { retention_ms: None, retention_bytes: Some(8 * 1024), ..TopicSettings::default() };
-    world.create_all(KEY, settings);
+    world.create_on_all_nodes(KEY, settings);
     for _ in 0..40 {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
@@ -499,8 +503,8 @@ fn retention_is_proposed_by_the_leader_and_applied_by_all_replicas() {
 #[test]
 fn a_log_start_that_a_later_snapshot_covers_survives_a_crash() {
     let mut world = World::new(3);
-    world.log_config = small_segments();
-    world.create_all(KEY, TopicSettings::default());
+    world.log_config = small_segment_config();
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.produce(1, batch(&["a", "b", "c"])).unwrap();
     world.host(1).move_log_start(KEY, Offset(2)).unwrap();
     world.settle();
@@ -529,7 +533,7 @@ fn offsets_continue_after_all_records_are_deleted() {
     world.settle();
     for node in 1..=3 {
         assert_eq!((world.view(node).log_start, world.view(node).high_watermark), (Offset(5), Offset(5)));
-        assert!(world.values(node).is_empty());
+        assert!(world.record_values(node).is_empty());
     }
     assert_eq!(world.produce(1, batch(&["y"])).unwrap().base_offset, Offset(5));
     for node in 1..=3 {
@@ -541,7 +545,7 @@ fn offsets_continue_after_all_records_are_deleted() {
     assert_eq!(world.produce(leader, batch(&["z"])).unwrap().base_offset, Offset(6));
     world.tick_until("all applied", |world| (1..=3).all(|node| world.view(node).high_watermark == Offset(7)));
     for node in 1..=3 {
-        assert_eq!(world.values(node), ["y", "z"]);
+        assert_eq!(world.record_values(node), ["y", "z"]);
     }
 }
 
@@ -595,14 +599,14 @@ impl StateMachine for Recorder {
 #[test]
 fn a_state_machine_applies_every_batch_once_across_snapshot_and_restart() {
     let mut world = World::new(3);
-    world.log_config = small_segments();
+    world.log_config = small_segment_config();
     let mut machines = Vec::new();
-    for id in world.ids() {
+    for id in world.node_ids() {
         let recorder = Recorder::default();
         machines.push(recorder.clone());
         let spec = ReplicaSpec {
             state_machine: Some(Box::new(recorder)),
-            ..world.spec(KEY, TopicSettings::default())
+            ..world.replica_spec(KEY, TopicSettings::default())
         };
         world.host(id.0).create_replica(spec).unwrap();
     }
@@ -618,7 +622,7 @@ fn a_state_machine_applies_every_batch_once_across_snapshot_and_restart() {
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     world.produce(1, transactional_batch(7, 0, 0, "part")).unwrap();
     world.end_transaction(1, end_marker(7, 0, true)).unwrap();
-    world.ticks(2);
+    world.run_ticks(2);
     let plain = (0..20).map(|value| (value * 2, vec![value.to_string(), kilobyte_value()]));
     let ended = [(40, vec!["part".to_owned()]), (41, vec!["commit of 7".to_owned()])];
     let expected: Vec<Applied> = plain.chain(ended).collect();
@@ -631,7 +635,7 @@ fn a_state_machine_applies_every_batch_once_across_snapshot_and_restart() {
     let recorder = Recorder::default();
     let spec = ReplicaSpec {
         state_machine: Some(Box::new(recorder.clone())),
-        ..world.spec(KEY, TopicSettings::default())
+        ..world.replica_spec(KEY, TopicSettings::default())
     };
     world.host(2).create_replica(spec).unwrap();
     world.tick_until("node 2 is back", |world| world.view(2).high_watermark == Offset(42));
@@ -642,9 +646,9 @@ fn a_state_machine_applies_every_batch_once_across_snapshot_and_restart() {
 fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Never, ..config });
     world.log_config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     for value in 0..10 {
-        assert_eq!(world.produce(1, batch(&["x"])), ok(value));
+        assert_eq!(world.produce(1, batch(&["x"])), appended_at(value));
     }
     assert_eq!(world.node(1).disk.sync_count(), 0);
     // A crash that keeps the unsynced bytes loses nothing.
@@ -659,8 +663,8 @@ fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
     // is off.
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });
     world.log_config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings::default());
-    assert_eq!(world.produce(1, batch(&["x"])), ok(0));
+    world.create_on_all_nodes(KEY, TopicSettings::default());
+    assert_eq!(world.produce(1, batch(&["x"])), appended_at(0));
     assert!(world.node(1).disk.sync_count() > 0);
 }
 
@@ -669,12 +673,12 @@ fn the_hosts_sync_mode_decides_whether_the_log_is_synced() {
 fn world_with_an_unopened_replica(break_disk: impl FnOnce(&chronik_log::MemDisk)) -> (World, ReplicaError) {
     let mut world = World::with_leader();
     world.produce(1, batch(&["a"])).unwrap();
-    world.ticks(5);
+    world.run_ticks(5);
     world.crash(3, UnsyncedPolicy::Keep);
     break_disk(&world.node(3).disk);
     world.node(3).partitions.clear();
     world.restart(3);
-    let spec = world.spec(KEY, TopicSettings::default());
+    let spec = world.replica_spec(KEY, TopicSettings::default());
     let error = world.host(3).create_replica(spec).unwrap_err();
     (world, error)
 }
@@ -689,7 +693,7 @@ fn a_partition_with_a_corrupt_log_is_stopped_without_affecting_others() {
     assert!(matches!(error, ReplicaError::Log { source: LogError::Corrupt { .. }, .. }), "{error}");
     assert!(!error.is_transient(), "corruption is not transient");
     world.produce(1, batch(&["b"])).unwrap();
-    world.ticks(20);
+    world.run_ticks(20);
     let host = world.host(3);
     assert!(matches!(host.view(KEY), Err(ReplicaError::Stopped { .. })));
     assert!(matches!(host.read(KEY, Offset(0), Offset(1), 1, true), Err(ReadError::Stopped(_))));
@@ -702,7 +706,7 @@ fn a_partition_with_a_corrupt_log_is_stopped_without_affecting_others() {
         0,
         "messages for a corrupt replica must not be buffered"
     );
-    assert_eq!(world.values(1), ["a", "b"]);
+    assert_eq!(world.record_values(1), ["a", "b"]);
     world.open_replica(NodeId(3), key(1), TopicSettings::default());
     assert!(world.host(3).view(key(1)).is_ok(), "the node serves its other partitions");
 }
@@ -717,7 +721,7 @@ fn data_of_an_unopened_replica_is_kept_until_the_partition_is_removed() {
         "the unopened replica's directory is still in use"
     );
     world.node(3).disk.remove_dir("nobody's").unwrap();
-    assert!(remove_with_data(world.host(3)));
+    assert!(remove_replica_and_data(world.host(3)));
     assert!(world.node(3).disk.list_dirs().unwrap().is_empty());
     assert!(matches!(world.host(3).view(KEY), Err(ReplicaError::NotHosted(_))));
     world.open_replica(NodeId(3), KEY, TopicSettings::default());
@@ -727,14 +731,14 @@ fn data_of_an_unopened_replica_is_kept_until_the_partition_is_removed() {
 fn opening_a_replica_can_be_retried_after_file_descriptor_exhaustion() {
     let (mut world, error) = world_with_an_unopened_replica(|disk| {
         let scope = FileScope::everywhere();
-        disk.inject(FaultPlan { fault: DiskFault::Open, scope, skip: 1, times: 1 });
+        disk.inject_fault(FaultPlan { fault: DiskFault::Open, scope, skip: 1, times: 1 });
     });
     assert!(error.is_transient(), "{error}");
     assert!(matches!(world.host(3).view(KEY), Err(ReplicaError::Stopped { .. })));
     world.open_replica(NodeId(3), KEY, TopicSettings::default());
     world.produce(1, batch(&["b"])).unwrap();
-    world.ticks(5);
-    assert_eq!(world.values(3), ["a", "b"]);
+    world.run_ticks(5);
+    assert_eq!(world.record_values(3), ["a", "b"]);
 }
 
 #[test]
@@ -757,15 +761,15 @@ fn index_files_written_at_shutdown_avoid_a_log_scan_at_restart() {
             "a clean shutdown also stores the applied state"
         );
         world.tick_until("all applied", |world| world.view(2).high_watermark == Offset(100));
-        assert_eq!(world.values(2).len(), 100);
+        assert_eq!(world.record_values(2).len(), 100);
     }
 }
 
 #[test]
 fn indexing_at_shutdown_can_stop_between_the_segments_of_one_log() {
     let mut world = World::new(3);
-    world.log_config = small_segments();
-    world.create_all(KEY, TopicSettings::default());
+    world.log_config = small_segment_config();
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.node(2).hold_compactions = true;
     for _ in 0..30 {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
@@ -783,13 +787,13 @@ fn indexing_at_shutdown_can_stop_between_the_segments_of_one_log() {
 #[test]
 fn index_tasks_alternate_between_logs() {
     let mut world = World::new(1);
-    world.log_config = small_segments();
+    world.log_config = small_segment_config();
     world.node(1).hold_compactions = true;
     for key in [KEY, key(1)] {
-        world.create_all(key, TopicSettings::default());
+        world.create_on_all_nodes(key, TopicSettings::default());
         for _ in 0..30 {
             let mut response = world.host(1).append(key, batch(&[&kilobyte_value()]), Acks::All, NO_DEADLINE);
-            world.wait(&mut response).unwrap();
+            world.wait_for_response(&mut response).unwrap();
         }
     }
     let host = world.host(1);
@@ -819,8 +823,8 @@ fn disabling_fsync_in_the_log_config_does_not_strand_pending_acks() {
     );
     world.node(2).hold_syncs = false;
     world.settle();
-    assert_eq!(response.try_recv().unwrap(), ok(0));
-    assert_eq!(later.try_recv().unwrap(), ok(1));
+    assert_eq!(response.try_recv().unwrap(), appended_at(0));
+    assert_eq!(later.try_recv().unwrap(), appended_at(1));
 }
 
 /// Returns a cluster in which node 3 needs entries that node 1 no longer has in memory, and `fault` has hit
@@ -837,7 +841,7 @@ fn world_with_a_failed_catch_up_read(fault: DiskFault) -> World {
         world.produce(1, batch(&[&kilobyte_value()])).unwrap();
     }
     let scope = FileScope::everywhere().with_suffix(".log");
-    world.node(1).disk.inject(FaultPlan { fault, scope, skip: 0, times: 1 });
+    world.node(1).disk.inject_fault(FaultPlan { fault, scope, skip: 0, times: 1 });
     world.restart(3);
     world.tick_until("the fault", |world| world.nodes[&NodeId(1)].disk.faults_fired(fault) == 1);
     world
@@ -900,15 +904,15 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
     let mut world = World::with_config(3, |config| HostConfig { tail_bytes_max: BUDGET_BYTES, ..config });
     let cached_bytes = |world: &mut World| {
         let host = world.host(1);
-        let logs = host.keys().collect::<Vec<_>>().into_iter().filter_map(|key| host.replica(key));
-        logs.map(|replica| replica.log().tail_bytes()).sum::<usize>()
+        let logs = host.partition_keys().collect::<Vec<_>>().into_iter().filter_map(|key| host.replica(key));
+        logs.map(|replica| replica.log().tail_cache_bytes()).sum::<usize>()
     };
     // Node 1 is the designated leader of every third partition.
     let keys = (0..30).map(|number| key(3 * number));
     for (number, key) in keys.clone().enumerate() {
-        world.create_all(key, TopicSettings::default());
+        world.create_on_all_nodes(key, TopicSettings::default());
         let mut response = world.host(1).append(key, batch(&[&"x".repeat(10_000)]), Acks::All, NO_DEADLINE);
-        assert!(world.wait(&mut response).is_ok());
+        assert!(world.wait_for_response(&mut response).is_ok());
         let cached_bytes = cached_bytes(&mut world);
         assert!(
             cached_bytes <= BUDGET_BYTES && (number < 6 || cached_bytes > BUDGET_BYTES / 2),
@@ -932,13 +936,13 @@ fn the_logs_of_a_host_share_one_budget_for_recent_entries() {
 #[test]
 fn a_leader_reads_cold_entries_for_a_lagging_follower_without_blocking() {
     let mut world = World::with_config(3, |config| HostConfig { tail_bytes_max: 0, ..config });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.isolate(3);
     for value in 0..50 {
         world.produce(1, batch(&[&value.to_string(), &kilobyte_value()])).unwrap();
     }
     let cold = FaultPlan { fault: DiskFault::ColdRead, scope: FileScope::everywhere(), skip: 0, times: 20 };
-    world.node(1).disk.inject(cold);
+    world.node(1).disk.inject_fault(cold);
     world.heal_network();
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(100));
     assert!(world.node(1).disk.faults_fired(DiskFault::ColdRead) > 0);
@@ -947,7 +951,7 @@ fn a_leader_reads_cold_entries_for_a_lagging_follower_without_blocking() {
 #[test]
 fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
     let mut world = World::with_config(3, |config| HostConfig { tail_bytes_max: 0, ..config });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.isolate(3);
     for value in 0..5 {
         world.produce(1, batch(&[&value.to_string(), &kilobyte_value()])).unwrap();
@@ -955,7 +959,7 @@ fn a_leader_stops_if_a_cold_read_for_a_follower_fails() {
     // Every non-blocking read misses the page cache, and every blocking read fails.
     for fault in [DiskFault::ColdRead, DiskFault::Read] {
         let scope = FileScope::everywhere().with_suffix(".log");
-        world.node(1).disk.inject(FaultPlan { fault, scope, skip: 0, times: u32::MAX });
+        world.node(1).disk.inject_fault(FaultPlan { fault, scope, skip: 0, times: u32::MAX });
     }
     world.heal_network();
     world.tick_until("node 1 stopped", |world| world.view(1).stopped);

@@ -76,8 +76,8 @@ struct Workload {
 fn pick_node(world: &mut World) -> i32 {
     let known = world.established_leader(KEY).map(|leader| leader.0);
     match known {
-        Some(leader) if world.random(8) > 0 => leader,
-        _ => 1 + world.random(3) as i32,
+        Some(leader) if world.random_below(8) > 0 => leader,
+        _ => 1 + world.random_below(3) as i32,
     }
 }
 
@@ -99,10 +99,10 @@ impl PendingWrite {
         }
         let node = pick_node(world);
         let deadline_ms = world.now_ms + TIMEOUT_MS;
-        let delay = world.random(6);
+        let delay = world.random_below(6);
         let host = world.node(node).host.as_mut()?;
         if self.guard.is_none() {
-            self.guard = host.begin_verification(KEY, producer, self.epoch);
+            self.guard = host.begin_transaction_verification(KEY, producer, self.epoch);
             if self.guard.is_some() && self.is_late {
                 return Some(Err(AppendError::Unverified { producer }));
             }
@@ -116,7 +116,7 @@ impl PendingWrite {
             return None;
         }
         let batch = transactional_batch(producer, self.epoch, self.sequence, &self.value);
-        self.response = Some(host.append_verified(KEY, batch, Acks::All, deadline_ms, self.guard, true));
+        self.response = Some(host.append_transactional(KEY, batch, Acks::All, deadline_ms, self.guard, true));
         None
     }
 }
@@ -144,11 +144,11 @@ impl Producer {
             return self.write_or_decide(world, workload);
         };
         match write.step(world, self.id) {
-            None if world.random(40) == 0 && !workload.is_draining => {
+            None if world.random_below(40) == 0 && !workload.is_draining => {
                 // The client gives up or times out and aborts. Its batch stays in flight.
                 let write = self.write.take().unwrap();
                 workload.late_writes.push((self.id, PendingWrite { is_late: true, ..write }));
-                self.decide(world, workload, false);
+                self.begin_commit_or_abort(world, workload, false);
             }
             None => {}
             Some(Ok(offset)) => {
@@ -162,9 +162,9 @@ impl Producer {
 
     fn write_or_decide(&mut self, world: &mut World, workload: &mut Workload) {
         let written = workload.transactions[self.transaction].records.len();
-        if written >= 5 || (written > 0 && (workload.is_draining || world.random(4) == 0)) {
-            let commit = world.random(2) == 0;
-            return self.decide(world, workload, commit);
+        if written >= 5 || (written > 0 && (workload.is_draining || world.random_below(4) == 0)) {
+            let commit = world.random_below(2) == 0;
+            return self.begin_commit_or_abort(world, workload, commit);
         }
         if !workload.is_draining {
             let value = format!("{}-{}-{}", self.id, self.transaction, written);
@@ -181,7 +181,7 @@ impl Producer {
         }
     }
 
-    fn decide(&mut self, world: &mut World, workload: &mut Workload, commit: bool) {
+    fn begin_commit_or_abort(&mut self, world: &mut World, workload: &mut Workload, commit: bool) {
         workload.transactions[self.transaction].commit = Some(commit);
         // If an abandoned batch may still be in flight, the next transaction needs a new epoch even if
         // markers do not bump it.
@@ -211,8 +211,8 @@ impl Producer {
                 self.marker = None;
                 // With an epoch bump, a duplicate marker is recognisable and may arrive at any time. Without
                 // one, only a replaced coordinator sends duplicates.
-                if self.bumps_epoch && world.random(3) == 0 {
-                    workload.late_markers.push((1 + world.random(60), marker));
+                if self.bumps_epoch && world.random_below(3) == 0 {
+                    workload.late_markers.push((1 + world.random_below(60), marker));
                 }
                 workload.transactions[self.transaction].ended = true;
                 workload.transactions.push(Transaction::default());
@@ -224,10 +224,10 @@ impl Producer {
                 error @ (AppendError::InvalidProducerEpoch { .. } | AppendError::CoordinatorFenced { .. }),
             ))) => panic!("seed {seed}: a marker of producer {} was rejected: {error}", self.id),
             Some(Ok(Err(_)) | Err(TryRecvError::Closed)) => *response = None,
-            Some(Err(TryRecvError::Empty)) if world.random(30) == 0 => {
+            Some(Err(TryRecvError::Empty)) if world.random_below(30) == 0 => {
                 // Another coordinator takes over and writes the marker again. The previous coordinator's
                 // marker may still be in flight.
-                workload.late_markers.push((1 + world.random(60), *marker));
+                workload.late_markers.push((1 + world.random_below(60), *marker));
                 self.coordinator_epoch += 1;
                 marker.coordinator_epoch = self.coordinator_epoch;
                 *response = None;
@@ -247,7 +247,7 @@ impl Workload {
     fn step(&mut self, world: &mut World) {
         self.late_writes.retain_mut(|(producer, write)| {
             let is_over = write.step(world, *producer).is_some();
-            !is_over && world.random(60) > 0
+            !is_over && world.random_below(60) > 0
         });
         let deadline_ms = world.now_ms + TIMEOUT_MS;
         let mut due = Vec::new();
@@ -268,7 +268,7 @@ impl Workload {
 
     /// Returns the indexes of the transactions whose commit was acknowledged. A later read must see their
     /// records between its log start and its last stable offset.
-    fn committed(&self) -> Vec<usize> {
+    fn committed_transactions(&self) -> Vec<usize> {
         let is_committed =
             |index: &usize| self.transactions[*index].ended && self.transactions[*index].commit == Some(true);
         (0..self.transactions.len()).filter(is_committed).collect()
@@ -276,7 +276,7 @@ impl Workload {
 
     /// Checks that `node` shows only committed records, each once, and that it includes the transactions in
     /// `must_see`, which were committed before the read began.
-    fn check(&self, world: &mut World, node: i32, must_see: &[usize], seed: u64) {
+    fn check_committed_read(&self, world: &mut World, node: i32, must_see: &[usize], seed: u64) {
         let view = world.view(node);
         // Committed records that follow the start of an open transaction are not visible yet.
         let shown = view.log_start.0..view.last_stable_offset.0;
@@ -307,12 +307,18 @@ struct Readers {
 
 impl Readers {
     fn step(&mut self, world: &mut World, workload: &Workload, seed: u64) {
-        let node = 1 + world.random(3) as i32;
+        let node = 1 + world.random_below(3) as i32;
         let deadline_ms = world.now_ms + 300;
         if world.node(node).host.is_some() {
             let gate = world.enter_gate_until(node, deadline_ms);
             let incarnation = world.node(node).config.incarnation;
-            self.pending.push((node, incarnation, self.max_observed_lso, workload.committed(), gate));
+            self.pending.push((
+                node,
+                incarnation,
+                self.max_observed_lso,
+                workload.committed_transactions(),
+                gate,
+            ));
         }
         for (node, incarnation, stable, must_see, mut gate) in std::mem::take(&mut self.pending) {
             match gate.try_recv() {
@@ -322,7 +328,7 @@ impl Readers {
                         let shown = world.view(node).last_stable_offset.0;
                         assert!(shown >= stable, "seed {seed}: node {node} shows {shown} after {stable}");
                         self.max_observed_lso = self.max_observed_lso.max(shown);
-                        workload.check(world, node, &must_see, seed);
+                        workload.check_committed_read(world, node, &must_see, seed);
                         self.passes += 1;
                     }
                 }
@@ -337,7 +343,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
     let mut world =
         World::with_config(3, |config| HostConfig { sync, seed, hibernate_after_ticks: 12, ..config });
     world.log_config = Arc::new(LogConfig { segment_bytes: 2 * 1024, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
+    world.create_on_all_nodes(KEY, TopicSettings { replica_lag_max_ms: 200, ..TopicSettings::default() });
     world.seed(seed);
     let (mut workload, mut readers) = (Workload::default(), Readers::default());
     let mut producers: Vec<Producer> = (0..4).map(|id| Producer::new(id, &mut workload)).collect();
@@ -376,8 +382,8 @@ fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [P
         }
     }
     assert!(producers.iter().all(|producer| is_idle(producer, workload)), "seed {seed}: not finished");
-    world.ticks(50);
-    let must_see = workload.committed();
+    world.run_ticks(50);
+    let must_see = workload.committed_transactions();
     for node in 1..=3 {
         world
             .pass_gate(node)
@@ -385,7 +391,7 @@ fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [P
         let view = world.view(node);
         assert!(!view.stopped, "seed {seed}");
         assert_eq!(view.last_stable_offset, view.high_watermark, "seed {seed}: a transaction is still open");
-        workload.check(world, node, &must_see, seed);
+        workload.check_committed_read(world, node, &must_see, seed);
         let known = world.host(node).producers(KEY).unwrap();
         assert!(known.iter().all(|producer| producer.open_transaction_start.is_none()), "seed {seed}");
         let aborted = |world: &mut World, node| {

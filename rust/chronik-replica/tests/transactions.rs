@@ -13,7 +13,7 @@ use chronik_wire::types::{NodeId, Offset};
 fn world_with_small_segments() -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world
 }
 
@@ -55,7 +55,11 @@ fn open_records_are_hidden_and_a_commit_is_visible_at_every_replica() {
     assert_eq!(read_committed_on_all_nodes(&mut world), [["plain"], ["plain"], ["plain"]]);
     assert_eq!(last_stable_offsets(&world), [1, 1, 1]);
     assert_eq!(world.view(2).high_watermark, Offset(4), "read_uncommitted consumers see all records");
-    assert_eq!(world.end_transaction(1, end_marker(7, 0, true)), ok(4), "the marker takes an offset");
+    assert_eq!(
+        world.end_transaction(1, end_marker(7, 0, true)),
+        appended_at(4),
+        "the marker takes an offset"
+    );
     assert_eq!(read_committed_on_all_nodes(&mut world), vec![["plain", "a", "b", "behind"]; 3]);
     assert_eq!(last_stable_offsets(&world), [5, 5, 5]);
 }
@@ -68,8 +72,11 @@ fn aborted_records_are_seen_at_no_replica() {
     let mut record = world.append(1, transactional_batch(7, 0, 0, "gone"));
     let mut marker = world.host(1).append_marker(KEY, end_marker(7, 0, false), NO_DEADLINE);
     let mut next = world.append(1, transactional_batch(7, 0, 1, "kept"));
-    assert_eq!((world.wait(&mut record), world.wait(&mut marker)), (ok(0), ok(1)));
-    assert_eq!(world.wait(&mut next), ok(2));
+    assert_eq!(
+        (world.wait_for_response(&mut record), world.wait_for_response(&mut marker)),
+        (appended_at(0), appended_at(1))
+    );
+    assert_eq!(world.wait_for_response(&mut next), appended_at(2));
     assert_eq!(last_stable_offsets(&world), [2, 2, 2], "the next transaction is open");
     world.end_transaction(1, end_marker(7, 0, true)).unwrap();
     assert_eq!(read_committed_on_all_nodes(&mut world), [["kept"], ["kept"], ["kept"]]);
@@ -125,11 +132,11 @@ fn a_deposed_leader_does_not_acknowledge_a_marker_as_a_duplicate() {
     world.produce(leader, transactional_batch(7, 0, 1, "second")).unwrap();
     // The deposed leader knows of no open transaction, so the marker looks like a duplicate there.
     let mut marker = world.host(1).append_marker(KEY, end_marker(7, 0, true), NO_DEADLINE);
-    world.ticks(20);
+    world.run_ticks(20);
     assert!(is_pending(&mut marker), "no quorum confirms the old leader");
     world.no_ticks.clear();
     world.heal_network();
-    let error = world.wait(&mut marker).unwrap_err();
+    let error = world.wait_for_response(&mut marker).unwrap_err();
     assert!(matches!(error, AppendError::NotLeader { .. }), "{error}");
     world.end_transaction(leader, end_marker(7, 0, true)).unwrap();
     assert_eq!(read_committed_on_all_nodes(&mut world)[0], ["first", "second"]);
@@ -294,28 +301,32 @@ fn opening_a_transaction_requires_a_valid_verification_guard() {
     let unverified = Err(AppendError::Unverified { producer: 7 });
     let append = |world: &mut World, sequence, guard| {
         let record = transactional_batch(7, 0, sequence, "a");
-        let mut response = world.host(1).append_verified(KEY, record, Acks::All, NO_DEADLINE, guard, false);
-        world.wait(&mut response)
+        let mut response =
+            world.host(1).append_transactional(KEY, record, Acks::All, NO_DEADLINE, guard, false);
+        world.wait_for_response(&mut response)
     };
     assert_eq!(append(&mut world, 0, None), unverified);
-    let guard = world.host(1).begin_verification(KEY, 7, 0);
+    let guard = world.host(1).begin_transaction_verification(KEY, 7, 0);
     assert!(guard.is_some());
-    assert_eq!(append(&mut world, 0, guard), ok(0));
+    assert_eq!(append(&mut world, 0, guard), appended_at(0));
     assert_eq!(
-        world.host(1).begin_verification(KEY, 7, 0),
+        world.host(1).begin_transaction_verification(KEY, 7, 0),
         None,
         "an open transaction needs no verification"
     );
-    assert!(world.host(1).begin_verification(KEY, 7, 1).is_some(), "a new epoch needs verification");
-    assert_eq!(append(&mut world, 1, None), ok(1));
+    assert!(
+        world.host(1).begin_transaction_verification(KEY, 7, 1).is_some(),
+        "a new epoch needs verification"
+    );
+    assert_eq!(append(&mut world, 1, None), appended_at(1));
     world.end_transaction(1, end_marker(7, 0, true)).unwrap();
 
-    let guard = world.host(1).begin_verification(KEY, 7, 0);
+    let guard = world.host(1).begin_transaction_verification(KEY, 7, 0);
     assert!(world.end_transaction(1, end_marker(7, 0, true)).unwrap().duplicate);
     assert_eq!(append(&mut world, 2, guard), unverified, "its transaction may have ended meanwhile");
-    let guard = world.host(1).begin_verification(KEY, 7, 0);
+    let guard = world.host(1).begin_transaction_verification(KEY, 7, 0);
     transfer_leadership_to(&mut world, 2);
-    assert_eq!(world.host(1).begin_verification(KEY, 7, 0), None, "only a leader issues guards");
+    assert_eq!(world.host(1).begin_transaction_verification(KEY, 7, 0), None, "only a leader issues guards");
     transfer_leadership_to(&mut world, 1);
     assert_eq!(
         append(&mut world, 2, guard),
@@ -339,7 +350,7 @@ fn open_transactions_are_bounded() {
         responses.push(world.append(1, transactional_batch(producer, 0, 0, "")));
         if responses.len() >= 1_000 || producer == count - 1 {
             for mut response in std::mem::take(&mut responses) {
-                world.wait(&mut response).unwrap();
+                world.wait_for_response(&mut response).unwrap();
             }
         }
     }
@@ -355,7 +366,7 @@ fn open_transactions_are_bounded() {
 #[test]
 fn a_batch_rejected_twice_must_still_be_retried_before_later_batches() {
     let mut world = World::new(3);
-    world.create_all(
+    world.create_on_all_nodes(
         KEY,
         TopicSettings { min_insync_replicas: 3, replica_lag_max_ms: 500, ..Default::default() },
     );
@@ -363,16 +374,17 @@ fn a_batch_rejected_twice_must_still_be_retried_before_later_batches() {
     world.tick_until("too few in sync", |world| world.view(1).in_sync.len() == 2);
     let append = |world: &mut World, sequence, guard| {
         let record = transactional_batch(7, 0, sequence, "a");
-        let mut response = world.host(1).append_verified(KEY, record, Acks::All, NO_DEADLINE, guard, false);
-        world.wait(&mut response)
+        let mut response =
+            world.host(1).append_transactional(KEY, record, Acks::All, NO_DEADLINE, guard, false);
+        world.wait_for_response(&mut response)
     };
     assert_eq!(append(&mut world, 5, None), Err(AppendError::NotEnoughReplicas { in_sync: 2, required: 3 }));
-    world.host(1).set_settings(KEY, TopicSettings::default());
+    world.host(1).set_topic_settings(KEY, TopicSettings::default());
     assert_eq!(append(&mut world, 5, None), Err(AppendError::Unverified { producer: 7 }));
-    let guard = world.host(1).begin_verification(KEY, 7, 0);
+    let guard = world.host(1).begin_transaction_verification(KEY, 7, 0);
     let early = Err(AppendError::OutOfOrderSequence { producer: 7, first: 6, last: -1 });
     assert_eq!(append(&mut world, 6, guard), early);
-    assert_eq!(append(&mut world, 5, guard), ok(0));
+    assert_eq!(append(&mut world, 5, guard), appended_at(0));
 }
 
 #[cfg(feature = "mutants")]

@@ -28,7 +28,7 @@ fn raft_type(envelope: &Envelope) -> Option<MessageType> {
 fn world_where_only_node_1_has_the_record(voter_status: VoterStatus) -> World {
     let mut world = World::with_leader();
     world.isolate(2);
-    assert_eq!(world.produce(1, batch(&["kept"])), ok(0));
+    assert_eq!(world.produce(1, batch(&["kept"])), appended_at(0));
     world.restart_wiped(3, voter_status);
     world.crash(1, UnsyncedPolicy::Keep);
     world.heal_network();
@@ -39,14 +39,14 @@ fn world_where_only_node_1_has_the_record(voter_status: VoterStatus) -> World {
 fn a_wiped_voter_elects_a_leader_that_lacks_an_acknowledged_record() {
     let mut world = world_where_only_node_1_has_the_record(VoterStatus::Voter);
     world.tick_until("the unsafe election", |world| world.established_leader(KEY).is_some());
-    assert!(world.values(2).is_empty(), "an acknowledged record is lost");
+    assert!(world.record_values(2).is_empty(), "an acknowledged record is lost");
 }
 
 #[test]
 fn a_wiped_learner_does_not_vote_so_the_acknowledged_record_survives() {
     let mut world = world_where_only_node_1_has_the_record(VoterStatus::Learner);
     world.notify_peer_down(1, true);
-    world.ticks(200);
+    world.run_ticks(200);
     assert_eq!(world.established_leader(KEY), None);
     assert!(world.counters(2).campaigns.get() > 0, "node 2 never campaigned");
     assert!(world.counters(3).votes_refused_unknown_directory.get() > 0, "node 3 rejected no vote request");
@@ -54,10 +54,10 @@ fn a_wiped_learner_does_not_vote_so_the_acknowledged_record_survives() {
 
     world.restart(1);
     world.tick_until("node 1 leads again", |world| world.established_leader(KEY) == Some(NodeId(1)));
-    assert_eq!(world.produce(1, batch(&["more"])), ok(1));
+    assert_eq!(world.produce(1, batch(&["more"])), appended_at(1));
     world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(2));
     world.pass_gate(3).unwrap();
-    assert_eq!(world.values(3), ["kept", "more"]);
+    assert_eq!(world.record_values(3), ["kept", "more"]);
     assert!(
         world.counters(1).learner_answers.get() > 0,
         "the responses of node 3 were not marked as a learner's"
@@ -95,7 +95,7 @@ fn deliver_a_vote_after_the_voter_is_wiped(voter_status: VoterStatus) -> (World,
     assert!(world.host(2).replica(KEY).unwrap().is_leader(), "the old vote makes node 2 leader");
     world.no_ticks.clear();
     world.heal_network();
-    world.ticks(50);
+    world.run_ticks(50);
     (world, acknowledged)
 }
 
@@ -113,8 +113,8 @@ fn an_acknowledgement_of_a_learner_commits_nothing() {
     let (mut world, acknowledged) = deliver_a_vote_after_the_voter_is_wiped(VoterStatus::Learner);
     assert!(!acknowledged, "only one voter has the record");
     world.tick_until("node 2 leads", |world| world.established_leader(KEY) == Some(NodeId(2)));
-    assert_eq!(world.produce(2, batch(&["after"])), ok(0));
-    assert_eq!(world.values(2), ["after"]);
+    assert_eq!(world.produce(2, batch(&["after"])), appended_at(0));
+    assert_eq!(world.record_values(2), ["after"]);
 }
 
 /// Node 2 becomes the leader and commits "new" with node 3 while node 1 is frozen. Node 3 then loses its
@@ -123,18 +123,18 @@ fn stale_read_passes_with_a_wiped_node(voter_status: VoterStatus) -> bool {
     let mut world = World::new(3);
     // Node 1 never receives a response from node 3, so its heartbeats to node 3 carry no commit index, which
     // would reveal the lost disk.
-    world.cut(1, 3);
-    world.cut(3, 1);
-    world.create_all(KEY, TopicSettings::default());
+    world.cut_link_one_way(1, 3);
+    world.cut_link_one_way(3, 1);
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
     world.node(1).frozen = true;
     world.tick_until("node 2 leads", |world| world.established_leader(KEY) == Some(NodeId(2)));
-    assert_eq!(world.produce(2, batch(&["new"])), ok(0));
+    assert_eq!(world.produce(2, batch(&["new"])), appended_at(0));
     world.restart_wiped(3, voter_status);
     world.heal_network();
     world.isolate(2);
     world.node(1).frozen = false;
-    world.no_ticks.extend(world.ids());
+    world.no_ticks.extend(world.node_ids());
     let mut read = world.enter_gate_until(1, NO_DEADLINE);
     world.settle();
     matches!(read.try_recv(), Ok(Ok(_)))
@@ -160,16 +160,16 @@ fn the_leader_lowers_the_progress_of_a_wiped_follower_and_resends_the_log() {
     world.restart_wiped(3, VoterStatus::Learner);
     world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(20));
     world.pass_gate(3).unwrap();
-    assert_eq!(world.values(3), world.values(1));
+    assert_eq!(world.record_values(3), world.record_values(1));
     assert_eq!(world.counters(1).progress_lowered.get(), 1);
     assert_eq!(world.sum_counter(|counters| &counters.replicas_stopped), 0);
     let is_hibernating = |world: &mut World, node| world.host(node).replica(KEY).unwrap().is_hibernating();
-    world.ticks(200);
+    world.run_ticks(200);
     assert!(
         (1..=3).all(|node| is_hibernating(&mut world, node)),
         "a learner that has caught up lets the group hibernate"
     );
-    assert_eq!(world.produce(1, batch(&["awake"])), ok(20));
+    assert_eq!(world.produce(1, batch(&["awake"])), appended_at(20));
     world
         .tick_until("node 3 woke and applied the record", |world| world.view(3).high_watermark == Offset(21));
 }
@@ -178,7 +178,7 @@ fn the_leader_lowers_the_progress_of_a_wiped_follower_and_resends_the_log() {
 fn a_wiped_node_far_behind_starts_from_a_snapshot() {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     let value = "v".repeat(1_000);
     for _ in 0..40 {
         world.produce(1, batch(&[&value])).unwrap();
@@ -189,7 +189,7 @@ fn a_wiped_node_far_behind_starts_from_a_snapshot() {
     world.tick_until("the wiped node caught up", |world| world.view(3).high_watermark == Offset(40));
     assert_eq!(world.counters(3).snapshots_installed.get(), 1);
     world.pass_gate(3).unwrap();
-    assert_eq!(world.values(3), world.values(1));
+    assert_eq!(world.record_values(3), world.record_values(1));
     // The learner also keeps up when messages are lost or duplicated.
     world.seed(7);
     (world.drop_percent, world.duplicate_percent) = (20, 20);
@@ -213,7 +213,7 @@ fn a_learner_is_not_a_transfer_target_and_counts_toward_no_quorum() {
     ));
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["b"]));
-    world.ticks(50);
+    world.run_ticks(50);
     assert!(!matches!(response.try_recv(), Ok(Ok(_))), "one voter of three is not a quorum");
     assert!(
         !world.host(1).replica(KEY).unwrap().is_leader(),
@@ -236,7 +236,7 @@ fn a_learner_counts_toward_the_quorum_once_its_status_becomes_voter() {
         world.node(node).voter_status = VoterStatus::Learner;
         world.host(node).set_voter_status(VoterStatus::Learner);
     }
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     assert_eq!(world.counters(1).campaigns.get(), 0, "node 1 is designated and must wait");
     world.host(1).set_voter_status(VoterStatus::Voter);
     world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
@@ -245,18 +245,18 @@ fn a_learner_counts_toward_the_quorum_once_its_status_becomes_voter() {
     world.settle();
     assert!(is_pending(&mut response), "node 3 does not count yet");
     world.host(3).set_voter_status(VoterStatus::Voter);
-    assert_eq!(world.wait(&mut response), ok(0));
+    assert_eq!(world.wait_for_response(&mut response), appended_at(0));
     world.crash(1, UnsyncedPolicy::Drop);
     world.restart(2);
     world.tick_until("node 3 votes", |world| world.established_leader(KEY).is_some());
     let leader = world.established_leader(KEY).unwrap().0;
-    assert_eq!(world.values(leader), ["a"]);
+    assert_eq!(world.record_values(leader), ["a"]);
 }
 
 #[test]
 fn without_sync_a_member_that_lost_its_tail_gets_it_again() {
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Never, ..config });
-    world.create_all(KEY, TopicSettings::default());
+    world.create_on_all_nodes(KEY, TopicSettings::default());
     for number in 0..10 {
         world.produce(1, batch(&[&number.to_string()])).unwrap();
     }
@@ -268,9 +268,9 @@ fn without_sync_a_member_that_lost_its_tail_gets_it_again() {
     );
     world.tick_until("node 3 caught up", |world| world.view(3).high_watermark == Offset(10));
     assert_eq!(world.counters(1).progress_lowered.get(), 1);
-    assert_eq!(world.values(3), world.values(1));
+    assert_eq!(world.record_values(3), world.record_values(1));
     assert_eq!(world.sum_counter(|counters| &counters.replicas_stopped), 0);
-    assert_eq!(world.produce(1, batch(&["more"])), ok(10));
+    assert_eq!(world.produce(1, batch(&["more"])), appended_at(10));
 }
 
 #[test]
@@ -284,12 +284,12 @@ fn with_sync_a_voter_that_lost_acknowledged_entries_is_suspended() {
     world.crash(3, UnsyncedPolicy::Drop);
     world.node(3).disk = MemDisk::new();
     world.restart(3);
-    world.ticks(10);
+    world.run_ticks(10);
     assert_eq!(world.counters(3).acknowledged_entries_lost.get(), 1);
     assert!(world.host(3).take_disk_activity().has_lost_entries);
-    assert_eq!(world.produce(1, batch(&["more"])), ok(10));
+    assert_eq!(world.produce(1, batch(&["more"])), appended_at(10));
     world.crash(2, UnsyncedPolicy::Drop);
     let mut response = world.append(1, batch(&["alone"]));
-    world.ticks(10);
+    world.run_ticks(10);
     assert!(is_pending(&mut response), "the acknowledgement of the suspended voter must not count");
 }

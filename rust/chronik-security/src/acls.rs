@@ -233,7 +233,7 @@ mod tests {
     const ALICE: AclRequester<'static> =
         AclRequester { principal: "User:alice", legacy: None, host: IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)) };
 
-    fn entry(pattern: u8, name: &str, principal: &str, operation: u8, permission: u8) -> Acl {
+    fn topic_acl(pattern: u8, name: &str, principal: &str, operation: u8, permission: u8) -> Acl {
         Acl {
             resource_type: ResourceType::Topic as u8,
             pattern_type: pattern,
@@ -257,9 +257,9 @@ mod tests {
     fn deny_takes_precedence_and_only_allow_implies_other_operations() {
         let read = Operation::Read as u8;
         let acls = AclIndex::new(&[
-            entry(PREFIXED, "orders", "User:alice", read, ALLOW),
-            entry(LITERAL, "orders-secret", "User:*", read, DENY),
-            entry(LITERAL, "plans", "User:bob", read, ALLOW),
+            topic_acl(PREFIXED, "orders", "User:alice", read, ALLOW),
+            topic_acl(LITERAL, "orders-secret", "User:*", read, DENY),
+            topic_acl(LITERAL, "plans", "User:bob", read, ALLOW),
         ]);
         assert_eq!(is_allowed(&acls, Operation::Read, "orders-2026"), Some(true));
         assert_eq!(is_allowed(&acls, Operation::Describe, "orders-2026"), Some(true));
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn acl_with_a_host_applies_only_to_that_host() {
-        let acl = Acl { host: "10.0.0.1".to_owned(), ..entry(LITERAL, "*", "User:alice", 2, ALLOW) };
+        let acl = Acl { host: "10.0.0.1".to_owned(), ..topic_acl(LITERAL, "*", "User:alice", 2, ALLOW) };
         let acls = AclIndex::new(&[acl]);
         assert_eq!(is_allowed(&acls, Operation::Delete, "t"), Some(true));
         let elsewhere = AclRequester { host: [10, 0, 0, 2].into(), ..ALICE };
@@ -294,7 +294,7 @@ mod tests {
             ("a", false),
         ] {
             let acls =
-                AclIndex::new(&[Acl { host: host.to_owned(), ..entry(LITERAL, "*", "User:*", 2, DENY) }]);
+                AclIndex::new(&[Acl { host: host.to_owned(), ..topic_acl(LITERAL, "*", "User:*", 2, DENY) }]);
             let decision = acls.authorize(requester, Operation::Read, ResourceType::Topic, "t");
             assert_eq!(matches!(decision, AclDecision::Denied(_)), matches, "{host}");
         }
@@ -303,10 +303,10 @@ mod tests {
     #[test]
     fn legacy_name_gets_deny_acls_always_and_allow_acls_only_if_granted() {
         let acls = AclIndex::new(&[
-            entry(PREFIXED, "a", "User:alice", 2, ALLOW),
-            entry(LITERAL, "a-secret", "User:old", 2, DENY),
-            entry(PREFIXED, "b", "User:old", 2, ALLOW),
-            entry(LITERAL, "b-secret", "User:alice", 2, DENY),
+            topic_acl(PREFIXED, "a", "User:alice", 2, ALLOW),
+            topic_acl(LITERAL, "a-secret", "User:old", 2, DENY),
+            topic_acl(PREFIXED, "b", "User:old", 2, ALLOW),
+            topic_acl(LITERAL, "b-secret", "User:alice", 2, DENY),
         ]);
         for grants in [true, false] {
             let legacy = LegacyPrincipal { name: "User:old".to_owned(), grants };
@@ -327,19 +327,19 @@ mod tests {
         let can_write_any_topic = |entries: &[Acl]| {
             AclIndex::new(entries).allows_any_resource(ALICE, Operation::Write, ResourceType::Topic)
         };
-        let allowed = entry(LITERAL, "a-b", "User:alice", write, ALLOW);
+        let allowed = topic_acl(LITERAL, "a-b", "User:alice", write, ALLOW);
         assert_eq!(can_write_any_topic(&[]), None);
         assert_eq!(can_write_any_topic(std::slice::from_ref(&allowed)), Some(true));
         assert_eq!(
-            can_write_any_topic(&[allowed.clone(), entry(PREFIXED, "a", "User:*", write, DENY)]),
+            can_write_any_topic(&[allowed.clone(), topic_acl(PREFIXED, "a", "User:*", write, DENY)]),
             Some(false)
         );
         assert_eq!(
-            can_write_any_topic(&[allowed.clone(), entry(LITERAL, "*", "User:*", 2, DENY)]),
+            can_write_any_topic(&[allowed.clone(), topic_acl(LITERAL, "*", "User:*", 2, DENY)]),
             Some(false)
         );
         assert_eq!(
-            can_write_any_topic(&[allowed, entry(PREFIXED, "a-bc", "User:*", write, DENY)]),
+            can_write_any_topic(&[allowed, topic_acl(PREFIXED, "a-bc", "User:*", write, DENY)]),
             Some(true)
         );
     }
@@ -355,7 +355,7 @@ mod tests {
             let entries: Vec<Acl> = entries
                 .iter()
                 .map(|(pattern, name, principal, operation, permission)| {
-                    entry(*pattern, name, principal, *operation, *permission)
+                    topic_acl(*pattern, name, principal, *operation, *permission)
                 })
                 .collect();
             let operation = Operation::ALL[operation];

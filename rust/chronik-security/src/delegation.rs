@@ -26,13 +26,13 @@ impl DelegationKey {
     }
 
     /// Returns the HMAC of the token with this id, which is the token's secret.
-    pub fn hmac(&self, id: &str) -> Vec<u8> {
+    pub fn token_hmac(&self, id: &str) -> Vec<u8> {
         hmac::sign(&self.0, id.as_bytes()).as_ref().to_vec()
     }
 
     /// Derives the SCRAM credentials of the token with this id, one for each SCRAM mechanism.
-    pub fn credentials(&self, id: &str) -> BTreeMap<ScramMechanism, ScramCredential> {
-        let password = STANDARD.encode(self.hmac(id));
+    pub fn derive_scram_credentials(&self, id: &str) -> BTreeMap<ScramMechanism, ScramCredential> {
+        let password = STANDARD.encode(self.token_hmac(id));
         let credential = |mechanism: Mechanism| {
             let number = mechanism.scram_number()?.unsigned_abs();
             Some((number, credential_from_password(mechanism, &password, id.as_bytes(), *ITERATIONS.start())))
@@ -42,7 +42,7 @@ impl DelegationKey {
 
     /// Whether a token was issued with this key.
     pub fn has_issued(&self, id: &str, token: &DelegationToken) -> bool {
-        hmac_digest(&self.hmac(id)) == token.hmac_digest
+        hmac_digest(&self.token_hmac(id)) == token.hmac_digest
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
         };
         let (old, new) = (key("old").unwrap(), key("new").unwrap());
         let token =
-            DelegationToken { hmac_digest: hmac_digest(&old.hmac("id")), ..DelegationToken::default() };
+            DelegationToken { hmac_digest: hmac_digest(&old.token_hmac("id")), ..DelegationToken::default() };
         assert!(
             old.has_issued("id", &token) && !old.has_issued("other", &token) && !new.has_issued("id", &token)
         );

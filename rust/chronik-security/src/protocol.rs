@@ -162,7 +162,7 @@ mod tests {
         pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    fn no_keys(url: &str) -> Result<std::sync::Arc<dyn crate::KeySource>, String> {
+    fn failing_key_source_opener(url: &str) -> Result<std::sync::Arc<dyn crate::KeySource>, String> {
         Err(format!("nothing is at {url}"))
     }
 
@@ -173,17 +173,21 @@ mod tests {
             ("listener.name.client.sasl.enabled.mechanisms", "SCRAM-SHA-256, PLAIN"),
             ("listener.name.client.plain.sasl.jaas.config", "x.PlainLoginModule required user_a=\"b\";"),
         ]);
-        let client = SaslSettings::from_config(&config, "CLIENT", &no_keys).unwrap();
+        let client = SaslSettings::from_config(&config, "CLIENT", &failing_key_source_opener).unwrap();
         assert_eq!(client.mechanisms, [Mechanism::ScramSha256, Mechanism::Plain]);
         assert!(client.plain_users["a"].matches("b"));
-        let other = SaslSettings::from_config(&config, "OTHER", &no_keys).unwrap();
+        let other = SaslSettings::from_config(&config, "OTHER", &failing_key_source_opener).unwrap();
         assert_eq!((other.mechanisms, other.plain_users.len()), (vec![Mechanism::Plain], 0));
     }
 
     #[test]
     fn unsupported_or_missing_mechanisms_are_reported() {
         let read = |mechanisms| {
-            SaslSettings::from_config(&config(&[("sasl.enabled.mechanisms", mechanisms)]), "X", &no_keys)
+            SaslSettings::from_config(
+                &config(&[("sasl.enabled.mechanisms", mechanisms)]),
+                "X",
+                &failing_key_source_opener,
+            )
         };
         assert!(read("GSSAPI").unwrap_err().contains("GSSAPI is not supported"));
         assert!(read("").unwrap_err().contains("choose from PLAIN"));

@@ -150,8 +150,9 @@ fn tokens_are_validated_as_in_kafka() {
             (EXPECTED_AUDIENCE, case["audience"].as_str().unwrap()),
         ];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let settings =
-            SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?)));
+        let settings = SaslSettings::from_config(&config, "X", &|_| {
+            Ok(Arc::new(KeySet::parse(&issuer.public_jwks_json())?))
+        });
         let header = format!(r#"{{"alg":"ES256"{}}}"#, case["header"].as_str().unwrap());
         let token =
             issuer.sign(&Value::from_str(&header).unwrap(), &Value::from_str(claims).unwrap()).unwrap();

@@ -159,7 +159,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
     let args: Vec<_> = args.into_iter().collect();
     let matches = command.try_get_matches_from_mut(&args).map_err(|error| {
         let is_unexpected = matches!(error.kind(), ErrorKind::InvalidSubcommand | ErrorKind::UnknownArgument);
-        if is_unexpected && sets_secret(&args) {
+        if is_unexpected && has_sensitive_setting(&args) {
             command.error(error.kind(), UNEXPECTED_ARGUMENT_MESSAGE)
         } else {
             error
@@ -186,7 +186,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
 const UNEXPECTED_ARGUMENT_MESSAGE: &str = "unexpected argument, not shown because it may be part of a secret; check the \
      flags, and quote each setting as in --set 'name=value'";
 
-fn sets_secret(args: &[std::ffi::OsString]) -> bool {
+fn has_sensitive_setting(args: &[std::ffi::OsString]) -> bool {
     args.iter().filter_map(|arg| arg.to_str()).any(|arg| {
         let name = displayable_name(arg.strip_prefix("--set=").unwrap_or(arg));
         broker_key(SettingName::parse(name).key).is_some_and(|key| key.sensitive)

@@ -68,7 +68,7 @@ variables! {
 pub const CLIENT_VARIABLES: &[&str] = &["CHRONIK_BOOTSTRAP_SERVER", "CHRONIK_COMMAND_CONFIG"];
 
 /// Returns the supported variable with this name.
-pub fn find(name: &str) -> Option<&'static Variable> {
+pub fn find_variable(name: &str) -> Option<&'static Variable> {
     ALL.iter().find(|variable| variable.name == name)
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn unquote(value: &str) -> &str {
 
 /// Whether the value is a Kubernetes service link. For example, a Service named `chronik-kafka` sets
 /// `CHRONIK_KAFKA_PORT` to `tcp://10.0.0.1:9092` in every pod.
-pub(crate) fn is_service_link(value: &str) -> bool {
+pub(crate) fn is_kubernetes_service_link(value: &str) -> bool {
     value.starts_with("tcp://") || value.starts_with("udp://")
 }
 

@@ -166,7 +166,7 @@ impl TomlReader<'_> {
     fn reject_misplaced_security_settings(&self, prefix: &str, table: &DeTable<'_>, findings: &mut Findings) {
         for (key, value) in table {
             let (path, value) = (format!("{prefix}{}", key.get_ref()), value.get_ref());
-            if let Some(text) = scalar_text(value).or_else(|| list_text(value)) {
+            if let Some(text) = scalar_text(value).or_else(|| array_as_comma_list(value)) {
                 if let Some(name) = misplaced::find_security_setting(&path, &text) {
                     let location = self.location(key.span().start);
                     findings.warnings.retain(|warning| warning.location != location);
@@ -230,7 +230,8 @@ impl TomlReader<'_> {
             }
         }
         let text_of = |known| {
-            scalar_text(value).or_else(|| LIST_KEYS.contains(&known).then(|| list_text(value)).flatten())
+            scalar_text(value)
+                .or_else(|| LIST_KEYS.contains(&known).then(|| array_as_comma_list(value)).flatten())
         };
         let Some(known) = known else {
             if let Some((known, text)) =
@@ -297,7 +298,7 @@ impl TomlReader<'_> {
                 self.read_kafka_config(&format!("{name}."), inner, file, findings);
                 continue;
             }
-            match scalar_text(value.get_ref()).or_else(|| list_text(value.get_ref())) {
+            match scalar_text(value.get_ref()).or_else(|| array_as_comma_list(value.get_ref())) {
                 Some(text) => {
                     let earlier = file
                         .kafka_config
@@ -332,7 +333,7 @@ fn scalar_text(value: &DeValue<'_>) -> Option<String> {
 }
 
 /// Returns an array of scalars as a comma-separated list, which is Kafka's list format.
-fn list_text(value: &DeValue<'_>) -> Option<String> {
+fn array_as_comma_list(value: &DeValue<'_>) -> Option<String> {
     let elements: Option<Vec<String>> =
         value.as_array()?.iter().map(|element| scalar_text(element.get_ref())).collect();
     elements.map(|elements| elements.join(","))

@@ -71,11 +71,11 @@ pub(crate) enum HealthError {
 }
 
 /// Returns `Ok` if the node is ready.
-pub(crate) fn check(settings: &Settings) -> Result<(), HealthError> {
+pub(crate) fn check_readiness(settings: &Settings) -> Result<(), HealthError> {
     let node = settings.node_id.value;
     let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
     let (address, metadata) = send_request(settings, METADATA_VERSION, request)?;
-    check_metadata(node, address, &metadata)
+    check_controller_and_registration(node, address, &metadata)
 }
 
 /// Sends one request to the node's Kafka listener. Returns the address that was used, and the response.
@@ -141,7 +141,11 @@ fn connect_and_call<R: Request>(
     Ok(client.receive::<R>(version)?.1)
 }
 
-fn check_metadata(node: i32, address: HostPort, metadata: &MetadataResponse) -> Result<(), HealthError> {
+fn check_controller_and_registration(
+    node: i32,
+    address: HostPort,
+    metadata: &MetadataResponse,
+) -> Result<(), HealthError> {
     if metadata.controller_id < 0 {
         return Err(HealthError::NoController(node));
     }
@@ -173,7 +177,7 @@ mod tests {
         let check_with = |controller_id, listed: i32| {
             let broker = MetadataResponseBroker { node_id: listed, ..Default::default() };
             let metadata = MetadataResponse { controller_id, brokers: vec![broker], ..Default::default() };
-            check_metadata(2, HostPort::parse("127.0.0.1:9092").unwrap(), &metadata)
+            check_controller_and_registration(2, HostPort::parse("127.0.0.1:9092").unwrap(), &metadata)
         };
         assert!(check_with(1, 2).is_ok());
         assert!(matches!(check_with(-1, 2), Err(HealthError::NoController(2))));

@@ -90,7 +90,7 @@ impl Layers<'_> {
         if let Some(variable) = setting.variable
             && let Some(text) = self.environment.get(variable.name).map(|text| env::unquote(text))
             && !text.is_empty()
-            && !env::is_service_link(text)
+            && !env::is_kubernetes_service_link(text)
         {
             return Some(Sourced { value: text.to_owned(), source: Source::Environment(variable.name) });
         }

@@ -35,9 +35,9 @@ pub(crate) fn run(settings: &Settings, raise: bool) -> Result<(), Box<dyn Error>
     } else {
         let client = LevelClient::new(&addresses, &options.cluster_name, &options.config)?;
         if raise {
-            client.raise()?;
+            client.raise_to_latest()?;
         }
-        let nodes = client.fetch_releases()?;
+        let nodes = client.fetch_node_releases()?;
         format!("{}\n{}\n", format_node_table(&nodes), format_summary(&nodes))
     };
     Ok(output::write_stdout(&report)?)

@@ -74,11 +74,11 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     }
     // A health check must exit with 0 or 1, because Docker reserves exit code 2.
     let config_error_code = if invocation.action == Action::Health { EXIT_FAILED } else { EXIT_USAGE };
-    let Some((settings, mut findings)) = resolve_or_report(&invocation.flags) else {
+    let Some((settings, mut findings)) = load_settings_or_print_errors(&invocation.flags) else {
         return config_error_code;
     };
     if invocation.action == Action::Health && !invocation.check {
-        return report_health(&settings);
+        return run_health_check(&settings);
     }
     if let Action::Level { raise } = invocation.action
         && !invocation.check
@@ -92,7 +92,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
         );
     }
     if invocation.action == Action::Start || invocation.check {
-        security::review(&settings, &mut findings);
+        security::check_security_settings(&settings, &mut findings);
         if !findings.errors.is_empty() {
             output::write_stderr_line(settings::format_errors(&findings).trim_end());
             return config_error_code;
@@ -130,7 +130,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
         tracing::info!("{note}");
     }
     let result = match invocation.action {
-        Action::Remove => serve::remove(&settings),
+        Action::Remove => serve::remove_node(&settings),
         Action::CancelRemoval => serve::cancel_removal(&settings),
         _ => serve::run(&settings),
     };
@@ -144,8 +144,8 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
 }
 
 /// Runs the health check, prints the result as one line, and returns the exit code.
-fn report_health(settings: &Settings) -> i32 {
-    match health::check(settings) {
+fn run_health_check(settings: &Settings) -> i32 {
+    match health::check_readiness(settings) {
         Ok(()) => {
             // The exit code carries the result, so a failure to print is ignored.
             let _ = output::write_stdout(&format!("node {} is ready\n", settings.node_id.value));
@@ -162,7 +162,7 @@ fn report_health(settings: &Settings) -> i32 {
 fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>) -> i32 {
     let path = match &options.path {
         Some(path) => path.clone(),
-        None => match resolve_or_report(flags) {
+        None => match load_settings_or_print_errors(flags) {
             Some((settings, _)) => settings.data_dir.value,
             None => return EXIT_USAGE,
         },
@@ -184,7 +184,7 @@ fn run_dump(options: &dump::DumpOptions, flags: &BTreeMap<&'static str, String>)
 }
 
 /// Resolves the settings. If they are invalid, prints the errors and returns `None`.
-fn resolve_or_report(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
+fn load_settings_or_print_errors(flags: &BTreeMap<&'static str, String>) -> Option<(Settings, Findings)> {
     match load_settings(flags) {
         Ok((Some(settings), findings)) => return Some((settings, findings)),
         Ok((None, findings)) => output::write_stderr_line(settings::format_errors(&findings).trim_end()),
@@ -219,12 +219,12 @@ fn load_settings(flags: &BTreeMap<&'static str, String>) -> Result<(Option<Setti
         file: text.as_ref().map(|(name, text)| (name.as_str(), text.as_str())),
         cores: std::thread::available_parallelism().map_or(1, usize::from),
         check_kafka_key: &check_kafka_key,
-        holds_data: &holds_data,
+        holds_data: &has_node_identity,
     };
     Ok(Settings::resolve(&inputs))
 }
 
-fn holds_data(directory: &std::path::Path) -> bool {
+fn has_node_identity(directory: &std::path::Path) -> bool {
     let identity = chronik_log::read_identity(&chronik_log::ReadOnlyDisk::new(directory));
     matches!(identity, Ok(Some(_)) | Err(LogError::Corrupt { .. } | LogError::UnsupportedLevel { .. }))
 }

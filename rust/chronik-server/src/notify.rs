@@ -17,7 +17,7 @@ pub(crate) const READY: &str = "STATUS=ready";
 pub(crate) const STOPPING: &str = "STOPPING=1\nSTATUS=stopping";
 
 /// Sends a status message. Does nothing if `NOTIFY_SOCKET` is unset or empty.
-pub(crate) fn notify(state: &str) {
+pub(crate) fn notify_service_manager(state: &str) {
     if let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty())
         && let Err(error) = send(&socket, state)
     {

@@ -11,7 +11,7 @@ use crate::table::align_columns;
 
 /// Records findings for security settings that would leave a protection disabled or that have no effect.
 /// Reads no files.
-pub(crate) fn review(settings: &Settings, findings: &mut Findings) {
+pub(crate) fn check_security_settings(settings: &Settings, findings: &mut Findings) {
     match review_security(&broker_config(settings), settings.raft.is_some()) {
         Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn("", text)),
         Err(errors) => errors.into_iter().for_each(|text| findings.error("", text)),
@@ -21,7 +21,7 @@ pub(crate) fn review(settings: &Settings, findings: &mut Findings) {
 /// Loads the keys, certificates and users, and returns a table of what protects each port.
 pub(crate) fn load_and_summarize(settings: &Settings, findings: &mut Findings) -> Result<String, String> {
     let config = broker_config(settings);
-    let SecuritySummary { listeners, raft, warnings } = chronik_node::check_security(&config)?;
+    let SecuritySummary { listeners, raft, warnings } = chronik_node::load_and_summarize_security(&config)?;
     warnings.into_iter().for_each(|text| findings.warn("", text));
     let mut rows =
         vec![["port", "address", "encryption", "authentication", "authorization"].map(str::to_owned)];

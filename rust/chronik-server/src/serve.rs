@@ -82,20 +82,20 @@ pub(crate) fn run(settings: &Settings) -> Result<(), ServeError> {
         let started = runtime.block_on(start_node(node_options(settings), &mut signals))?;
         let Some(started) = started else { return Ok(()) };
         let node = started.map_err(|error| explain_start_error(error, settings))?;
-        announce_listening(&node);
+        log_listener_addresses(&node);
         match runtime.block_on(wait_for_stop_reason(&node, &mut signals)) {
             StopReason::Shutdown(reason) => {
-                tracing::info!("{reason}, stopping node {}", node.node());
-                notify::notify(notify::STOPPING);
+                tracing::info!("{reason}, stopping node {}", node.node_id());
+                notify::notify_service_manager(notify::STOPPING);
                 node.stop().map_err(ServeError::Stop)?;
-                tracing::info!("node {} has stopped", node.node());
+                tracing::info!("node {} has stopped", node.node_id());
                 return Ok(());
             }
             StopReason::Restart => node.stop().map_err(ServeError::Stop)?,
             StopReason::PeersNotConfigured(others) => {
                 node.stop().map_err(ServeError::Stop)?;
                 let others = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-                return Err(ServeError::PeersNotConfigured { node: node.node(), others });
+                return Err(ServeError::PeersNotConfigured { node: node.node_id(), others });
             }
         }
     }
@@ -132,15 +132,15 @@ async fn wait_for_stop_reason(node: &NodeServer, signals: &mut Signals) -> StopR
     }
 }
 
-fn announce_listening(node: &NodeServer) {
+fn log_listener_addresses(node: &NodeServer) {
     let raft = node.raft_address().map_or_else(String::new, |raft| format!(", Raft on {raft}"));
     let pinned = node.pinned_address().map_or_else(String::new, |pinned| format!(", pinned on {pinned}"));
     tracing::info!(
         "node {} is listening: Kafka advertised as {}{pinned}{raft}",
-        node.node(),
+        node.node_id(),
         node.kafka_address()
     );
-    notify::notify(notify::LISTENING);
+    notify::notify_service_manager(notify::LISTENING);
 }
 
 /// Starts the node on a separate thread, because startup blocks while the logs are read.
@@ -211,7 +211,7 @@ fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
 
 /// Removes the node from its cluster by contacting any other member. The node itself does not need to be
 /// running.
-pub(crate) fn remove(settings: &Settings) -> Result<(), ServeError> {
+pub(crate) fn remove_node(settings: &Settings) -> Result<(), ServeError> {
     let options = node_options(settings);
     removal_client(&options).and_then(RemovalClient::remove).map_err(ServeError::Remove)?;
     tracing::info!("node {} has been removed from the cluster; its files were not deleted", options.node);
@@ -239,11 +239,11 @@ async fn wait_and_announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
     loop {
         if node.wait_ready(Duration::ZERO).unwrap_or(false) {
             tracing::info!("the cluster is at level {}", node.level());
-            tracing::info!("node {} is ready", node.node());
-            if let Some(access) = node.describe_access() {
+            tracing::info!("node {} is ready", node.node_id());
+            if let Some(access) = node.describe_acl_enforcement() {
                 tracing::info!("{access}");
             }
-            notify::notify(notify::READY);
+            notify::notify_service_manager(notify::READY);
             return Ok(());
         }
         tokio::time::sleep(READY_POLL_INTERVAL).await;
@@ -255,7 +255,7 @@ async fn wait_and_announce_ready(node: &NodeServer) -> Result<(), Vec<NodeId>> {
                 return Err(unreachable_nodes);
             }
             if !node.log_loading_progress() {
-                tracing::info!("node {} is still waiting for enough peers", node.node());
+                tracing::info!("node {} is still waiting for enough peers", node.node_id());
             }
         }
     }

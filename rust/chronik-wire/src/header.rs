@@ -1,7 +1,7 @@
 //! Request and response headers, and complete frames, which consist of a length, a header and a body.
 //!
 //! A broker reads the header with [`RequestHeader::read`] and the body with [`decode_request`], and encodes
-//! the response with [`response_frame`] or [`response_chunks`]. A client uses [`request_frame`] and
+//! the response with [`response_frame`] or [`encode_response_without_length`]. A client uses [`request_frame`] and
 //! [`decode_response`].
 
 use bytes::Bytes;
@@ -29,7 +29,7 @@ pub enum HeaderError {
     /// The API key is not in the table. The connection must be closed.
     #[error("api key {key} is unknown")]
     UnknownApi { key: i16, version: i16, correlation_id: i32 },
-    /// The version cannot be decoded. For ApiVersions, respond with [`unsupported_version_chunks`]; for any
+    /// The version cannot be decoded. For ApiVersions, respond with [`encode_unsupported_version_response`]; for any
     /// other API, close the connection.
     #[error("{api} has no version {version}")]
     UnsupportedVersion { api: ApiKey, version: i16, correlation_id: i32 },
@@ -129,7 +129,7 @@ pub fn response_frame<M: Message>(
 
 /// Encodes a response header and body as chunks, without the length, which [`crate::frame::length_prefix`]
 /// computes. Also returns the first error code in the response.
-pub fn response_chunks<M: Message>(
+pub fn encode_response_without_length<M: Message>(
     api: ApiKey,
     version: i16,
     correlation_id: i32,
@@ -155,7 +155,7 @@ pub fn decode_response<R: Request>(frame: Bytes, version: i16) -> Result<(i32, R
 /// Encodes the response to an ApiVersions request of an unsupported version, as chunks without the length.
 /// The response has the error UNSUPPORTED_VERSION and lists the versions to retry with (KIP-511). It uses
 /// version 0, which every client can read.
-pub fn unsupported_version_chunks(
+pub fn encode_unsupported_version_response(
     correlation_id: i32,
     api_keys: Vec<ApiVersion>,
 ) -> Result<Vec<Bytes>, EncodeError> {
@@ -164,5 +164,5 @@ pub fn unsupported_version_chunks(
         api_keys,
         ..ApiVersionsResponse::default()
     };
-    response_chunks(ApiKey::ApiVersions, 0, correlation_id, &body).map(|(chunks, _)| chunks)
+    encode_response_without_length(ApiKey::ApiVersions, 0, correlation_id, &body).map(|(chunks, _)| chunks)
 }

@@ -186,7 +186,7 @@ class Faults:
         with self._record_fault("disk full", text):
             self._servers.fill_disk(node, limit)
             self._sleep_random(DISK_FULL_SECONDS)
-            self._servers.free_disk(node)
+            self._servers.lift_file_size_limit(node)
 
     def wipe(self, refill_seconds: float = 0.0) -> None:
         """Deletes a node's data, restarts the node, and waits until it serves reads again.

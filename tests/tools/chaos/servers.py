@@ -106,7 +106,7 @@ class Servers:
         pid = self._running[id].pid
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (file_bytes_max, resource.RLIM_INFINITY))
 
-    def free_disk(self, id: int) -> None:
+    def lift_file_size_limit(self, id: int) -> None:
         pid = self._running[id].pid
         resource.prlimit(pid, resource.RLIMIT_FSIZE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
 

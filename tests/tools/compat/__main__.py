@@ -36,7 +36,7 @@ def main() -> int:
     TABLE.write_text(table_text)
     print(table_text)
     if options.accept and not only:
-        accept_table(table_text)
+        save_as_expected_table(table_text)
     problems = [*client_problems(clients), *suite_problems(suites)]
     if not only and table_text != EXPECTED.read_text():
         problems.append(f"{TABLE} differs from {EXPECTED}; `--accept` puts the new table there and into {PAGE}")
@@ -45,7 +45,7 @@ def main() -> int:
     return 1 if problems else 0
 
 
-def accept_table(table_text: str) -> None:
+def save_as_expected_table(table_text: str) -> None:
     expected, page = EXPECTED.read_text(), PAGE.read_text()
     PAGE.write_text(page.replace(expected, table_text))
     EXPECTED.write_text(table_text)

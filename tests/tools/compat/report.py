@@ -73,14 +73,16 @@ def render_table(
 ) -> str:
     """Returns the scenario table, the table of upstream suites, and the list of excluded tests."""
     titles = ["client", "version", *(feature.title for feature in FEATURES)]
-    lines = [row(titles), row(["---"] * len(titles))]
+    lines = [markdown_row(titles), markdown_row(["---"] * len(titles))]
     lines += [
-        row([result.client, result.version, *(result.cell(feature) for feature in FEATURES)])
+        markdown_row([result.client, result.version, *(result.cell(feature) for feature in FEATURES)])
         for result in sorted(clients, key=lambda result: (result.client.lower(), result.version))
     ]
-    lines += ["", row(["test suite", "version", "passed", "failed", "excluded"]), row(["---"] * 5)]
+    lines += ["", markdown_row(["test suite", "version", "passed", "failed", "excluded"]), markdown_row(["---"] * 5)]
     lines += [
-        row([suite.client, suite.version, str(suite.passed()), str(len(suite.failed())), str(len(suite.excluded))])
+        markdown_row(
+            [suite.client, suite.version, str(suite.passed()), str(len(suite.failed())), str(len(suite.excluded))]
+        )
         for suite in suites
     ]
     lines += ["", "Excluded tests:", ""]
@@ -88,6 +90,6 @@ def render_table(
     return "\n".join(lines) + "\n"
 
 
-def row(cells: list[str]) -> str:
+def markdown_row(cells: list[str]) -> str:
     """Returns one row of a Markdown table."""
     return "| " + " | ".join(cells) + " |"

@@ -18,21 +18,21 @@ STYLE = """
 """
 
 
-def rows() -> list[list[str]]:
+def benchmark_rows() -> list[list[str]]:
     """Returns the measurement, chronik's figure and Apache Kafka's figure of each row."""
     section = (DOCS / "benchmarks.md").read_text().partition(HEADING)[2].partition("\n## ")[0]
     table = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("|")]
     return table[2:]
 
 
-def magnitude(figure: str) -> float:
+def parse_quantity(figure: str) -> float:
     number, unit = figure.split()
     return float(number.replace(",", "")) * UNITS[unit]
 
 
 def render() -> str:
     """Returns the chart. Each pair of bars has its own linear scale."""
-    table = rows()
+    table = benchmark_rows()
     height = TOP + ROW_HEIGHT * len(table)
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}">',
@@ -43,10 +43,10 @@ def render() -> str:
     for index, (title, *figures) in enumerate(table):
         top = TOP + index * ROW_HEIGHT
         parts.append(f'<text class="title" x="16" y="{top + 10}">{escape(title.replace("`", ""))}</text>')
-        longest = max(map(magnitude, figures))
+        longest = max(map(parse_quantity, figures))
         for line, (name, style) in enumerate([("chronik", "chronik"), ("Apache Kafka", "kafka")]):
             y = top + 18 + line * (BAR_HEIGHT + 4)
-            width = max(1, round(BAR_WIDTH_MAX * magnitude(figures[line]) / longest))
+            width = max(1, round(BAR_WIDTH_MAX * parse_quantity(figures[line]) / longest))
             parts += [
                 f'<text x="16" y="{y + 12}">{name}</text>',
                 f'<rect class="{style}" x="{LEFT}" y="{y}" width="{width}" height="{BAR_HEIGHT}"/>',

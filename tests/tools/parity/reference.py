@@ -39,7 +39,7 @@ def missing_tool() -> str | None:
 
 def java(*arguments: str) -> list[str]:
     """Returns the command that runs a Java class with Apache Kafka on the class path."""
-    return [*JAVA, "-cp", f"{_jars()}/*", *arguments]
+    return [*JAVA, "-cp", f"{_ensure_jars()}/*", *arguments]
 
 
 def format_storage(properties: Path, settings: Mapping[str, str]) -> None:
@@ -128,7 +128,7 @@ def apache_kafka(settings: Mapping[str, str]) -> Iterator[str]:
         shutil.rmtree(kafka.data, ignore_errors=True)
 
 
-def _jars() -> Path:
+def _ensure_jars() -> Path:
     """Returns the directory with Kafka's jars, and downloads them first if it does not exist."""
     jars = FOLDER / f"kafka-{VERSION}"
     if not jars.is_dir():

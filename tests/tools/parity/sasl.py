@@ -39,7 +39,7 @@ def scram_tokens(
     first = f"n={user.replace('=', '=3D').replace(',', '=2C')},r=parity{extensions}"
     digest = HASHES[mechanism]
 
-    def final(challenge: bytes) -> bytes:
+    def client_final_message(challenge: bytes) -> bytes:
         attributes = dict(part.split("=", 1) for part in challenge.decode().split(","))
         key = hmac.digest(
             salt_password(mechanism, password, b64decode(attributes["s"]), int(attributes["i"])), b"Client Key", digest
@@ -50,7 +50,7 @@ def scram_tokens(
         )
         return f"{text},p=".encode() + b64encode(bytes(a ^ b for a, b in zip(key, signature, strict=True)))
 
-    return (header + first).encode(), final
+    return (header + first).encode(), client_final_message
 
 
 def unsecured_jwt(algorithm: str = "none", **claims: Any) -> str:

@@ -97,7 +97,7 @@ def credential(name: str, password: str = PASSWORD, mechanism: str = SHA_256, it
 def set_credentials(broker: Broker, *credentials: dict[str, Any]) -> None:
     """Sets SCRAM credentials and waits until they take effect."""
     for upsertion in credentials:
-        _upsert(broker, upsertion)
+        _upsert_credential(broker, upsertion)
     broker.wait_for_metadata()
 
 
@@ -123,11 +123,11 @@ def grant(broker: Broker, name: str, *acls: dict[str, Any]) -> None:
 def create_user(broker: Broker, *acls: dict[str, Any], prefix: str = "user") -> SaslConnection:
     """Creates a SCRAM user with exactly these ACLs, and returns a connection that authenticates as that user."""
     name = broker.unique_name(prefix)
-    _upsert(broker, credential(name))
+    _upsert_credential(broker, credential(name))
     grant(broker, name, *acls)
     return SaslConnection(listener_address(broker), name, SHA_256, *scram_tokens(name, PASSWORD))
 
 
-def _upsert(broker: Broker, upsertion: dict[str, Any]) -> None:
+def _upsert_credential(broker: Broker, upsertion: dict[str, Any]) -> None:
     response = broker.ask(AlterUserScramCredentialsRequest, upsertions=[upsertion], deletions=[])
     assert error_name(response.results[0]) == "NONE", response

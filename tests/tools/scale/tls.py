@@ -58,17 +58,17 @@ def settings(folder: Path) -> dict[str, str]:
 def measure_overhead(broker: Broker) -> Iterator[tuple[str, str]]:
     """Measures throughput and handshakes. The broker must be configured with `settings(broker.data.parent)`."""
     pid = broker.start()
-    yield from _throughput(broker, pid)
+    yield from _measure_throughput(broker, pid)
     for name, (key, *_) in KEYS.items():
         context = ssl.create_default_context(cafile=broker.data.parent / f"{name}.crt")
         context.minimum_version = ssl.TLSVersion.TLSv1_3
         # Fix the curve: OpenSSL builds prefer different ones, and P-384 more than doubles the cost.
         context.set_ecdh_curve("X25519")
-        rate = _handshake_rate(pid, broker.listeners.ports[name], context)
+        rate = _measure_handshake_rate(pid, broker.listeners.ports[name], context)
         yield f"full handshakes per second of broker CPU time, {key}", f"{rate:,.0f}"
 
 
-def _throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
+def _measure_throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
     """Alternates TLS and plaintext rounds, so that other load on the machine affects both equally."""
     plain = {"bootstrap.servers": broker.address}
     encrypted = {"bootstrap.servers": f"{HOST}:{broker.listeners.ports['EC']}", "security.protocol": "SSL"}
@@ -78,7 +78,7 @@ def _throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
         clients = {f"encrypted-{number}": encrypted, f"plain-{number}": plain}
         for topic in clients:
             create_topic(broker.address, topic)
-        for operation, run in (("writing", _write), ("reading", _read)):
+        for operation, run in (("writing", _measure_write), ("reading", _measure_read)):
             rounds[operation].append([run(pid, client, topic) for topic, client in clients.items()])
     for operation, all_pairs in rounds.items():
         pairs = all_pairs[WARM_UP_ROUNDS:]
@@ -95,20 +95,20 @@ def _throughput(broker: Broker, pid: int) -> Iterator[tuple[str, str]]:
             yield f"{operation}: the {party}'s CPU time per GB, with TLS and plain", f"{' and '.join(cpu)} s"
 
 
-def _stopwatch(pid: int) -> Callable[[], Cost]:
+def _start_stopwatch(pid: int) -> Callable[[], Cost]:
     began = Cost(time.monotonic(), cpu_seconds(pid), time.process_time())
     return lambda: Cost(
         time.monotonic() - began.seconds, cpu_seconds(pid) - began.broker, time.process_time() - began.client
     )
 
 
-def _write(pid: int, client: dict[str, Any], topic: str) -> Cost:
+def _measure_write(pid: int, client: dict[str, Any], topic: str) -> Cost:
     """Writes `RECORDS` records in 1 MB batches. An unmeasured first record sets up the connection."""
     producer = Producer(client | {"batch.size": 1_000_000, "linger.ms": 50, "queue.buffering.max.messages": 500})
     producer.produce(topic, b"first", partition=0)
     producer.list_topics(topic, timeout=TIMEOUT_SECONDS)
     producer.flush(TIMEOUT_SECONDS)
-    cost = _stopwatch(pid)
+    cost = _start_stopwatch(pid)
     for _ in range(RECORDS):
         while True:
             try:
@@ -120,7 +120,7 @@ def _write(pid: int, client: dict[str, Any], topic: str) -> Cost:
     return cost()
 
 
-def _read(pid: int, client: dict[str, Any], topic: str) -> Cost:
+def _measure_read(pid: int, client: dict[str, Any], topic: str) -> Cost:
     """Reads the topic from the beginning, and raises an error if a record is missing."""
     # By default the client pauses for a second whenever its queue is full.
     options = {"group.id": "readers", "enable.auto.commit": False, "fetch.queue.backoff.ms": 1, "fetch.wait.max.ms": 10}
@@ -136,13 +136,13 @@ def _read(pid: int, client: dict[str, Any], topic: str) -> Cost:
         consumer.list_topics(topic, timeout=TIMEOUT_SECONDS)
         consumer.assign([TopicPartition(topic, 0, 0)])
         consume_one()
-        cost = _stopwatch(pid)
+        cost = _start_stopwatch(pid)
         for _ in range(RECORDS):
             consume_one()
         return cost()
 
 
-def _handshake_rate(pid: int, port: int, context: ssl.SSLContext) -> float:
+def _measure_handshake_rate(pid: int, port: int, context: ssl.SSLContext) -> float:
     """Returns the number of full handshakes per second of broker CPU time.
 
     The handshakes are sequential, and none resumes a session. Each connection waits for an ApiVersions response,
@@ -162,5 +162,5 @@ def _handshake_rate(pid: int, port: int, context: ssl.SSLContext) -> float:
         return count
 
     connect_for(WARM_UP_SECONDS, WARM_UP_HANDSHAKES)
-    cost = _stopwatch(pid)
+    cost = _start_stopwatch(pid)
     return connect_for(HANDSHAKE_SECONDS) / cost().broker

@@ -69,8 +69,8 @@ class Load:
         self._stop_consuming.set()
         self._consumer.result()
         assert len(self._consumed) == len(sent), "the group consumed a record twice"
-        assert self._read(ORDERS) == [sent[partition::PARTITIONS] for partition in range(PARTITIONS)]
-        assert self._read(PAYMENTS) == [self._committed] * PARTITIONS
+        assert self._read_committed_values(ORDERS) == [sent[partition::PARTITIONS] for partition in range(PARTITIONS)]
+        assert self._read_committed_values(PAYMENTS) == [self._committed] * PARTITIONS
         return f"{len(sent)} records and {len(self._committed)} committed transactions, each exactly once"
 
     def _produce(self) -> None:
@@ -118,7 +118,7 @@ class Load:
         finally:
             consumer.close()
 
-    def _read(self, topic: str) -> list[list[int]]:
+    def _read_committed_values(self, topic: str) -> list[list[int]]:
         """Returns the committed values of each partition."""
         consumer = Consumer({**self._settings, "group.id": "audit", "enable.partition.eof": True})
         values: list[list[int]] = [[] for _ in range(PARTITIONS)]

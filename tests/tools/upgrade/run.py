@@ -46,7 +46,7 @@ class Upgrade:
         self._binaries = dict.fromkeys(NODES, old)
 
     def run(self) -> None:
-        self._exercise()
+        self._exercise_and_check_cluster()
         for id in NODES:
             self._check_level_cannot_be_raised()
             self._restart_with(id, self._new)
@@ -61,21 +61,21 @@ class Upgrade:
         print(output, end="")
         assert status == 0
         assert "The cluster is at level 2." in output
-        self._exercise()
+        self._exercise_and_check_cluster()
         self._servers.stop(3)
         self._check_old_binary_rejects_data_dir(3)
         self._check_old_binary_cannot_join(3)
         self._servers.start(3, self._new)
-        self._exercise()
+        self._exercise_and_check_cluster()
 
     def _restart_with(self, id: int, binary: Path) -> None:
         self._servers.stop(id)
         self._load.wait_for_progress()
         self._servers.start(id, binary)
         self._binaries[id] = binary
-        self._exercise()
+        self._exercise_and_check_cluster()
 
-    def _exercise(self) -> None:
+    def _exercise_and_check_cluster(self) -> None:
         print("nodes run", *("old" if binary == self._old else "new" for binary in self._binaries.values()), flush=True)
         self._servers.wait_until_in_sync()
         for id in NODES:

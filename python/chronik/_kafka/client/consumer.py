@@ -79,7 +79,7 @@ class Consumer:
         self._fetches: dict[int, _InFlightFetch] = {}
         self._has_reported_fallback = False
         self._refresh_metadata()
-        if replica_selector is not None and not any(map(self._is_selected, brokers.nodes)):
+        if replica_selector is not None and not any(map(self._matches_replica_selector, brokers.nodes)):
             racks = sorted({node["rack"] for node in brokers.nodes.values() if node["rack"]})
             allowed = ", ".join([*racks, *map(str, sorted(brokers.nodes))])
             raise NotFoundError(f"no running node has the rack or ID {replica_selector!r}; expected one of {allowed}")
@@ -118,7 +118,7 @@ class Consumer:
         self.partitions = get_partitions(self._topic)
         self._refresh_due = clock.monotonic() + limits.METADATA_REFRESH_SECONDS
 
-    def _is_selected(self, node: int) -> bool:
+    def _matches_replica_selector(self, node: int) -> bool:
         nodes = self._brokers.nodes
         # A rack name may be a number too. It takes precedence over a node ID.
         is_rack = any(other["rack"] == self._replica_selector for other in nodes.values())
@@ -130,7 +130,7 @@ class Consumer:
     def _select_replica(self, partition_id: int) -> int:
         if self._replica_selector is not None and partition_id in self.partitions:
             for node in (*self.partitions[partition_id]["isr_nodes"], *self.partitions[partition_id]["replica_nodes"]):
-                if self._is_selected(node):
+                if self._matches_replica_selector(node):
                     return int(node)
             if not self._has_reported_fallback:
                 self._has_reported_fallback = True

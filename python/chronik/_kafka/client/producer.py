@@ -157,7 +157,7 @@ class Producer:
         """
         self._keyless_cursor = (self._keyless_cursor + 1) % self._partition_count
 
-    def _while_waiting(self) -> None:
+    def _on_request_sent(self) -> None:
         """Called after each Produce request is sent, before its response is awaited."""
 
     def _on_acknowledged(self, batch: Batch, result: FieldDict) -> None:
@@ -174,7 +174,7 @@ class Producer:
         try:
             topics = [{"name": self._topic, "partition_data": data}]
             response = self._brokers.request_while(
-                self._while_waiting, leader, "Produce", acks=-1, timeout_ms=timeout_ms, topic_data=topics
+                self._on_request_sent, leader, "Produce", acks=-1, timeout_ms=timeout_ms, topic_data=topics
             )
         except ChronikError as error:
             return [error]

@@ -59,7 +59,7 @@ class TopicReader:
                 self._leaders.setdefault(partition["leader_id"], []).append(partition_id)
         ends = self._list_end_offsets()
         for leader, unread in self._leaders.items():
-            self._read_from(leader, unread, ends)
+            self._fetch_from_leader(leader, unread, ends)
         return True
 
     def wait_for_more(self, seconds: float) -> None:
@@ -87,7 +87,7 @@ class TopicReader:
         ends = try_list_offsets(self._brokers, requested, LATEST, self._isolation)
         return {partition_id: end for (_, partition_id), end in ends.items()}
 
-    def _read_from(self, leader: int, unread: list[int], ends: dict[int, int]) -> None:
+    def _fetch_from_leader(self, leader: int, unread: list[int], ends: dict[int, int]) -> None:
         while unread:
             response = self._brokers.request(
                 leader, "Fetch", **self._fetch_request(unread, limits.FETCH_PARTITION_BYTES)

@@ -63,14 +63,14 @@ class TopicWriter(Producer):
         self._acknowledged = []
         # Every placeholder is replaced by its record once the batch is acknowledged.
         records = self._results = [Record(-1, None, None, -1)] * len(values)
-        for partition, columns in self._distribute(keys, values, now_ms):
+        for partition, columns in self._batches_by_partition(keys, values, now_ms):
             self._queues[partition].batches.extend(_split_into_batches(columns))
         self.flush()
-        self._while_waiting()
+        self._on_request_sent()
         self._acknowledged, self._results = None, []
         return records
 
-    def _while_waiting(self) -> None:
+    def _on_request_sent(self) -> None:
         """Builds the records of the batches acknowledged so far, while the brokers replicate the next ones."""
         while self._acknowledged:
             partition, batch, offset, append_time_ms = self._acknowledged.pop()
@@ -83,7 +83,7 @@ class TopicWriter(Producer):
                 for number, record in zip(numbers, written, strict=True):
                     self._results[number] = record
 
-    def _distribute(
+    def _batches_by_partition(
         self, keys: list[bytes | None] | None, values: list[bytes | None], now_ms: int
     ) -> Iterator[tuple[int, ColumnBatch]]:
         if keys is None or self._partition_count == 1:

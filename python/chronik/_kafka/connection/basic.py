@@ -29,9 +29,9 @@ from ..protocol.messages import (
     MetadataResult,
     ProduceResult,
     ProducerIdentity,
-    fetch_results,
-    fetch_topics,
-    metadata_result,
+    build_fetch_topics,
+    to_fetch_results,
+    to_metadata_result,
 )
 from . import limited_nodes
 from .credential_registry import Credentials, credentials_for
@@ -223,7 +223,7 @@ class Connection:
     def metadata(self, topics: Sequence[str] | None = None) -> MetadataResult:
         """Returns the node's metadata for the given topics, or for all topics if None. Never creates a topic."""
         requested = None if topics is None else [{"name": topic} for topic in topics]
-        return metadata_result(self.ask("Metadata", 7, topics=requested, allow_auto_topic_creation=False))
+        return to_metadata_result(self.ask("Metadata", 7, topics=requested, allow_auto_topic_creation=False))
 
     def create_topic(
         self,
@@ -367,11 +367,11 @@ class Connection:
             min_bytes=min_bytes,
             max_bytes=50 << 20,
             isolation_level=isolation,
-            topics=fetch_topics(partitions),
+            topics=build_fetch_topics(partitions),
             **({"rack_id": rack} if version >= _FETCH_RACK_VERSION_MIN else {}),
         )
         raise_for_error(response["error_code"], f"Fetch at {self.address}")
-        return fetch_results(response)
+        return to_fetch_results(response)
 
     def list_offsets(
         self, topic: str, timestamp: int = LATEST, *, partition: int = 0, isolation: int = 0

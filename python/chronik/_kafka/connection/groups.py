@@ -113,16 +113,16 @@ def _classic_members(group: FieldDict) -> Iterable[Member]:
     for member in group["members"]:
         if group["protocol_type"] != "consumer":
             # Other protocol types, such as Kafka Connect's, use their own formats for metadata and assignment.
-            yield _member(member, (), ())
+            yield _build_member(member, (), ())
             continue
         membership = _chronik.decode_membership(member["member_metadata"], member["member_assignment"])
-        yield _member(member, membership.subscription, membership.assignment)
+        yield _build_member(member, membership.subscription, membership.assignment)
 
 
 def _consumer_members(group: FieldDict) -> Iterable[Member]:
     for member in group["members"]:
         assignment = [(topic["topic_name"], topic["partitions"]) for topic in member["assignment"]["topic_partitions"]]
-        yield _member(member, member["subscribed_topic_names"], assignment)
+        yield _build_member(member, member["subscribed_topic_names"], assignment)
 
 
 def _streams_members(group: FieldDict) -> Iterable[Member]:
@@ -140,9 +140,9 @@ def _streams_members(group: FieldDict) -> Iterable[Member]:
     for member in group["members"]:
         tasks = member["assignment"]["active_tasks"]
         assignment = [(topic, task["partitions"]) for task in tasks for topic in sources[task["subtopology_id"]]]
-        yield _member(member, topics, assignment)
+        yield _build_member(member, topics, assignment)
 
 
-def _member(member: FieldDict, topics: Iterable[str], assignment: Iterable[tuple[str, Iterable[int]]]) -> Member:
+def _build_member(member: FieldDict, topics: Iterable[str], assignment: Iterable[tuple[str, Iterable[int]]]) -> Member:
     partitions = frozenset((topic, partition) for topic, partitions in assignment for partition in partitions)
     return Member(member["member_id"], member["client_id"], member["client_host"], frozenset(topics), partitions)

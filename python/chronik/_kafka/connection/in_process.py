@@ -83,7 +83,7 @@ def first_response(
     greenlets can run.
     """
     deadline = clock.monotonic() + seconds
-    is_green = clock.green_library() is not None
+    is_green = clock.active_greenlet_library() is not None
     slice_ms = limits.GREEN_WAIT_SLICE_MS if is_green else limits.WAIT_SLICE_MS
     while (response := _chronik.first_response(requests, slice_ms)) is None:
         if is_aborted():

@@ -88,7 +88,7 @@ class Record(_LazyFields):
         try:
             return None if self.value is None else self.value.decode()
         except UnicodeDecodeError as error:
-            raise self._cannot_decode("UTF-8", error) from None
+            raise self._decode_error("UTF-8", error) from None
 
     def json(self) -> Any:
         """Parses the value as JSON.
@@ -107,7 +107,7 @@ class Record(_LazyFields):
         try:
             return None if self.value is None else json.loads(self.value)
         except ValueError as error:
-            raise self._cannot_decode("JSON", error) from None
+            raise self._decode_error("JSON", error) from None
 
     def header(self, name: str) -> bytes | None:
         """Looks up a header.
@@ -123,7 +123,7 @@ class Record(_LazyFields):
         """
         return next((value for key, value in reversed(self.headers) if key == name), None)
 
-    def _cannot_decode(self, format: str, error: ValueError) -> InvalidValueError:
+    def _decode_error(self, format: str, error: ValueError) -> InvalidValueError:
         value = self.value or b""
         shown = f"{value[:_SHOWN_BYTES_MAX]!r}{'...' if len(value) > _SHOWN_BYTES_MAX else ''}"
         return InvalidValueError(

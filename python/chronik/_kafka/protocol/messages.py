@@ -129,7 +129,7 @@ class ProducerIdentity:
     producer_epoch: int
 
 
-def metadata_result(response: FieldDict) -> MetadataResult:
+def to_metadata_result(response: FieldDict) -> MetadataResult:
     """Converts a decoded Metadata response to its typed form."""
     brokers = tuple(BrokerInfo(**broker) for broker in response["brokers"])
     return MetadataResult(
@@ -153,7 +153,7 @@ def _partition_info(partition: FieldDict) -> PartitionInfo:
     )
 
 
-def fetch_topics(partitions: Iterable[FetchPartition]) -> list[FieldDict]:
+def build_fetch_topics(partitions: Iterable[FetchPartition]) -> list[FieldDict]:
     """Builds the ``topics`` field of a Fetch request."""
     by_topic: dict[str, list[FieldDict]] = {}
     for requested in partitions:
@@ -168,7 +168,7 @@ def fetch_topics(partitions: Iterable[FetchPartition]) -> list[FieldDict]:
     return [{"topic": topic, "partitions": entries} for topic, entries in by_topic.items()]
 
 
-def fetch_results(response: FieldDict) -> list[FetchResult]:
+def to_fetch_results(response: FieldDict) -> list[FetchResult]:
     """Converts a decoded Fetch response to one result per partition."""
     return [
         FetchResult(

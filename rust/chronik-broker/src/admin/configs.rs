@@ -128,7 +128,7 @@ impl ConfigAdmin {
             let change = checked?;
             let outcome = outcomes.next().unwrap_or_else(|| Err(missing_result_error()));
             if let (Ok(()), ConfigResource::Topic(topic)) = (&outcome, &change.resource) {
-                warn_of_ineffective_configs(topic, change.change.names());
+                warn_of_ineffective_configs(topic, change.change.setting_names());
             }
             outcome.map_err(|error| match &change.resource {
                 ConfigResource::Broker(_) => to_broker_config_error(error),
@@ -152,11 +152,11 @@ impl ConfigAdmin {
         };
         let reply = reply.map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::ConfigsAltered(outcomes) = reply.body else {
-            return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
+            return Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&reply.body)));
         };
         let mut outcomes: Vec<_> = outcomes.into_iter().map(|(_, outcome)| outcome).collect();
         let changed = !validate_only && outcomes.iter().any(Result::is_ok);
-        if changed && !self.controller.await_topics(reply.offset, &[], deadline_ms).await {
+        if changed && !self.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await {
             let message = "The request timed out. The configs were changed, but not every broker has applied the change yet.".to_owned();
             let timeout_error = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
             outcomes

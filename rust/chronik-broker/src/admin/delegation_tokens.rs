@@ -37,7 +37,7 @@ impl<'a> DelegationTokens<'a> {
 
     /// Returns the HMAC of a token, which is its secret.
     pub(crate) fn hmac(&self, id: &str) -> Vec<u8> {
-        self.key.hmac(id)
+        self.key.token_hmac(id)
     }
 
     /// Returns the tokens that satisfy `predicate`, with their ids. Skips tokens that are due for removal and
@@ -46,7 +46,7 @@ impl<'a> DelegationTokens<'a> {
         &self,
         predicate: impl Fn(&str, &DelegationToken) -> bool,
     ) -> impl Iterator<Item = (&String, &DelegationToken)> {
-        let forget_before_ms = self.forget_before_ms();
+        let forget_before_ms = self.removal_cutoff_ms();
         self.image.delegation_tokens.iter().filter(move |(id, token)| {
             token.expires_at_ms >= forget_before_ms && predicate(id, token) && self.key.has_issued(id, token)
         })
@@ -74,12 +74,12 @@ impl<'a> DelegationTokens<'a> {
             requester: self.context.connection.auth.principal().to_owned(),
             renewers,
             issued_at_ms: self.now_ms,
-            expires_at_ms: self.renewed_until_ms(-1).min(max_at_ms),
+            expires_at_ms: self.renewal_expiry_ms(-1).min(max_at_ms),
             max_at_ms,
-            hmac_digest: hmac_digest(&self.key.hmac(&id)),
-            credentials: self.key.credentials(&id),
+            hmac_digest: hmac_digest(&self.key.token_hmac(&id)),
+            credentials: self.key.derive_scram_credentials(&id),
         };
-        let forget_before_ms = self.forget_before_ms();
+        let forget_before_ms = self.removal_cutoff_ms();
         let create = CreateDelegationToken { id: id.clone(), token: token.clone(), forget_before_ms };
         self.submit(Action::CreateDelegationToken(create)).await?;
         Ok((id, token))
@@ -92,7 +92,7 @@ impl<'a> DelegationTokens<'a> {
     /// Requests that race on different nodes can therefore exceed it by one token per node.
     fn check_per_user_limit(&self, owner: &str) -> Result<(), ErrorCode> {
         const LIMIT: &str = "chronik.delegation.token.max.per.user";
-        let (limit, forget_before_ms) = (self.setting(LIMIT), self.forget_before_ms());
+        let (limit, forget_before_ms) = (self.numeric_broker_config(LIMIT), self.removal_cutoff_ms());
         // Unlike `self.image`, the current image has the tokens that were created while this request waited.
         let image = self.context.broker.node.image();
         let stored = image.delegation_tokens.values().filter(|token| token.expires_at_ms >= forget_before_ms);
@@ -111,16 +111,16 @@ impl<'a> DelegationTokens<'a> {
     /// expiry time. A period that is not positive selects `delegation.token.expiry.time.ms`, which is also
     /// the longest period.
     pub(crate) async fn renew(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
-        self.expire_at(hmac, Some(self.renewed_until_ms(period_ms))).await
+        self.set_expiry_or_remove(hmac, Some(self.renewal_expiry_ms(period_ms))).await
     }
 
     /// Makes a token expire `period_ms` from now, but not beyond its maximum lifetime, or removes it
     /// immediately if the period is negative. Returns the expiry time.
     pub(crate) async fn expire(&self, hmac: &[u8], period_ms: i64) -> Result<i64, ErrorCode> {
-        self.expire_at(hmac, (period_ms >= 0).then(|| self.now_ms.saturating_add(period_ms))).await
+        self.set_expiry_or_remove(hmac, (period_ms >= 0).then(|| self.now_ms.saturating_add(period_ms))).await
     }
 
-    async fn expire_at(&self, hmac: &[u8], at_ms: Option<i64>) -> Result<i64, ErrorCode> {
+    async fn set_expiry_or_remove(&self, hmac: &[u8], at_ms: Option<i64>) -> Result<i64, ErrorCode> {
         let digest = hmac_digest(hmac);
         let found = self.find_matching(|_, token| token.hmac_digest == digest).next();
         let (id, token) = found.ok_or(ErrorCode::DELEGATION_TOKEN_NOT_FOUND)?;
@@ -145,23 +145,23 @@ impl<'a> DelegationTokens<'a> {
         })
     }
 
-    fn renewed_until_ms(&self, period_ms: i64) -> i64 {
+    fn renewal_expiry_ms(&self, period_ms: i64) -> i64 {
         self.bounded_period_end_ms(period_ms, "delegation.token.expiry.time.ms")
     }
 
     /// Returns the time `requested_ms` from now, with the period capped by the broker config `max_setting`. A
     /// period that is not positive selects the maximum.
     fn bounded_period_end_ms(&self, requested_ms: i64, max_setting: &str) -> i64 {
-        let bound_ms = self.setting(max_setting);
+        let bound_ms = self.numeric_broker_config(max_setting);
         self.now_ms.saturating_add(if requested_ms > 0 { requested_ms.min(bound_ms) } else { bound_ms })
     }
 
     /// Returns the cutoff for removal: tokens that expired before this time are treated as deleted.
-    fn forget_before_ms(&self) -> i64 {
-        self.now_ms.saturating_sub(self.setting("delegation.token.expiry.check.interval.ms"))
+    fn removal_cutoff_ms(&self) -> i64 {
+        self.now_ms.saturating_sub(self.numeric_broker_config("delegation.token.expiry.check.interval.ms"))
     }
 
-    fn setting(&self, name: &str) -> i64 {
+    fn numeric_broker_config(&self, name: &str) -> i64 {
         let config = &self.context.broker.node.config;
         let resolved = self.image.resolve_broker_config(name, config.node, &config.broker_config);
         resolved.and_then(|resolved| resolved.value?.trim().parse().ok()).unwrap_or(0)

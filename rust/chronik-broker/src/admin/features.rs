@@ -51,7 +51,7 @@ const LEVELS: [(&str, &[(Release, i16)]); 5] = [
 ];
 
 /// Returns the features that are enabled in a release, in name order.
-pub(crate) fn features(release: Release) -> impl Iterator<Item = Feature> {
+pub(crate) fn enabled_features(release: Release) -> impl Iterator<Item = Feature> {
     LEVELS.into_iter().filter_map(move |(name, levels)| {
         let (_, level) = levels.iter().rfind(|(since, _)| *since <= release)?;
         Some(Feature { name, level: *level })

@@ -24,7 +24,7 @@ pub(crate) async fn commit_and_propagate(
     let deadline_ms = context.admin_deadline_ms();
     let reply = context.broker.controller.call(action, deadline_ms).await;
     let reply = reply.map_err(|error| errors::to_item_error(&error))?;
-    if !context.broker.controller.await_topics(reply.offset, &[], deadline_ms).await {
+    if !context.broker.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await {
         let message =
             "The request timed out. The change was committed, but not every broker has applied it yet."
                 .to_owned();

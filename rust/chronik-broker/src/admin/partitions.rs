@@ -61,13 +61,13 @@ impl TopicAdmin {
         };
         let reply = reply.map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::PartitionsCreated(outcomes) = reply.body else {
-            return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
+            return Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&reply.body)));
         };
         let topic_ids: Vec<TopicId> =
             outcomes.iter().filter_map(|outcome| outcome.as_ref().ok().copied()).collect();
         let is_propagated = validate_only
             || topic_ids.is_empty()
-            || self.controller.await_topics(reply.offset, &topic_ids, deadline_ms).await;
+            || self.controller.await_topics_on_live_nodes(reply.offset, &topic_ids, deadline_ms).await;
         let to_result = |outcome: Result<TopicId, ItemError>| match outcome {
             Ok(_) if !is_propagated => Err(propagation_timeout_error()),
             outcome => outcome.map(|_| ()),

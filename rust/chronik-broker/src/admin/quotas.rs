@@ -167,7 +167,7 @@ impl Buckets {
 mod tests {
     use super::*;
 
-    fn quota(client: &str, rate_per_s: f64) -> Quota {
+    fn produce_quota(client: &str, rate_per_s: f64) -> Quota {
         let key = (QuotaType::Produce, None, Some(client.to_owned()));
         Quota { key, rate_per_s, capacity: rate_per_s * 10.0 }
     }
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn bucket_allows_a_burst_of_one_window_and_then_throttles_to_the_rate() {
         let mut buckets = Buckets::default();
-        let quota = quota("a", 100.0);
+        let quota = produce_quota("a", 100.0);
         assert_eq!(buckets.charge(&quota, 1_000, 0), 0);
         assert_eq!(buckets.charge(&quota, 50, 0), 500, "a deficit of 50 bytes takes 500 ms to refill");
         assert_eq!(buckets.charge(&quota, 0, 300), 200);
@@ -190,9 +190,9 @@ mod tests {
     fn least_recently_used_bucket_is_evicted_at_the_limit() {
         let mut buckets = Buckets::default();
         for client in 0..=limits::QUOTA_BUCKETS_MAX {
-            buckets.charge(&quota(&client.to_string(), 1.0), 20, client as i64);
+            buckets.charge(&produce_quota(&client.to_string(), 1.0), 20, client as i64);
         }
         assert_eq!(buckets.0.len(), limits::QUOTA_BUCKETS_MAX);
-        assert!(!buckets.0.contains_key(&quota("0", 1.0).key));
+        assert!(!buckets.0.contains_key(&produce_quota("0", 1.0).key));
     }
 }

@@ -21,7 +21,7 @@ pub(crate) fn find_quota(context: &Context, quota_type: QuotaType) -> Option<Quo
 
 /// Charges bytes or partitions to a quota. Returns the throttle time in milliseconds for the response, and
 /// mutes the connection for that long.
-pub(crate) fn charge(context: &Context, quota: &Quota, count: usize) -> i32 {
+pub(crate) fn charge_and_throttle(context: &Context, quota: &Quota, count: usize) -> i32 {
     let runtime = &*context.broker.runtime;
     let wait_ms = context.broker.node.quotas.charge(quota, count, runtime);
     if wait_ms > 0 {
@@ -61,7 +61,7 @@ impl<'a> MutationQuota<'a> {
     pub(crate) fn try_charge(&mut self, partitions: usize) -> Result<(), ItemError> {
         let Some(quota) = &self.quota else { return Ok(()) };
         if self.is_strict {
-            let throttle_ms = charge(self.context, quota, 0);
+            let throttle_ms = charge_and_throttle(self.context, quota, 0);
             if throttle_ms > 0 {
                 self.throttle_time_ms = throttle_ms;
                 let message = format!(
@@ -72,7 +72,7 @@ impl<'a> MutationQuota<'a> {
             let broker = &self.context.broker;
             broker.node.quotas.charge(quota, partitions, &*broker.runtime);
         } else {
-            self.throttle_time_ms = charge(self.context, quota, partitions);
+            self.throttle_time_ms = charge_and_throttle(self.context, quota, partitions);
         }
         Ok(())
     }

@@ -36,7 +36,7 @@ const METADATA_LOG: &str = "__cluster_metadata";
 
 /// Rejects a name that differs from an existing topic's name only in `.` and `_`, because their metric names
 /// would collide.
-pub(crate) fn check_collision(image: &MetaImage, name: &str) -> Result<(), ItemError> {
+pub(crate) fn check_name_collision(image: &MetaImage, name: &str) -> Result<(), ItemError> {
     match image.find_colliding_topic(name) {
         Some(other) => {
             let message = format!(
@@ -63,7 +63,7 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
         );
         return Err(ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message });
     }
-    check_collision(image, &topic.name)?;
+    check_name_collision(image, &topic.name)?;
     let configs = topic.configs.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
     config_catalogue::check_additional_topic_rules(&configs.collect())
 }
@@ -125,7 +125,7 @@ impl TopicAdmin {
     /// A topic gets REQUEST_TIMED_OUT if it was deleted but some live node has not applied the deletion by
     /// `deadline_ms`.
     pub(crate) async fn delete(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
-        let rejections = self.check_deletion(&topics);
+        let rejections = self.deletion_rejections(&topics);
         let valid: Vec<TopicRef> = topics
             .iter()
             .zip(&rejections)
@@ -175,7 +175,7 @@ impl TopicAdmin {
         let checked = self.controller.dry_run(self.build_create_topics_action(topics), deadline_ms).await;
         match checked.map_err(|error| errors::to_item_error(&error))?.body {
             ReplyBody::TopicsCreated(outcomes) => Ok(outcomes),
-            other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
+            other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),
         }
     }
 
@@ -190,11 +190,11 @@ impl TopicAdmin {
             .await
             .map_err(|error| errors::to_item_error(&error))?;
         let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
-            return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
+            return Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&reply.body)));
         };
         let ids: Vec<TopicId> =
             outcomes.iter().filter_map(|(_, outcome)| Some(outcome.as_ref().ok()?.id)).collect();
-        if !self.controller.await_topics(reply.offset, &ids, deadline_ms).await {
+        if !self.controller.await_topics_on_live_nodes(reply.offset, &ids, deadline_ms).await {
             for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
                 *outcome = Err(timeout_error(
                     "The request timed out. The topic was created, but not every broker knows its leaders yet.",
@@ -206,7 +206,7 @@ impl TopicAdmin {
 
     /// Returns, for each topic, the error that rejects it before it is sent to the controller: deletion is
     /// disabled, or the request lists the topic more than once.
-    fn check_deletion(&self, topics: &[TopicRef]) -> Vec<Option<ItemError>> {
+    fn deletion_rejections(&self, topics: &[TopicRef]) -> Vec<Option<ItemError>> {
         let allowed = self.config.settings(&self.metadata.image()).delete_topics;
         let mut occurrences: HashMap<&TopicRef, usize> = HashMap::new();
         for topic in topics {
@@ -234,7 +234,7 @@ impl TopicAdmin {
         let error = match self.controller.call(action, deadline_ms).await {
             Ok(reply) => match reply.body {
                 ReplyBody::TopicsDeleted(mut outcomes) => {
-                    if !self.controller.await_topics(reply.offset, &[], deadline_ms).await {
+                    if !self.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await {
                         for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
                             *outcome = Err(timeout_error(
                                 "The request timed out. The topic was deleted, but not every broker has applied the deletion yet.",
@@ -243,7 +243,7 @@ impl TopicAdmin {
                     }
                     return outcomes;
                 }
-                other => ControllerError::from_reply(&other),
+                other => ControllerError::from_unexpected_reply(&other),
             },
             Err(error) => error,
         };

@@ -66,7 +66,7 @@ impl ClusterCredentials {
 }
 
 impl Credentials for ClusterCredentials {
-    fn password(&self, user: &str) -> Option<&Secret> {
+    fn plain_password(&self, user: &str) -> Option<&Secret> {
         self.settings.as_ref()?.plain_users.get(user).filter(|_| self.is_enabled(Mechanism::Plain))
     }
 

@@ -76,13 +76,13 @@ impl AuthenticationState {
         self.principal.get().map_or(ANONYMOUS, |principal| principal)
     }
 
-    fn legacy(&self) -> Option<&LegacyPrincipal> {
+    fn legacy_principal(&self) -> Option<&LegacyPrincipal> {
         self.legacy.get()?.as_ref()
     }
 
     /// Returns the legacy principal, if the client gets the permissions granted to it.
     pub(crate) fn granted_legacy_name(&self) -> Option<&str> {
-        self.legacy().filter(|legacy| legacy.grants).map(|legacy| legacy.name.as_str())
+        self.legacy_principal().filter(|legacy| legacy.grants).map(|legacy| legacy.name.as_str())
     }
 
     /// Returns true only on the first call, so that the configuration is searched for the legacy principal
@@ -98,7 +98,7 @@ impl AuthenticationState {
 
     /// Returns the identity that ACLs are matched against, for a client that connects from `host`.
     pub(crate) fn acl_requester(&self, host: IpAddr) -> AclRequester<'_> {
-        AclRequester { principal: self.principal(), legacy: self.legacy(), host }
+        AclRequester { principal: self.principal(), legacy: self.legacy_principal(), host }
     }
 
     /// Whether the client may send delegation token requests. It must be authenticated, and not with a
@@ -184,7 +184,7 @@ impl AuthenticationState {
     }
 
     /// Returns the names of the mechanisms that are enabled on the listener.
-    pub(crate) fn mechanisms(&self) -> Vec<String> {
+    pub(crate) fn enabled_mechanisms(&self) -> Vec<String> {
         let mechanisms = self.settings.iter().flat_map(|settings| &settings.mechanisms);
         mechanisms.map(|mechanism| mechanism.name().to_owned()).collect()
     }

@@ -26,7 +26,7 @@ impl AccessControl {
     }
 
     /// Describes which clients the cluster's ACLs restrict, for the startup log; `None` if there are no ACLs.
-    pub fn describe(&self) -> Option<String> {
-        self.authorizer.describe(&self.metadata.image().acls)
+    pub fn acl_scope_summary(&self) -> Option<String> {
+        self.authorizer.acl_scope_summary(&self.metadata.image().acls)
     }
 }

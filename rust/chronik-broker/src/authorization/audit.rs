@@ -35,7 +35,7 @@ impl LineBudget {
 
     /// Starts a new window if the current one has ended. Returns the number of lines dropped in the ended
     /// window, or 0.
-    fn renew(&mut self, now_ms: u64) -> u64 {
+    fn roll_window_if_due(&mut self, now_ms: u64) -> u64 {
         if now_ms.saturating_sub(self.window_start_ms) < limits::DENIAL_WINDOW_MS {
             return 0;
         }
@@ -62,8 +62,8 @@ impl AuditLog {
     }
 
     /// Renews the budget when its window has ended, and reports the denials that exceeded it.
-    pub(crate) fn on_interval(&self, now_ms: u64) {
-        let dropped = self.budget.lock().renew(now_ms);
+    pub(crate) fn renew_line_budget(&self, now_ms: u64) {
+        let dropped = self.budget.lock().roll_window_if_due(now_ms);
         if dropped > 0 {
             tracing::warn!(
                 "{dropped} denials were not logged, because a node logs at most {} per {} ms",
@@ -106,10 +106,10 @@ mod tests {
         let lines = limits::DENIAL_LINES_PER_WINDOW_MAX;
         assert!((0..lines).all(|_| budget.try_take()));
         assert!(!budget.try_take());
-        assert_eq!(budget.renew(limits::DENIAL_WINDOW_MS - 1), 0);
+        assert_eq!(budget.roll_window_if_due(limits::DENIAL_WINDOW_MS - 1), 0);
         assert!(!budget.try_take());
-        assert_eq!(budget.renew(limits::DENIAL_WINDOW_MS), 2);
+        assert_eq!(budget.roll_window_if_due(limits::DENIAL_WINDOW_MS), 2);
         assert!(budget.try_take());
-        assert_eq!(budget.renew(2 * limits::DENIAL_WINDOW_MS), 0);
+        assert_eq!(budget.roll_window_if_due(2 * limits::DENIAL_WINDOW_MS), 0);
     }
 }

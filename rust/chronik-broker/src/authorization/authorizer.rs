@@ -66,7 +66,7 @@ impl Authorizer {
 
     /// Describes which clients the ACLs restrict, for the startup log; `None` if authorization is disabled or
     /// there are no ACLs.
-    pub(crate) fn describe(&self, entries: &BTreeSet<Acl>) -> Option<String> {
+    pub(crate) fn acl_scope_summary(&self, entries: &BTreeSet<Acl>) -> Option<String> {
         if !self.is_enabled || entries.is_empty() {
             return None;
         }

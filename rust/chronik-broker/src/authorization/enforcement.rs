@@ -66,14 +66,14 @@ where
     let (permissions, version, expects_response) =
         (context.permissions.clone(), context.version, request.expects_response());
     // Kafka rejects a disabled API before it authorizes the request.
-    if features::is_api_disabled(Q::KEY, context.release(), &context.broker.node.config.broker_config) {
+    if features::is_api_disabled(Q::KEY, context.kafka_release(), &context.broker.node.config.broker_config) {
         return Ok(Some(request.error_response(version, ErrorCode::UNSUPPORTED_VERSION)));
     }
     let mut denied = None;
     if !permissions.is_unrestricted() {
         if let Err(code) = request.authorize(version, &permissions) {
             let response = request.error_response(version, code);
-            return if expects_response { Ok(Some(response)) } else { Err(unacknowledged_failure(code)) };
+            return if expects_response { Ok(Some(response)) } else { Err(acks_zero_close_reason(code)) };
         }
         // Compiled only with the feature, because this function is instantiated for every API.
         #[cfg(feature = "mutants")]
@@ -89,7 +89,7 @@ where
             return if expects_response {
                 Ok(Some(denied.response))
             } else {
-                Err(unacknowledged_failure(denied.code))
+                Err(acks_zero_close_reason(denied.code))
             };
         }
     }
@@ -99,13 +99,13 @@ where
     }
     match (&mut response, denied) {
         (Some(response), Some(denied)) => Q::merge_denied(response, denied.response),
-        (None, Some(denied)) => return Err(unacknowledged_failure(denied.code)),
+        (None, Some(denied)) => return Err(acks_zero_close_reason(denied.code)),
         (_, None) => {}
     }
     Ok(response)
 }
 
-fn unacknowledged_failure(code: ErrorCode) -> CloseReason {
+fn acks_zero_close_reason(code: ErrorCode) -> CloseReason {
     CloseReason::UnacknowledgedProduceFailed(code.0)
 }
 

@@ -29,6 +29,8 @@ mod table;
 pub use self::access_control::AccessControl;
 pub(crate) use self::audit::AuditLog;
 pub(crate) use self::enforcement::{AuthorizableRequest, authorize_and_handle};
-pub(crate) use self::operations::{cluster_operations, group_operations, topic_operations};
+pub(crate) use self::operations::{
+    authorized_cluster_operations, authorized_group_operations, authorized_topic_operations,
+};
 pub(crate) use self::permissions::Permissions;
 pub use self::table::required_permissions;

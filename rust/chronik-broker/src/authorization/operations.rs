@@ -10,7 +10,7 @@ use super::permissions::Permissions;
 
 /// Returns the authorized operations on the cluster, if requested. The result is 0 if the client may not
 /// describe the cluster.
-pub(crate) fn cluster_operations(permissions: &Permissions, is_requested: bool) -> i32 {
+pub(crate) fn authorized_cluster_operations(permissions: &Permissions, is_requested: bool) -> i32 {
     let can_describe = permissions.allows_on_cluster(Operation::Describe);
     if is_requested && !can_describe {
         0
@@ -20,13 +20,13 @@ pub(crate) fn cluster_operations(permissions: &Permissions, is_requested: bool) 
 }
 
 /// Returns the authorized operations on a topic, if requested.
-pub(crate) fn topic_operations(permissions: &Permissions, is_requested: bool, name: &str) -> i32 {
+pub(crate) fn authorized_topic_operations(permissions: &Permissions, is_requested: bool, name: &str) -> i32 {
     authorized_operations(permissions, is_requested, ResourceType::Topic, name)
 }
 
 /// Returns the authorized operations on a group, if requested and if the group was described without an
 /// error.
-pub(crate) fn group_operations(
+pub(crate) fn authorized_group_operations(
     permissions: &Permissions,
     is_requested: bool,
     name: &str,

@@ -149,7 +149,7 @@ impl Permissions {
 
     /// Returns a filter that accepts the topics that the client may describe. Each call of the filter uses
     /// the ACLs that are current at that time.
-    pub(crate) fn topic_filter(&self) -> TopicFilter {
+    pub(crate) fn describable_topic_filter(&self) -> TopicFilter {
         let Some(client) = &self.0 else { return TopicFilter::default() };
         let (access, auth, host) = (Arc::clone(&client.access), Arc::clone(&client.auth), client.host);
         TopicFilter::new(move |name| {

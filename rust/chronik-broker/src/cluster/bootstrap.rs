@@ -130,13 +130,13 @@ impl Bootstrap {
     /// # Errors
     /// The disk fails, or requires a level that this node does not support.
     pub(crate) fn open(&mut self, identity: NodeIdentity) -> Result<(), LogError> {
-        identity.levels().check(self.max_level)?;
+        identity.levels().check_supported(self.max_level)?;
         self.stage = match identity.initial_members().get(&self.node) {
             _ if identity.initial_members().is_empty() => BootstrapStage::New,
-            Some(listed_directory) if *listed_directory == identity.directory() => BootstrapStage::Member,
+            Some(listed_directory) if *listed_directory == identity.directory_id() => BootstrapStage::Member,
             _ => BootstrapStage::NotMember,
         };
-        self.new_disks.insert(self.node, identity.directory());
+        self.new_disks.insert(self.node, identity.directory_id());
         self.identity = Some(identity);
         if self.stage == BootstrapStage::New && self.voters.len() == 1 && self.voters.contains(&self.node) {
             self.store_new_cluster()?;
@@ -158,7 +158,7 @@ impl Bootstrap {
 
     /// Returns the id of this node's disk, or `None` before the disk is opened.
     pub(crate) fn directory(&self) -> Option<DirectoryId> {
-        self.identity.as_ref().map(NodeIdentity::directory)
+        self.identity.as_ref().map(NodeIdentity::directory_id)
     }
 
     /// Returns the stored list of initial members, which need not include this node. It is empty if none is
@@ -168,12 +168,12 @@ impl Bootstrap {
     }
 
     /// Returns the required and active cluster levels that are stored on the disk.
-    pub(crate) fn levels(&self) -> StoredLevels {
+    pub(crate) fn stored_levels(&self) -> StoredLevels {
         self.identity.as_ref().map_or(StoredLevels::at(Level::V1), NodeIdentity::levels)
     }
 
     /// Returns the first disk in the list, which identifies the cluster, or `None` while the list is unknown.
-    pub(crate) fn origin(&self) -> Option<DirectoryId> {
+    pub(crate) fn cluster_origin_directory(&self) -> Option<DirectoryId> {
         self.identity.as_ref()?.initial_members().values().next().copied()
     }
 
@@ -182,7 +182,7 @@ impl Bootstrap {
     /// # Errors
     /// The disk fails, or this node does not support the levels.
     pub(crate) fn raise_levels(&mut self, levels: StoredLevels) -> Result<(), LogError> {
-        self.levels().merged(levels).check(self.max_level)?;
+        self.stored_levels().merged(levels).check_supported(self.max_level)?;
         self.identity.as_mut().map_or(Ok(()), |identity| identity.raise_levels(levels))
     }
 
@@ -200,7 +200,7 @@ impl Bootstrap {
 
     /// Returns the configured nodes whose disks this node has not recorded as new, or nothing once it has the
     /// list. Only the designated node records the disks of its peers.
-    pub(crate) fn missing_nodes(&self) -> Vec<NodeId> {
+    pub(crate) fn nodes_missing_disk_status(&self) -> Vec<NodeId> {
         let is_waiting = self.stage == BootstrapStage::New;
         self.voters.iter().filter(|node| is_waiting && !self.new_disks.contains_key(node)).copied().collect()
     }
@@ -209,7 +209,7 @@ impl Bootstrap {
     /// the disk is opened.
     pub(crate) fn disk_status(&self) -> Option<(DirectoryId, InitialMembers)> {
         let identity = self.identity.as_ref()?;
-        Some((identity.directory(), identity.initial_members().clone()))
+        Some((identity.directory_id(), identity.initial_members().clone()))
     }
 
     /// Handles the disk status of another node. `incarnation` is the one that this node sent in its request,
@@ -287,7 +287,7 @@ impl Bootstrap {
     }
 
     fn store_members(&mut self, members: InitialMembers, levels: StoredLevels) -> Result<(), LogError> {
-        self.levels().merged(levels).check(self.max_level)?;
+        self.stored_levels().merged(levels).check_supported(self.max_level)?;
         self.identity.as_mut().map_or(Ok(()), |identity| identity.set_initial_members(members, levels))
     }
 }
@@ -328,7 +328,7 @@ mod tests {
         let (disks, [mut node1, mut node2, mut node3]) = start_three_nodes();
         assert_eq!(node1.nodes_to_query(BTreeSet::new()), [node(2), node(3)]);
         assert_eq!(deliver_status(&mut node1, &node2, 10), BootstrapAction::Wait);
-        assert_eq!(node1.missing_nodes(), [node(3)]);
+        assert_eq!(node1.nodes_missing_disk_status(), [node(3)]);
         assert_eq!(deliver_status(&mut node1, &node3, 10), BootstrapAction::BroadcastMembers);
         assert_eq!(node1.disk_status().unwrap().1.len(), 3);
         assert!(!node1.is_initial_member(), "the initiator must wait until a majority has stored the list");
@@ -355,7 +355,7 @@ mod tests {
         for other in [&node1, &node3] {
             assert_eq!(deliver_status(&mut node2, other, 10), BootstrapAction::Wait);
         }
-        assert!(node2.missing_nodes().len() == 2, "only the designated node counts replies");
+        assert!(node2.nodes_missing_disk_status().len() == 2, "only the designated node counts replies");
         for other in [&node2, &node3] {
             assert_eq!(
                 deliver_status(&mut node1, other, 9),
@@ -363,7 +363,7 @@ mod tests {
                 "a reply to an earlier incarnation is ignored"
             );
         }
-        assert_eq!(node1.missing_nodes().len(), 2);
+        assert_eq!(node1.nodes_missing_disk_status().len(), 2);
     }
 
     #[test]

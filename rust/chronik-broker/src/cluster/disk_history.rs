@@ -47,7 +47,7 @@ impl DiskHistoryTracker {
 
     /// Makes the node announce its lineage even if it is empty, so that a node that cannot store its history
     /// still gets a response from each peer.
-    pub(crate) fn require_checks(&mut self) {
+    pub(crate) fn require_peer_checks(&mut self) {
         self.requires_checks = true;
     }
 
@@ -88,7 +88,7 @@ impl DiskHistoryTracker {
 
     /// Returns the lineage to announce to `peer`, or `None` if no announcement is due.
     pub(crate) fn announcement_for(&self, peer: NodeId) -> Option<Lineage> {
-        let is_due = if self.stored.newest().is_some() {
+        let is_due = if self.stored.current_epoch().is_some() {
             !self.up_to_date.contains(&peer)
         } else {
             self.requires_checks && !self.responded.contains(&peer)
@@ -103,7 +103,7 @@ impl DiskHistoryTracker {
 
     /// Checks the lineage that a peer announced in `incarnation`, and records its newest epoch. Returns the
     /// epoch last seen of that disk if the lineage does not include it, which indicates a rollback.
-    pub(crate) fn check_peer(
+    pub(crate) fn check_peer_lineage(
         &mut self,
         directory: DirectoryId,
         incarnation: u64,
@@ -116,7 +116,7 @@ impl DiskHistoryTracker {
         // Record only an epoch that this incarnation of the peer has synced. An epoch of an earlier
         // incarnation was merely read from the disk, and a power failure may still remove it.
         let newest =
-            lineage.newest().filter(|newest| newest.token == incarnation && Some(*newest) != seen)?;
+            lineage.current_epoch().filter(|newest| newest.token == incarnation && Some(*newest) != seen)?;
         self.history.set_peer_epoch(directory, newest);
         self.needs_store = true;
         if seen.is_none_or(|seen| (seen.rollbacks, seen.start) != (newest.rollbacks, newest.start)) {
@@ -127,8 +127,8 @@ impl DiskHistoryTracker {
 
     /// Records that `peer` has checked the lineage that ends with `checked`. Returns true if this is the
     /// peer's first response to this incarnation.
-    pub(crate) fn on_checked(&mut self, peer: NodeId, checked: DiskEpoch) -> bool {
-        if self.stored.newest() == Some(checked) {
+    pub(crate) fn on_lineage_checked(&mut self, peer: NodeId, checked: DiskEpoch) -> bool {
+        if self.stored.current_epoch() == Some(checked) {
             self.up_to_date.insert(peer);
         }
         self.responded.insert(peer)
@@ -140,7 +140,7 @@ impl DiskHistoryTracker {
     pub(crate) fn confirm_rollback(&mut self, seen: DiskEpoch) -> bool {
         let is_rollback = !self.history.lineage.includes(seen);
         if is_rollback {
-            self.history.lineage.supersede(seen, self.token);
+            self.history.lineage.restart_after_rollback(seen, self.token);
         }
         is_rollback
     }
@@ -158,7 +158,7 @@ impl DiskHistoryTracker {
     }
 
     /// Returns how many times this incarnation has seen evidence of a rollback.
-    pub(crate) fn rollback_signals(&self) -> u64 {
+    pub(crate) fn rollback_signal_count(&self) -> u64 {
         self.rollback_signals
     }
 
@@ -203,25 +203,25 @@ mod tests {
     fn an_epoch_that_was_only_read_from_the_disk_is_not_recorded() {
         let first = store(&mut DiskHistoryTracker::new(DiskHistory::default(), 1), 0);
         let mut peer = DiskHistoryTracker::new(DiskHistory::default(), 9);
-        assert_eq!(peer.check_peer(DISK, 2, &first.lineage), None);
+        assert_eq!(peer.check_peer_lineage(DISK, 2, &first.lineage), None);
         assert_eq!(peer.history.peer_epoch(DISK), None);
     }
 
     #[test]
     fn a_disk_that_cannot_store_its_history_is_checked_by_its_empty_lineage() {
         let mut tracker = DiskHistoryTracker::new(DiskHistory::default(), 2);
-        tracker.require_checks();
+        tracker.require_peer_checks();
         tracker.begin_store(0).unwrap();
         tracker.on_stored(None);
         let empty = tracker.announcement_for(PEER).unwrap();
         let mut peer = DiskHistoryTracker::new(DiskHistory::default(), 9);
-        assert_eq!(peer.check_peer(DISK, 2, &empty), None);
-        assert!(tracker.on_checked(PEER, DiskEpoch::default()));
+        assert_eq!(peer.check_peer_lineage(DISK, 2, &empty), None);
+        assert!(tracker.on_lineage_checked(PEER, DiskEpoch::default()));
         assert_eq!(tracker.announcement_for(PEER), None);
 
         let lost = store(&mut DiskHistoryTracker::new(DiskHistory::default(), 1), 0);
-        assert_eq!(peer.check_peer(DISK, 1, &lost.lineage), None);
-        assert!(tracker.confirm_rollback(peer.check_peer(DISK, 2, &empty).unwrap()));
+        assert_eq!(peer.check_peer_lineage(DISK, 1, &lost.lineage), None);
+        assert!(tracker.confirm_rollback(peer.check_peer_lineage(DISK, 2, &empty).unwrap()));
     }
 
     #[test]
@@ -231,8 +231,8 @@ mod tests {
         tracker.record_write();
         let new = store(&mut tracker, limits::DISK_HISTORY_INTERVAL_MS);
         let mut peer = DiskHistoryTracker::new(DiskHistory::default(), 9);
-        assert_eq!(peer.check_peer(DISK, 1, &new.lineage), None);
-        let seen = peer.check_peer(DISK, 1, &old.lineage).unwrap();
+        assert_eq!(peer.check_peer_lineage(DISK, 1, &new.lineage), None);
+        let seen = peer.check_peer_lineage(DISK, 1, &old.lineage).unwrap();
         assert!(!tracker.confirm_rollback(seen));
         assert!(DiskHistoryTracker::new(old, 2).confirm_rollback(seen));
     }

@@ -18,8 +18,8 @@ impl Cluster {
             self.on_peer_down(node, false);
         }
         self.replied_unknown_peers.borrow_mut().clear();
-        self.audit.on_interval(now_ms);
-        self.advance_level();
+        self.audit.renew_line_budget(now_ms);
+        self.drive_level_change();
         self.send_heartbeats();
         self.request_voter_status();
     }
@@ -56,7 +56,7 @@ impl Cluster {
         if outcome.came_up {
             self.membership.with_disk_history(|tracker| tracker.on_peer_up(from));
             self.request_voter_status();
-            self.hosts.for_each(move |host| host.on_peer_up(from));
+            self.hosts.run_on_all_shards(move |host| host.on_peer_up(from));
             self.view.notify();
         }
         self.announce_disk_history(from);
@@ -68,11 +68,11 @@ impl Cluster {
     /// Applies leadership changes of local replicas to the view, and announces them to all peers.
     pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
         let (from_version, to_version) = self.view.with(|view| {
-            let before = view.own_version();
+            let before = view.own_announcement_version();
             for change in changes {
-                view.on_own_change(change);
+                view.on_local_leader_change(change);
             }
-            (before + 1, view.own_version())
+            (before + 1, view.own_announcement_version())
         });
         self.view.notify();
         for peer in self.peers() {
@@ -86,14 +86,14 @@ impl Cluster {
     }
 
     /// Applies a peer's leadership announcement to the view.
-    pub(crate) fn on_announcement(
+    pub(crate) fn on_leadership_announcement(
         &self,
         from: NodeId,
         from_version: u64,
         to_version: u64,
         changes: &[LeaderChange],
     ) {
-        if self.view.with(|view| view.on_announcement(from, from_version, to_version, changes)) {
+        if self.view.with(|view| view.on_leadership_announcement(from, from_version, to_version, changes)) {
             self.view.notify();
         }
     }
@@ -124,7 +124,7 @@ impl Cluster {
     }
 
     fn send_heartbeat(&self, to: NodeId) {
-        let leadership_version = self.view.with(|view| view.own_version());
+        let leadership_version = self.view.with(|view| view.own_announcement_version());
         let incarnation = self.config.incarnation;
         self.rpc.send(
             to,
@@ -138,7 +138,7 @@ impl Cluster {
 
     fn on_peer_down(&self, node: NodeId, certain: bool) {
         tracing::info!(node = self.config.node.0, peer = node.0, certain, "peer is down");
-        self.hosts.for_each(move |host| host.on_peer_down(node, certain));
+        self.hosts.run_on_all_shards(move |host| host.on_peer_down(node, certain));
         self.view.notify();
     }
 }

@@ -98,7 +98,7 @@ impl Cluster {
     }
 
     /// Returns the highest level that all nodes support, or `None` while any node is unreachable.
-    fn supported_level(&self) -> Option<Level> {
+    fn max_common_level(&self) -> Option<Level> {
         self.node_levels().iter().map(|node| node.report.map(|report| report.support.max)).min().flatten()
     }
 
@@ -117,14 +117,14 @@ impl Cluster {
 
     /// Continues a level change that is in progress, or logs that the level can be raised. Runs every
     /// heartbeat interval.
-    pub(super) fn advance_level(&self) {
+    pub(super) fn drive_level_change(&self) {
         self.store_levels_or_log(StoredLevels::at(self.metadata.image().level));
         self.activate_required_level();
         let level = self.membership.levels().required;
         if level == self.config.max_level || !self.membership.has_caught_up() {
             return;
         }
-        if let Some(supported) = self.supported_level().filter(|supported| *supported > level)
+        if let Some(supported) = self.max_common_level().filter(|supported| *supported > level)
             && !self.has_logged_raisable_level.replace(true)
         {
             tracing::info!(
@@ -194,7 +194,7 @@ impl Cluster {
             return Err(RaiseError::Downgrade { requested: level, current });
         }
         if level > self.metadata.image().level {
-            self.check_support(level, deadline_ms).await?;
+            self.check_all_nodes_support(level, deadline_ms).await?;
         }
         if validate_only {
             return Ok(());
@@ -213,7 +213,7 @@ impl Cluster {
 
     /// Checks that every node supports `level`. Each peer must send a new heartbeat first, because a node
     /// that stopped a moment ago may be in the middle of a downgrade.
-    async fn check_support(&self, level: Level, deadline_ms: u64) -> Result<(), RaiseError> {
+    async fn check_all_nodes_support(&self, level: Level, deadline_ms: u64) -> Result<(), RaiseError> {
         let report_count = |node| self.view.with(|view| view.level_report_count(node));
         let initial_counts: BTreeMap<NodeId, u64> =
             self.peers().map(|node| (node, report_count(node))).collect();

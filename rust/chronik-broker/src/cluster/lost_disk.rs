@@ -39,7 +39,7 @@ pub fn lost_disk_warning(
     was_lost: impl Fn(&Member) -> bool,
 ) -> Option<String> {
     let mut offline = PartitionList::default();
-    for (key, topic, assignment) in image.partitions_of(node) {
+    for (key, topic, assignment) in image.partitions_on_node(node) {
         if assignment.member(node).is_some_and(&was_lost) && !survives_lost_disk(assignment, node) {
             offline.push(&topic.name, key);
         }

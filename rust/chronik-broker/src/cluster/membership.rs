@@ -37,13 +37,13 @@ pub(crate) fn open_identity(
     hosts: &Hosts,
     new_directory_id: DirectoryId,
 ) -> Result<(), ReplicaError> {
-    let disk = Arc::clone(hosts.own().borrow().disk());
+    let disk = Arc::clone(hosts.own_host().borrow().disk());
     let opened = NodeIdentity::open(disk, new_directory_id, node)
         .and_then(|identity| membership.with_bootstrap(|bootstrap| bootstrap.open(identity)));
     opened.map_err(|source| ReplicaError::Identity { source })?;
     membership.publish_levels(hosts);
     if membership.is_initial_member() {
-        hosts.for_each(|host| host.set_voter_status(VoterStatus::Voter));
+        hosts.run_on_all_shards(|host| host.set_voter_status(VoterStatus::Voter));
     }
     Ok(())
 }
@@ -155,7 +155,7 @@ impl Cluster {
     }
 
     fn start_voting(&self) {
-        self.hosts.for_each(|host| host.set_voter_status(VoterStatus::Voter));
+        self.hosts.run_on_all_shards(|host| host.set_voter_status(VoterStatus::Voter));
     }
 
     fn broadcast_disk_status(&self) {

@@ -54,7 +54,7 @@ impl NodeMembership {
     /// included too.
     pub fn other_nodes(&self, image: &MetaImage) -> BTreeSet<NodeId> {
         let config = &self.config;
-        let initial_members = config.voters.iter().filter(|node| !image.has_left(**node));
+        let initial_members = config.voters.iter().filter(|node| !image.is_removed_from_cluster(**node));
         let mut others: BTreeSet<NodeId> = initial_members.chain(image.brokers.keys()).copied().collect();
         if !self.startup.is_registered_as_of(image.offset) {
             others.extend(config.contacts.iter().copied());
@@ -123,7 +123,7 @@ impl NodeMembership {
 
     /// Returns the active cluster level, whose formats this node may write. It is durable on this node's
     /// disk.
-    pub fn level(&self) -> Level {
+    pub fn active_level(&self) -> Level {
         self.levels.borrow().active
     }
 
@@ -144,15 +144,15 @@ impl NodeMembership {
         (max > Level::V1).then(|| {
             self.with_bootstrap(|bootstrap| LevelReport {
                 support: LevelSupport { max, ..LevelSupport::CURRENT },
-                stored: bootstrap.levels(),
-                origin: bootstrap.origin().unwrap_or(DirectoryId(0)),
+                stored: bootstrap.stored_levels(),
+                origin: bootstrap.cluster_origin_directory().unwrap_or(DirectoryId(0)),
             })
         })
     }
 
     /// Publishes the levels stored on the disk to all shards. Returns whether they have changed.
     pub(super) fn publish_levels(&self, hosts: &Hosts) -> bool {
-        let stored = self.with_bootstrap(|bootstrap| bootstrap.levels());
+        let stored = self.with_bootstrap(|bootstrap| bootstrap.stored_levels());
         let changed = self.levels.send_if_modified(|published| {
             let before = *published;
             *published = before.merged(stored);
@@ -160,7 +160,7 @@ impl NodeMembership {
         });
         if changed {
             // Two shards may publish concurrently, so their tasks can arrive in either order.
-            hosts.for_each(move |host| host.set_level(host.level().max(stored.active)));
+            hosts.run_on_all_shards(move |host| host.set_level(host.level().max(stored.active)));
         }
         changed
     }

@@ -55,11 +55,11 @@ impl Registration {
     pub(crate) async fn register_with_retries(self: Rc<Self>) {
         loop {
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-            if self.register(deadline_ms).await {
+            if self.try_register(deadline_ms).await {
                 return self.clear_stale_listeners().await;
             }
             let node = self.config.node.0;
-            let missing = self.membership.with_bootstrap(|bootstrap| bootstrap.missing_nodes());
+            let missing = self.membership.with_bootstrap(|bootstrap| bootstrap.nodes_missing_disk_status());
             if missing.is_empty() {
                 tracing::warn!(node, "cannot reach a majority of the nodes; still trying to join");
             } else {
@@ -75,7 +75,7 @@ impl Registration {
 
     /// Records each later increase of this node's active level in the metadata. Every node does this, so the
     /// level change completes even if the node that started it fails.
-    pub(crate) async fn record_level_forever(self: Rc<Self>) {
+    pub(crate) async fn raise_metadata_level_forever(self: Rc<Self>) {
         let mut levels = self.membership.subscribe_levels();
         if self.membership.startup.await_registration().await.is_none() {
             return;
@@ -89,7 +89,7 @@ impl Registration {
         loop {
             levels.mark_unchanged();
             let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
-            if !self.record_level(deadline_ms).await {
+            if !self.raise_metadata_level(deadline_ms).await {
                 self.runtime.sleep_until(deadline_ms).await;
             } else if levels.changed().await.is_err() {
                 return;
@@ -99,14 +99,14 @@ impl Registration {
 
     /// Raises the level in the metadata to this node's active level. Returns false if the controller call
     /// failed.
-    async fn record_level(&self, deadline_ms: u64) -> bool {
-        let level = self.membership.level();
+    async fn raise_metadata_level(&self, deadline_ms: u64) -> bool {
+        let level = self.membership.active_level();
         self.metadata.image().level >= level
             || self.controller.call(Action::RaiseLevel { level }, deadline_ms).await.is_ok()
     }
 
     /// Logs the partitions that were lost with the old disk, after a new disk has been readmitted.
-    async fn report_lost_partitions(self: Rc<Self>, readmitted_at: Offset) {
+    async fn log_lost_partitions(self: Rc<Self>, readmitted_at: Offset) {
         let node = self.config.node;
         let mut images = self.metadata.subscribe();
         let is_readmitted = |image: &Arc<MetaImage>| image.offset >= readmitted_at;
@@ -144,7 +144,7 @@ impl Registration {
 
     /// Makes one attempt to register. Returns false if it must be retried; a rejection by the controller is
     /// final.
-    async fn register(self: &Rc<Self>, deadline_ms: u64) -> bool {
+    async fn try_register(self: &Rc<Self>, deadline_ms: u64) -> bool {
         let config = &self.config;
         let Some((directory, votes)) = self.cluster.await_voter_status(deadline_ms).await else {
             return false;
@@ -162,7 +162,7 @@ impl Registration {
         });
         // Record the level first, so that a new cluster has its level before its first broker and its first
         // partition.
-        if !self.record_level(deadline_ms).await {
+        if !self.raise_metadata_level(deadline_ms).await {
             return false;
         }
         // The cluster keeps the first id that is proposed, so propose one only if the image has none.
@@ -200,7 +200,7 @@ impl Registration {
                     let Ok(reply) = self.controller.call(readmit, deadline_ms).await else { return false };
                     reply.body.rejection().into_iter().for_each(log_rejection);
                     if is_new_disk {
-                        self.runtime.spawn(Box::pin(Rc::clone(self).report_lost_partitions(reply.offset)));
+                        self.runtime.spawn(Box::pin(Rc::clone(self).log_lost_partitions(reply.offset)));
                     }
                 }
                 self.membership.startup.set_registered(reply.offset);

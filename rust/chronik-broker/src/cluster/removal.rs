@@ -132,7 +132,7 @@ impl Removal {
         // The removal may have been started through another node.
         self.catch_up_with_metadata(deadline_ms).await?;
         let is_drained_or_cancelled =
-            |image: &MetaImage| !image.is_draining(node) || image.partitions_of(node).next().is_none();
+            |image: &MetaImage| !image.is_draining(node) || image.partitions_on_node(node).next().is_none();
         let is_unused = self.controller.await_image(deadline_ms, is_drained_or_cancelled).await
             && self.await_metadata_group_target(node, self.metadata.image().offset, deadline_ms).await?;
         let image = self.metadata.image();
@@ -183,7 +183,7 @@ impl Removal {
             match check.check(node) {
                 Ok(warnings) => return Ok((live, warnings)),
                 Err(_) if has_down_brokers && self.runtime.now_ms() < retry_until_ms => {
-                    self.pause(retry_until_ms).await
+                    self.sleep_until_next_poll(retry_until_ms).await
                 }
                 Err(error) => return Err(ControllerError::Rejected(error)),
             }
@@ -193,10 +193,10 @@ impl Removal {
     fn progress(&self, image: &MetaImage, node: NodeId) -> RemovalProgress {
         let live = self.view.with(|view| view.live_nodes());
         let mut progress = RemovalProgress::default();
-        for (key, topic, assignment) in image.partitions_of(node) {
+        for (key, topic, assignment) in image.partitions_on_node(node) {
             progress.remaining.push(&topic.name, key);
             progress.down.extend(assignment.target_members().map(|member| member.node));
-            if self.view.with(|view| view.leader(key)).is_none() {
+            if self.view.with(|view| view.live_leader(key)).is_none() {
                 progress.leaderless.push(&topic.name, key);
             }
             if !assignment.removing.contains(&node) {
@@ -217,12 +217,12 @@ impl Removal {
             if self.runtime.now_ms() >= deadline_ms {
                 return Err(ControllerError::TimedOut { waited_ms: self.runtime.now_ms() - started_ms });
             }
-            self.pause(deadline_ms).await;
+            self.sleep_until_next_poll(deadline_ms).await;
         }
         Ok(())
     }
 
-    async fn pause(&self, deadline_ms: u64) {
+    async fn sleep_until_next_poll(&self, deadline_ms: u64) {
         let pause_ms = self.runtime.now_ms() + limits::QUORUM_POLL_MS;
         self.runtime.sleep_until(pause_ms.min(deadline_ms)).await;
     }
@@ -232,7 +232,7 @@ impl Removal {
     async fn send_command(&self, action: Action, deadline_ms: u64) -> Result<Offset, ControllerError> {
         let reply = self.controller.call(action, deadline_ms).await?;
         match reply.body.rejection() {
-            Some(_) => Err(ControllerError::from_reply(&reply.body)),
+            Some(_) => Err(ControllerError::from_unexpected_reply(&reply.body)),
             None => Ok(reply.offset),
         }
     }
@@ -246,7 +246,7 @@ impl Removal {
         deadline_ms: u64,
     ) -> Result<bool, ControllerError> {
         while self.runtime.now_ms() < deadline_ms && self.metadata.image().is_draining(node) {
-            let has_reached_target = match self.controller.leader().await {
+            let has_reached_target = match self.controller.controller_node().await {
                 Some(leader) if leader == self.config.node => self.has_metadata_group_reached_target(applied),
                 Some(leader) => {
                     let resend_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
@@ -258,7 +258,7 @@ impl Removal {
             if has_reached_target {
                 return Ok(true);
             }
-            self.pause(deadline_ms).await;
+            self.sleep_until_next_poll(deadline_ms).await;
         }
         Ok(false)
     }
@@ -266,7 +266,7 @@ impl Removal {
     /// Whether this node leads the metadata group, has reconciled the metadata up to `applied`, and the group
     /// has reached its target members.
     pub(crate) fn has_metadata_group_reached_target(&self, applied: Offset) -> bool {
-        let host = self.hosts.own().borrow();
+        let host = self.hosts.own_host().borrow();
         self.replicas.has_reconciled(applied)
             && host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())
     }

@@ -34,7 +34,7 @@ use super::Cluster;
 use super::disk_history::DiskHistoryTracker;
 use super::node_membership::NodeMembership;
 use crate::config::BrokerConfig;
-use crate::counters::count;
+use crate::counters::increment;
 use crate::hosts::Hosts;
 use crate::internal_rpc::message::NodeMessage;
 use crate::partitions::blocking;
@@ -46,7 +46,7 @@ pub(crate) fn load_disk_history(
     membership: &NodeMembership,
     hosts: &Hosts,
 ) -> Result<(), ReplicaError> {
-    let disk = Arc::clone(hosts.own().borrow().disk());
+    let disk = Arc::clone(hosts.own_host().borrow().disk());
     let history = match DiskHistory::load(&*disk) {
         Ok(history) => history,
         Err(error @ LogError::Corrupt { .. }) => {
@@ -58,19 +58,19 @@ pub(crate) fn load_disk_history(
     };
     // The history may be missing or corrupt, so a stored list of initial members also counts as proof of an
     // earlier start.
-    let has_joined =
-        history.lineage.newest().is_some() || membership.with_bootstrap(|bootstrap| bootstrap.is_complete());
-    let holds_peers = has_joined && membership.level() >= Level::V2;
+    let has_joined = history.lineage.current_epoch().is_some()
+        || membership.with_bootstrap(|bootstrap| bootstrap.is_complete());
+    let holds_peers = has_joined && membership.active_level() >= Level::V2;
     if holds_peers {
-        hosts.for_each(Host::hold_peers);
+        hosts.run_on_all_shards(Host::hold_peer_messages);
     }
     if history.is_recovering {
         tracing::warn!(node = config.node.0, "resuming the recovery from a disk rollback");
-        hosts.for_each(Host::suspend_votes);
+        hosts.run_on_all_shards(Host::suspend_votes);
     }
     membership.with_disk_history(|tracker| *tracker = DiskHistoryTracker::new(history, config.incarnation));
     if holds_peers {
-        membership.with_disk_history(DiskHistoryTracker::require_checks);
+        membership.with_disk_history(DiskHistoryTracker::require_peer_checks);
     }
     Ok(())
 }
@@ -80,14 +80,14 @@ impl Cluster {
     /// every heartbeat interval.
     pub(crate) fn maintain_disk_history(self: &Rc<Self>) {
         self.start_recovery_if_due();
-        if self.membership.level() < Level::V2 {
+        if self.membership.active_level() < Level::V2 {
             return;
         }
         let now_ms = self.runtime.now_ms();
         let Some(history) = self.membership.with_disk_history(|tracker| tracker.begin_store(now_ms)) else {
             return;
         };
-        let host = self.hosts.own().borrow();
+        let host = self.hosts.own_host().borrow();
         let (disk, is_sync_inline) = (Arc::clone(host.disk()), host.config().sync == SyncMode::Inline);
         drop(host);
         let store = move || history.store(&*disk).map(|()| history.lineage);
@@ -136,9 +136,10 @@ impl Cluster {
         directory: DirectoryId,
         lineage: &Lineage,
     ) {
-        let checked = lineage.newest().unwrap_or_default();
-        let missing =
-            self.membership.with_disk_history(|tracker| tracker.check_peer(directory, incarnation, lineage));
+        let checked = lineage.current_epoch().unwrap_or_default();
+        let missing = self
+            .membership
+            .with_disk_history(|tracker| tracker.check_peer_lineage(directory, incarnation, lineage));
         self.rpc.send(from, NodeMessage::DiskHistoryReply { incarnation, checked, missing });
         self.maintain_disk_history();
     }
@@ -162,15 +163,15 @@ impl Cluster {
         }
         // Release the peer's messages only after the suspension above, so that none of them gets a vote or an
         // acknowledgement from a rolled-back disk.
-        if self.membership.with_disk_history(|tracker| tracker.on_checked(from, checked)) {
-            self.hosts.for_each(move |host| host.release_peer(from));
+        if self.membership.with_disk_history(|tracker| tracker.on_lineage_checked(from, checked)) {
+            self.hosts.run_on_all_shards(move |host| host.release_peer_messages(from));
         }
     }
 
     /// Records whether this shard's replicas have written to the disk, and starts a recovery if one of them
     /// has lost acknowledged entries. Runs after every turn of any shard.
     pub(crate) fn check_disk_activity(&self) {
-        let activity = self.hosts.own().borrow_mut().take_disk_activity();
+        let activity = self.hosts.own_host().borrow_mut().take_disk_activity();
         if activity.has_written {
             self.membership.with_disk_history(DiskHistoryTracker::record_write);
         }
@@ -183,7 +184,7 @@ impl Cluster {
         if !self.membership.with_disk_history(DiskHistoryTracker::begin_recovery) {
             return;
         }
-        count(&self.counters.disk_rollbacks);
+        increment(&self.counters.disk_rollbacks);
         tracing::error!(
             node = self.config.node.0,
             "this node's disk was restored from an older copy or cloned: {evidence}; its replicas do not vote until \
@@ -191,6 +192,6 @@ impl Cluster {
              records written since the copy; if all nodes were restored, stop them, write the word all to the file \
              node/accept-data-loss in every data directory and start them again"
         );
-        self.hosts.for_each(Host::suspend_votes);
+        self.hosts.run_on_all_shards(Host::suspend_votes);
     }
 }

@@ -83,8 +83,9 @@ impl Cluster {
 
     async fn recover(self: Rc<Self>) {
         loop {
-            let rollback_signals = self.membership.with_disk_history(|tracker| tracker.rollback_signals());
-            if self.reinstate_all().await
+            let rollback_signals =
+                self.membership.with_disk_history(|tracker| tracker.rollback_signal_count());
+            if self.try_reinstate_all_voters().await
                 && self.membership.with_disk_history(|tracker| tracker.end_recovery(rollback_signals))
             {
                 break;
@@ -99,19 +100,19 @@ impl Cluster {
     }
 
     /// Tries once to let each suspended replica vote again. Returns true if no replica is suspended any more.
-    async fn reinstate_all(&self) -> bool {
+    async fn try_reinstate_all_voters(&self) -> bool {
         let image = self.metadata.image();
         // An image from before this node's registration may not list all the replicas that this disk has had.
         let is_current = self.membership.startup.is_registered_as_of(image.offset);
         let mut results = stream::iter(self.expected_replicas(&image, is_current))
-            .map(|expected| self.reinstate(expected))
+            .map(|expected| self.try_reinstate_voter(expected))
             .buffer_unordered(limits::REPLICAS_RECOVERING_MAX);
         let mut is_done = is_current;
         while let Some(is_reinstated) = results.next().await {
             is_done &= is_reinstated;
         }
         if is_done {
-            for ended in self.hosts.query_each(Host::try_finish_rollback_recovery) {
+            for ended in self.hosts.query_all_shards(Host::try_finish_rollback_recovery) {
                 is_done &= ended.await == Ok(true);
             }
         }
@@ -122,11 +123,12 @@ impl Cluster {
         let own_id = self.config.node;
         self.view.with(|view| {
             let expected = |key, generation, nodes| {
-                let leader = view.leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own_id);
+                let leader =
+                    view.live_leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own_id);
                 ExpectedReplica { key, generation, nodes, leader, live: view.live_nodes() }
             };
             let partitions =
-                image.partitions_of(own_id).filter(|_| is_current).map(|(key, _, assignment)| {
+                image.partitions_on_node(own_id).filter(|_| is_current).map(|(key, _, assignment)| {
                     let generation = assignment.member(own_id).map(|member| member.generation);
                     expected(key, generation, assignment.replicas.clone())
                 });
@@ -136,21 +138,22 @@ impl Cluster {
 
     /// Lets one suspended replica vote again if that is safe. Returns true if the replica is not suspended
     /// afterwards.
-    async fn reinstate(&self, expected: ExpectedReplica) -> bool {
+    async fn try_reinstate_voter(&self, expected: ExpectedReplica) -> bool {
         let key = expected.key;
-        match self.hosts.with(key, move |host| expected.next_step(host)).await {
+        match self.hosts.run_on_host(key, move |host| expected.next_step(host)).await {
             Ok(RecoveryStep::Done) => return true,
             Ok(RecoveryStep::Wait) | Err(_) => return false,
             Ok(RecoveryStep::Reinstate) => {}
             Ok(RecoveryStep::PassGate) => {
                 let deadline_ms = self.runtime.now_ms() + self.config.gate_cap_ms;
-                let entered = self.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)).await;
+                let entered =
+                    self.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)).await;
                 let Ok(gate) = entered else { return false };
                 if !matches!(gate.await, Ok(Ok(_))) {
                     return false;
                 }
             }
         }
-        self.hosts.with(key, move |host| host.end_suspension(key)).await.is_ok()
+        self.hosts.run_on_host(key, move |host| host.end_suspension(key)).await.is_ok()
     }
 }

@@ -186,7 +186,7 @@ impl ClusterView {
     }
 
     /// Returns the announced leader of a partition and its epoch, if that node is alive.
-    pub fn leader(&self, key: PartitionKey) -> Option<(NodeId, LeaderEpoch)> {
+    pub fn live_leader(&self, key: PartitionKey) -> Option<(NodeId, LeaderEpoch)> {
         let known = self.leaders.get(&key)?;
         let leader = known.leader.filter(|leader| self.is_alive(*leader))?;
         Some((leader, known.epoch))
@@ -198,8 +198,8 @@ impl ClusterView {
     }
 
     /// Applies a leadership change of a local replica, and returns the version under which to announce it.
-    pub fn on_own_change(&mut self, change: &LeaderChange) -> u64 {
-        self.merge(change);
+    pub fn on_local_leader_change(&mut self, change: &LeaderChange) -> u64 {
+        self.merge_leader_change(change);
         if change.leader == Some(self.node) {
             let leadership =
                 Leadership { leader: change.leader, epoch: change.epoch, isr: change.isr.clone() };
@@ -213,7 +213,7 @@ impl ClusterView {
 
     /// Applies a peer's announcement, which covers the versions `from_version..=to_version`. The next
     /// heartbeat reveals any gap before it. Returns true if the view has changed.
-    pub fn on_announcement(
+    pub fn on_leadership_announcement(
         &mut self,
         peer: NodeId,
         from_version: u64,
@@ -222,7 +222,7 @@ impl ClusterView {
     ) -> bool {
         let mut changed = false;
         for change in changes {
-            changed |= self.merge(change);
+            changed |= self.merge_leader_change(change);
         }
         let entry = self.peers.entry(peer).or_default();
         if from_version <= entry.version + 1 && to_version > entry.version {
@@ -248,7 +248,7 @@ impl ClusterView {
     }
 
     /// Returns the version of this node's own announcements.
-    pub fn own_version(&self) -> u64 {
+    pub fn own_announcement_version(&self) -> u64 {
         self.own_version
     }
 
@@ -258,7 +258,7 @@ impl ClusterView {
         self.led_locally.remove(&key);
     }
 
-    fn merge(&mut self, change: &LeaderChange) -> bool {
+    fn merge_leader_change(&mut self, change: &LeaderChange) -> bool {
         if !self.leaders.contains_key(&change.key) && self.leaders.len() >= limits::LEADER_TABLE_MAX {
             return false;
         }
@@ -285,7 +285,7 @@ mod tests {
     use super::*;
     use chronik_wire::types::{PartitionIndex, TopicId};
 
-    fn change(leader: Option<i32>, epoch: i32) -> LeaderChange {
+    fn leader_change(leader: Option<i32>, epoch: i32) -> LeaderChange {
         LeaderChange {
             key: PartitionKey::new(TopicId(7), PartitionIndex(0)),
             leader: leader.map(NodeId),
@@ -297,72 +297,72 @@ mod tests {
     #[test]
     fn an_older_epoch_never_replaces_a_newer_one() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2), NodeId(3)]);
-        let key = change(None, 0).key;
+        let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 0, 0);
         view.on_heartbeat(NodeId(3), 1, 0, 0);
-        assert!(view.on_announcement(NodeId(3), 1, 1, &[change(Some(3), 5)]));
-        assert!(!view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 4)]));
-        assert_eq!(view.leader(key), Some((NodeId(3), LeaderEpoch(5))));
+        assert!(view.on_leadership_announcement(NodeId(3), 1, 1, &[leader_change(Some(3), 5)]));
+        assert!(!view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 4)]));
+        assert_eq!(view.live_leader(key), Some((NodeId(3), LeaderEpoch(5))));
     }
 
     #[test]
     fn a_late_announcement_that_changes_the_isr_makes_the_view_stale() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
-        let shrunk = change(Some(2), 1);
+        let shrunk = leader_change(Some(2), 1);
         let complete = LeaderChange { isr: vec![NodeId(1), NodeId(2)], ..shrunk.clone() };
         view.on_heartbeat(NodeId(2), 1, 0, 0);
-        view.on_announcement(NodeId(2), 0, 2, &[complete]);
+        view.on_leadership_announcement(NodeId(2), 0, 2, &[complete]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 2, 1).stale);
-        view.on_announcement(NodeId(2), 1, 1, &[shrunk]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[shrunk]);
         assert!(view.on_heartbeat(NodeId(2), 1, 2, 2).stale);
     }
 
     #[test]
     fn expired_peer_is_not_a_leader_until_its_next_heartbeat() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
-        let key = change(None, 0).key;
+        let key = leader_change(None, 0).key;
         view.on_heartbeat(NodeId(2), 1, 1, 100);
-        view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
         assert_eq!(view.expire_peers(400, 300), vec![]);
         view.record_contact(NodeId(2), 200);
         assert_eq!(view.expire_peers(500, 300), vec![], "any message restarts the timeout");
         assert_eq!(view.expire_peers(501, 300), vec![NodeId(2)]);
         view.record_contact(NodeId(2), 501);
-        assert_eq!(view.leader(key), None, "only a heartbeat marks an expired peer as alive");
+        assert_eq!(view.live_leader(key), None, "only a heartbeat marks an expired peer as alive");
         assert_eq!(view.live_nodes(), vec![NodeId(1)]);
         assert!(view.on_heartbeat(NodeId(2), 1, 1, 600).came_up);
-        assert_eq!(view.leader(key), Some((NodeId(2), LeaderEpoch(1))));
+        assert_eq!(view.live_leader(key), Some((NodeId(2), LeaderEpoch(1))));
     }
 
     #[test]
     fn restarted_peer_is_not_a_leader_until_it_announces_leadership() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
-        let key = change(None, 0).key;
-        view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 1)]);
+        let key = leader_change(None, 0).key;
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
         view.on_heartbeat(NodeId(2), 7, 1, 0);
         assert_eq!(
-            view.leader(key),
+            view.live_leader(key),
             Some((NodeId(2), LeaderEpoch(1))),
             "an announcement may arrive before the first heartbeat"
         );
         view.on_heartbeat(NodeId(2), 8, 0, 10);
-        assert_eq!(view.leader(key), None);
+        assert_eq!(view.live_leader(key), None);
         assert_eq!(
             view.leadership(key).map(|known| known.epoch),
             Some(LeaderEpoch(1)),
             "the leader epoch never decreases"
         );
-        view.on_announcement(NodeId(2), 1, 1, &[change(Some(2), 2)]);
-        assert_eq!(view.leader(key), Some((NodeId(2), LeaderEpoch(2))));
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 2)]);
+        assert_eq!(view.live_leader(key), Some((NodeId(2), LeaderEpoch(2))));
     }
 
     #[test]
     fn next_heartbeat_reveals_missed_announcement() {
         let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 0, 0).stale);
-        view.on_announcement(NodeId(2), 2, 2, &[change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 2, 2, &[leader_change(Some(2), 1)]);
         assert!(view.on_heartbeat(NodeId(2), 1, 2, 0).stale, "version 1 never arrived");
-        view.on_announcement(NodeId(2), 0, 2, &[change(Some(2), 1)]);
+        view.on_leadership_announcement(NodeId(2), 0, 2, &[leader_change(Some(2), 1)]);
         assert!(!view.on_heartbeat(NodeId(2), 1, 2, 0).stale);
         assert!(view.on_heartbeat(NodeId(2), 9, 2, 0).stale, "a restart resets the received version");
     }

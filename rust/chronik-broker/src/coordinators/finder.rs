@@ -15,7 +15,7 @@ use crate::admin::topics::TopicAdmin;
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::config::BrokerConfig;
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::internal_rpc::controller::ControllerClient;
 use crate::internal_rpc::peer_requests::{PeerRequests, RequestOrigin};
 use crate::metadata::state::MetadataState;
@@ -86,7 +86,7 @@ impl CoordinatorFinder {
 
     /// Returns the leader of a partition according to this node's view.
     pub(crate) fn leader_of(&self, key: PartitionKey) -> Option<NodeId> {
-        self.view.with(|view| view.leader(key)).map(|(leader, _)| leader)
+        self.view.with(|view| view.live_leader(key)).map(|(leader, _)| leader)
     }
 
     /// Returns the coordinator partition for `name` if its coordinator is active on this node.
@@ -94,8 +94,8 @@ impl CoordinatorFinder {
     /// # Errors
     /// The reason why it is not, including the coordinator's node if that is known.
     pub(crate) fn find_local<K: CoordinatorKind>(&self, name: &str) -> Result<PartitionKey, NoCoordinator> {
-        let key =
-            topics::partition_of(&self.metadata.image(), K::TOPIC, name).ok_or(NoCoordinator::Unavailable)?;
+        let key = topics::coordinator_partition_of(&self.metadata.image(), K::TOPIC, name)
+            .ok_or(NoCoordinator::Unavailable)?;
         if K::active(&self.active).sender(key).is_some() {
             return Ok(key);
         }
@@ -115,7 +115,7 @@ impl CoordinatorFinder {
         name: &str,
         deadline_ms: u64,
     ) -> Result<PartitionKey, NoCoordinator> {
-        if let Some(key) = topics::partition_of(&self.metadata.image(), K::TOPIC, name) {
+        if let Some(key) = topics::coordinator_partition_of(&self.metadata.image(), K::TOPIC, name) {
             self.await_started::<K>(key, deadline_ms).await;
         }
         self.find_local::<K>(name)
@@ -123,7 +123,7 @@ impl CoordinatorFinder {
 
     /// Waits while the partition is in its first election, or this node leads it and is still loading the coordinator.
     pub(crate) async fn await_started<K: CoordinatorKind>(&self, key: PartitionKey, deadline_ms: u64) {
-        self.await_view(deadline_ms, || {
+        self.await_view_condition(deadline_ms, || {
             K::active(&self.active).sender(key).is_some()
                 || (!self.is_in_first_election(key) && self.leader_of(key) != Some(self.config.node))
         })
@@ -134,7 +134,7 @@ impl CoordinatorFinder {
     /// creating the topic. Later elections are not awaited: this node may be partitioned, and the client
     /// should try another one.
     async fn await_leader(&self, key: PartitionKey, deadline_ms: u64) -> Option<NodeId> {
-        self.await_view(deadline_ms, || !self.is_in_first_election(key)).await;
+        self.await_view_condition(deadline_ms, || !self.is_in_first_election(key)).await;
         self.leader_of(key)
     }
 
@@ -149,7 +149,7 @@ impl CoordinatorFinder {
         !self.view.with(|view| view.has_had_leader(key)) && !is_isolated()
     }
 
-    async fn await_view(&self, deadline_ms: u64, condition: impl Fn() -> bool) {
+    async fn await_view_condition(&self, deadline_ms: u64, condition: impl Fn() -> bool) {
         if condition() {
             return;
         }
@@ -166,12 +166,12 @@ impl CoordinatorFinder {
         key: PartitionKey,
         request: K::Request,
     ) -> Option<K::Reply> {
-        self.call_verified::<K>(key, request, None).await
+        self.call_in_transaction::<K>(key, request, None).await
     }
 
     /// Like [`CoordinatorFinder::call`], for a request that is part of a transaction. Also returns `None` if
     /// a transaction marker has arrived since the transaction was verified.
-    pub(crate) async fn call_verified<K: CoordinatorKind>(
+    pub(crate) async fn call_in_transaction<K: CoordinatorKind>(
         &self,
         key: PartitionKey,
         request: K::Request,
@@ -183,7 +183,8 @@ impl CoordinatorFinder {
     /// Returns the node that coordinates a transactional id. The producer may have learned of a new
     /// `__transaction_state` before this node did, so a missing topic is confirmed at the metadata read gate.
     pub(crate) async fn find_transaction_coordinator(&self, id: &str, deadline_ms: u64) -> Option<NodeId> {
-        let partition = || topics::partition_of(&self.metadata.image(), InternalTopic::TransactionState, id);
+        let partition =
+            || topics::coordinator_partition_of(&self.metadata.image(), InternalTopic::TransactionState, id);
         if partition().is_none() {
             self.internal_topics.controller.pass_metadata_gate(deadline_ms).await.ok()?;
         }
@@ -203,7 +204,7 @@ impl CoordinatorFinder {
         let sent = self.peers.send_on_behalf_of(origin, node, version, request)?;
         let is_coordinator = || self.leader_of(key) == Some(node);
         let response = self.peers.await_response_while(sent, is_coordinator).await?;
-        count(&self.counters.coordinator_forwards);
+        increment(&self.counters.coordinator_forwards);
         Some(response)
     }
 
@@ -211,13 +212,13 @@ impl CoordinatorFinder {
     ///
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE while the topic cannot be created.
-    pub(crate) async fn partition_for(
+    pub(crate) async fn ensure_topic_and_find_partition(
         &self,
         topic: InternalTopic,
         name: &str,
         deadline_ms: u64,
     ) -> Result<PartitionKey, ErrorCode> {
-        self.internal_topics.partition_for(topic, name, deadline_ms).await
+        self.internal_topics.find_partition_or_create_topic(topic, name, deadline_ms).await
     }
 
     /// Returns the node that coordinates `name`. Creates the internal topic if needed and waits for the
@@ -228,7 +229,7 @@ impl CoordinatorFinder {
         name: &str,
         deadline_ms: u64,
     ) -> Result<NodeId, ErrorCode> {
-        let key = self.partition_for(topic, name, deadline_ms).await?;
+        let key = self.ensure_topic_and_find_partition(topic, name, deadline_ms).await?;
         self.await_leader(key, deadline_ms).await.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 }

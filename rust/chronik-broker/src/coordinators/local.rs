@@ -38,19 +38,19 @@ pub struct AbortingTransaction {
 
 impl LocalCoordinator {
     /// Returns the partitions of `__consumer_offsets`; empty until that topic is created for the first group.
-    pub fn group_partitions(image: &MetaImage) -> Vec<PartitionKey> {
-        topics::partitions(image, InternalTopic::ConsumerOffsets)
+    pub fn consumer_offsets_partitions(image: &MetaImage) -> Vec<PartitionKey> {
+        topics::internal_topic_partitions(image, InternalTopic::ConsumerOffsets)
     }
 
     /// Returns the partitions of `__transaction_state`; empty until that topic is created for the first
     /// transactional producer.
-    pub fn transaction_partitions(image: &MetaImage) -> Vec<PartitionKey> {
-        topics::partitions(image, InternalTopic::TransactionState)
+    pub fn transaction_state_partitions(image: &MetaImage) -> Vec<PartitionKey> {
+        topics::internal_topic_partitions(image, InternalTopic::TransactionState)
     }
 
     /// Returns the coordinator partition of a group; `None` if `__consumer_offsets` does not exist yet.
     pub fn partition_of_group(image: &MetaImage, group: &str) -> Option<PartitionKey> {
-        topics::partition_of(image, InternalTopic::ConsumerOffsets, group)
+        topics::coordinator_partition_of(image, InternalTopic::ConsumerOffsets, group)
     }
 
     /// Returns the coordinator of a partition, if it is active on `node`.
@@ -66,14 +66,14 @@ impl LocalCoordinator {
     }
 
     /// Returns the ids of a group coordinator's groups.
-    pub async fn groups(self) -> Option<Vec<String>> {
+    pub async fn list_group_ids(self) -> Option<Vec<String>> {
         let list = GroupCall::List { states_filter: Vec::new(), types_filter: Vec::new() };
         let GroupReply::List(groups) = self.call_group_coordinator(list).await? else { return None };
         Some(groups.into_iter().map(|group| group.group_id).collect())
     }
 
     /// Executes a control command on a group coordinator.
-    pub async fn control(self, command: GroupControl) -> Option<Result<(), GroupControlError>> {
+    pub async fn execute_group_control(self, command: GroupControl) -> Option<Result<(), GroupControlError>> {
         let GroupReply::Control(result) = self.call_group_coordinator(GroupCall::Control(command)).await?
         else {
             return None;

@@ -19,7 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::Coordinators;
 use super::active::QueuedRequest;
 use super::kinds::CoordinatorKind;
-use crate::counters::count;
+use crate::counters::increment;
 use crate::limits;
 
 /// The WriteTxnMarkers version used between nodes. Version 2 carries the transaction version.
@@ -70,7 +70,7 @@ async fn write_markers<K: CoordinatorKind>(
         if missing.is_empty() {
             return;
         }
-        count(&shard.counters.marker_retries);
+        increment(&shard.counters.marker_retries);
         let retry_at_ms = shard.runtime.now_ms() + limits::MARKER_RETRY_MS;
         crate::runtime::timeout_at(&*shard.runtime, retry_at_ms, view_changes.changed()).await;
     }
@@ -94,7 +94,7 @@ async fn try_write_markers(
         {
             Some(topic) => {
                 let key = PartitionKey::new(topic.id, topic_partition.1);
-                if let Some((leader, _)) = shard.view.with(|view| view.leader(key)) {
+                if let Some((leader, _)) = shard.view.with(|view| view.live_leader(key)) {
                     by_leader.entry(leader).or_default().push(topic_partition.clone());
                 }
             }

@@ -110,7 +110,7 @@ impl Coordinators {
     }
 
     /// Drops the state of a partition whose replica was removed.
-    pub(crate) fn remove(&self, key: PartitionKey) {
+    pub(crate) fn remove_partition(&self, key: PartitionKey) {
         self.groups.remove(key);
         self.transactions.remove(key);
         self.share_states.remove(key);

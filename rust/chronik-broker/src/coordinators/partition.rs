@@ -65,7 +65,7 @@ impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
 
 impl<S: CoordinatorState> CoordinatorPartition<S> {
     /// Returns a copy of the current state, and a receiver for every marker that is applied from now on.
-    pub(super) fn subscribe(&self) -> (S, mpsc::UnboundedReceiver<MarkerApplied>) {
+    pub(super) fn clone_state_and_subscribe_to_markers(&self) -> (S, mpsc::UnboundedReceiver<MarkerApplied>) {
         // The channel holds at most the markers of one turn, because the coordinator drains it before doing
         // anything else.
         let (marker_sender, markers) = mpsc::unbounded_channel();

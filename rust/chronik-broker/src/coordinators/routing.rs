@@ -19,7 +19,7 @@ use super::active::VerifiedTransaction;
 use super::kinds::CoordinatorKind;
 use super::{NoCoordinator, topics};
 use crate::connection::CloseReason;
-use crate::counters::count;
+use crate::counters::increment;
 use crate::internal_rpc::message::ForwardedClient;
 use crate::internal_rpc::peer_requests::RequestOrigin;
 use crate::limits;
@@ -30,17 +30,17 @@ const UNEXPECTED_REPLY: CloseReason = CloseReason::CannotRespond("unexpected res
 
 impl Context {
     /// Describes the client to the group coordinator.
-    fn caller(&self) -> Caller {
+    fn group_caller(&self) -> Caller {
         Caller {
             version: self.version,
             client_id: self.client_id.clone().unwrap_or_default(),
             client_host: format!("/{}", self.connection.peer.ip()),
-            topics: self.permissions.topic_filter(),
+            topics: self.permissions.describable_topic_filter(),
         }
     }
 
     /// Describes the client to the node that its request is forwarded to.
-    fn origin(&self) -> RequestOrigin {
+    fn forwarding_origin(&self) -> RequestOrigin {
         let client = (!self.permissions.is_unrestricted()).then(|| ForwardedClient {
             principal: self.broker.node.access.forwarded_principal(&self.connection.auth).to_owned(),
             address: self.connection.peer.ip(),
@@ -67,7 +67,7 @@ impl Context {
     /// Calls the coordinator of `group`. Returns an error reply if the coordinator is not active on this node
     /// or drops the request.
     pub(crate) async fn call_group_coordinator(&self, group: &str, call: GroupCall) -> GroupReply {
-        self.call_coordinator::<Groups>(group, GroupRequest { call, caller: self.caller() }).await
+        self.call_coordinator::<Groups>(group, GroupRequest { call, caller: self.group_caller() }).await
     }
 
     /// Calls the coordinator of `group` with a request that is part of a transaction.
@@ -77,7 +77,7 @@ impl Context {
         call: GroupCall,
         verified: Option<VerifiedTransaction>,
     ) -> GroupReply {
-        let request = GroupRequest { call, caller: self.caller() };
+        let request = GroupRequest { call, caller: self.group_caller() };
         self.call_coordinator_verified::<Groups>(group, request, verified).await
     }
 
@@ -100,11 +100,11 @@ impl Context {
         match self.await_local_coordinator::<K>(name).await {
             Ok(key) => {
                 let error_reply = K::error_reply(&request, ErrorCode::NOT_COORDINATOR);
-                let reply = self.broker.coordinators.call_verified::<K>(key, request, verified);
+                let reply = self.broker.coordinators.call_in_transaction::<K>(key, request, verified);
                 reply.await.unwrap_or(error_reply)
             }
             Err(error) => {
-                count(&self.broker.node.counters.coordinator_refusals);
+                increment(&self.broker.node.counters.coordinator_refusals);
                 K::error_reply(&request, error.error_code())
             }
         }
@@ -121,7 +121,7 @@ impl Context {
     ) -> Result<Vec<K::Reply>, ErrorCode> {
         let local_node = self.broker.node.config.node;
         let mut replies = Vec::new();
-        for key in topics::partitions(&self.broker.node.image(), K::TOPIC) {
+        for key in topics::internal_topic_partitions(&self.broker.node.image(), K::TOPIC) {
             let coordinator = self.broker.coordinators.leader_of(key);
             if coordinator.is_none() && self.broker.node.background_tasks.opening_progress().is_some() {
                 // This node may lead the partition once it has opened the log.
@@ -141,8 +141,11 @@ impl Context {
         &self,
         call: impl Fn() -> GroupCall,
     ) -> Result<Vec<GroupReply>, ErrorCode> {
-        self.call_all_local_coordinators::<Groups>(|| GroupRequest { call: call(), caller: self.caller() })
-            .await
+        self.call_all_local_coordinators::<Groups>(|| GroupRequest {
+            call: call(),
+            caller: self.group_caller(),
+        })
+        .await
     }
 
     /// Returns the address of `node` on the listener that this client uses.
@@ -200,7 +203,8 @@ impl Context {
         partitions: &[(TopicNameOrId, i32)],
     ) -> Vec<Result<Arc<Topic>, ErrorCode>> {
         let deadline_ms = self.gate_deadline_ms();
-        let found = self.broker.lookup.find(deadline_ms, partitions, |_, _, target| target.topic).await;
+        let found =
+            self.broker.lookup.resolve_partitions(deadline_ms, partitions, |_, _, target| target.topic).await;
         let topic = |found: Result<Arc<Topic>, PartitionLookupError>| {
             found.map_err(|absent| match absent {
                 PartitionLookupError::Unknown(code) => code,
@@ -217,15 +221,19 @@ impl Context {
     ) -> Vec<Option<Q::Response>> {
         let local_node = self.broker.node.config.node;
         let mut others: BTreeMap<NodeId, PartitionKey> = BTreeMap::new();
-        for key in topics::partitions(&self.broker.node.image(), K::TOPIC) {
+        for key in topics::internal_topic_partitions(&self.broker.node.image(), K::TOPIC) {
             if let Some(node) = self.broker.coordinators.leader_of(key).filter(|node| *node != local_node) {
                 others.entry(node).or_insert(key);
             }
         }
         let mut responses = Vec::with_capacity(others.len());
         for other in others {
-            responses
-                .push(self.broker.coordinators.forward(other, self.version, self.origin(), request).await);
+            responses.push(
+                self.broker
+                    .coordinators
+                    .forward(other, self.version, self.forwarding_origin(), request)
+                    .await,
+            );
         }
         responses
     }
@@ -258,7 +266,10 @@ impl Context {
         }
         match self.await_local_coordinator::<K>(name).await {
             Err(NoCoordinator::Elsewhere(node, key)) => {
-                self.broker.coordinators.forward((node, key), self.version, self.origin(), request).await
+                self.broker
+                    .coordinators
+                    .forward((node, key), self.version, self.forwarding_origin(), request)
+                    .await
             }
             _ => None,
         }

@@ -32,7 +32,7 @@ use super::Coordinators;
 use super::active::{QueuedRequest, VerifiedTransaction};
 use super::kinds::CoordinatorKind;
 use super::partition::{CoordinatorPartition, MarkerApplied};
-use crate::counters::count;
+use crate::counters::increment;
 use crate::limits;
 use crate::runtime::{random_u128, run_in_task, sleep_until_clock};
 
@@ -63,8 +63,8 @@ impl Coordinators {
         }
     }
 
-    fn read_inputs(&self) -> Inputs {
-        let (now_ms, wall_ms) = (self.runtime.clock_ms(), self.runtime.wall_ms());
+    fn sample_clocks_and_random(&self) -> Inputs {
+        let (now_ms, wall_ms) = (self.runtime.coordinator_clock_ms(), self.runtime.wall_ms());
         Inputs { now_ms, wall_ms, random: random_u128(&*self.runtime) }
     }
 }
@@ -100,7 +100,7 @@ async fn run_coordinator<K: CoordinatorKind>(
     while let Some(epoch) = partition.leader_epoch.get() {
         match CoordinatorRunner::<K>::open(&shard, key, &partition, epoch).await {
             Some(runner) => {
-                count(&shard.counters.coordinators_opened);
+                increment(&shard.counters.coordinators_opened);
                 runner.serve().await;
             }
             None => shard.runtime.sleep_until(shard.runtime.now_ms() + limits::COORDINATOR_RETRY_MS).await,
@@ -173,7 +173,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         epoch: LeaderEpoch,
     ) -> Option<CoordinatorRunner<K>> {
         let deadline_ms = shard.runtime.now_ms() + shard.config.gate_cap_ms;
-        let gate = shard.hosts.own().borrow_mut().enter_gate(key, deadline_ms);
+        let gate = shard.hosts.own_host().borrow_mut().enter_gate(key, deadline_ms);
         if let Err(error) = gate.await.ok()? {
             if matches!(error.kind, GateErrorKind::Stopped | GateErrorKind::Removed) {
                 partition.leader_epoch.set(None);
@@ -183,7 +183,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         // The state machine's decisions depend on which topics exist, so catch up with the metadata first. If
         // the metadata quorum is unavailable, start with the local image.
         let _ = shard.controller.pass_metadata_gate(deadline_ms).await;
-        let view = shard.hosts.own().borrow().view(key).ok()?;
+        let view = shard.hosts.own_host().borrow().view(key).ok()?;
         if !view.is_established_leader
             || view.leader_epoch != epoch
             || partition.leader_epoch.get() != Some(epoch)
@@ -192,9 +192,12 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
         let mut images = shard.metadata.subscribe();
         images.mark_unchanged();
-        let (state, markers) = partition.subscribe();
-        let state_machine =
-            K::activate(state, K::build_config(&shard.config, &shard.metadata.image()), shard.read_inputs());
+        let (state, markers) = partition.clone_state_and_subscribe_to_markers();
+        let state_machine = K::activate(
+            state,
+            K::build_config(&shard.config, &shard.metadata.image()),
+            shard.sample_clocks_and_random(),
+        );
         let (sender, inbox) = mpsc::channel(limits::COORDINATOR_REQUESTS_QUEUED_MAX);
         K::active(&shard.active).register(key, sender);
         // Wakes the requests that wait for this coordinator to start.
@@ -218,7 +221,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     async fn serve(mut self) {
         let mut next = self.process_output(Output::default());
         while next == NextStep::Continue {
-            next = self.step().await;
+            next = self.handle_next_event().await;
         }
         K::active(&self.shard.active).unregister(self.key);
         // Drop the waiting requests, because their replies may depend on uncommitted state. The clients retry
@@ -236,17 +239,18 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     }
 
     /// Waits for the next event and handles it.
-    async fn step(&mut self) -> NextStep {
+    async fn handle_next_event(&mut self) -> NextStep {
         let shard = Rc::clone(&self.shard);
         let deadline_ms = self.state_machine.next_deadline_ms();
         // Expired timeouts are handled before requests, in batches between which appends can complete.
-        let is_due = deadline_ms.is_some_and(|deadline_ms| deadline_ms <= shard.runtime.clock_ms());
+        let is_due =
+            deadline_ms.is_some_and(|deadline_ms| deadline_ms <= shard.runtime.coordinator_clock_ms());
         let may_expire = self.pending.len() < limits::COORDINATOR_PENDING_BEFORE_EXPIRY_MAX;
         tokio::select! {
             biased;
             marker = self.markers.recv() => match marker {
                 Some(MarkerApplied { transaction, committed }) => {
-                    let output = self.state_machine.on_marker(transaction, committed, shard.read_inputs());
+                    let output = self.state_machine.on_marker(transaction, committed, shard.sample_clocks_and_random());
                     self.process_output(output)
                 }
                 None => NextStep::Stop,
@@ -266,7 +270,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 None => NextStep::Stop,
             },
             () = sleep_until_clock(&*shard.runtime, deadline_ms), if may_expire => {
-                let output = self.state_machine.on_time(shard.read_inputs());
+                let output = self.state_machine.on_time(shard.sample_clocks_and_random());
                 self.process_output(output)
             }
         }
@@ -274,7 +278,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
 
     fn handle_request(&mut self, queued: QueuedRequest<K>) -> NextStep {
         // The clock is read once, because a test may advance it at any moment.
-        let inputs = self.shard.read_inputs();
+        let inputs = self.shard.sample_clocks_and_random();
         // A deadline may have passed while this coordinator waited for the request. Without this check, a
         // heartbeat could renew a session that has already expired, and EndTxn could commit a transaction
         // that has timed out.
@@ -288,7 +292,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         {
             // The transaction has ended since it was verified, and an append would reopen it. Drop the
             // request; the client's retry is verified again.
-            count(&self.shard.counters.verifications_lapsed);
+            increment(&self.shard.counters.verifications_lapsed);
             return NextStep::Continue;
         }
         if self.waiting.len() >= limits::COORDINATOR_REQUESTS_WAITING_MAX {
@@ -309,8 +313,8 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
 
     /// Counts and logs a request that was rejected because of the size of the state.
     fn report_size_limit_rejection(&mut self) {
-        let Some(rejection) = self.state_machine.take_rejection() else { return };
-        count(&self.shard.counters.state_limit_rejections);
+        let Some(rejection) = self.state_machine.take_state_full_rejection() else { return };
+        increment(&self.shard.counters.state_limit_rejections);
         let now_ms = self.shard.runtime.now_ms();
         if now_ms >= self.next_limit_notice_ms {
             self.next_limit_notice_ms = now_ms + chronik_replica::limits::LIMIT_LOG_INTERVAL_MS;
@@ -341,11 +345,11 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 );
                 return NextStep::Stop;
             };
-            count(&self.shard.counters.coordinator_batches);
+            increment(&self.shard.counters.coordinator_batches);
             let config = &self.shard.config;
             if let Some(timeline) = &config.timeline {
                 for change in batch.records.iter().filter_map(K::TIMELINE_CHANGE) {
-                    timeline.note_coordinator(self.shard.runtime.now_us(), config.node, change);
+                    timeline.record_coordinator_change(self.shard.runtime.now_us(), config.node, change);
                 }
             }
             // No deadline: after a timeout, the state machine could not know whether its records are in the
@@ -358,14 +362,14 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 marker_requests: Vec::new(),
             });
         }
-        let (mut replies, mut marker_requests) = (output.replies, self.state_machine.take_markers());
+        let (mut replies, mut marker_requests) = (output.replies, self.state_machine.take_marker_requests());
         let early_reply_mutant =
             if has_appends { Mutant::CoordinatorRespondsEarly } else { Mutant::CoordinatorUngated };
         if is_injected(early_reply_mutant) {
             self.send_replies(std::mem::take(&mut replies));
         }
         if is_injected(Mutant::MarkersBeforeDecision) {
-            self.request_markers(std::mem::take(&mut marker_requests));
+            self.spawn_marker_writers(std::mem::take(&mut marker_requests));
         }
         if replies.is_empty() && marker_requests.is_empty() {
             return NextStep::Continue;
@@ -385,7 +389,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
     }
 
     fn host(&self) -> RefMut<'_, Host> {
-        self.shard.hosts.own().borrow_mut()
+        self.shard.hosts.own_host().borrow_mut()
     }
 
     fn send_replies(&mut self, replies: Vec<(RequestId, K::Reply)>) {
@@ -401,7 +405,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
         }
     }
 
-    fn request_markers(&self, marker_requests: Vec<MarkerRequest>) {
+    fn spawn_marker_writers(&self, marker_requests: Vec<MarkerRequest>) {
         for marker_request in marker_requests {
             self.shard.spawn_marker_writer::<K>(self.key, self.epoch, marker_request);
         }
@@ -413,7 +417,7 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
             oldest.expect("a confirmation belongs to the oldest pending output");
         match outcome {
             ConfirmationResult::Confirmed => {
-                self.request_markers(marker_requests);
+                self.spawn_marker_writers(marker_requests);
                 self.send_replies(replies);
                 NextStep::Continue
             }

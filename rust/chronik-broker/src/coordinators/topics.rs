@@ -47,7 +47,7 @@ impl InternalTopic {
 
     /// Returns the broker configuration keys for the topic's partition count, replication factor and segment
     /// size.
-    const fn config_keys(self) -> [&'static str; 3] {
+    const fn broker_config_keys(self) -> [&'static str; 3] {
         match self {
             InternalTopic::ConsumerOffsets => [
                 "offsets.topic.num.partitions",
@@ -74,7 +74,11 @@ pub(crate) fn accepts_client_produce(topic: &str) -> bool {
 }
 
 /// Returns the partition of an internal topic that `name` hashes to; `None` if the topic does not exist yet.
-pub(super) fn partition_of(image: &MetaImage, topic: InternalTopic, name: &str) -> Option<PartitionKey> {
+pub(super) fn coordinator_partition_of(
+    image: &MetaImage,
+    topic: InternalTopic,
+    name: &str,
+) -> Option<PartitionKey> {
     let topic = image.topic(topic.name())?;
     let count = i32::try_from(topic.partitions.len()).ok().filter(|count| *count > 0)?;
     let partition = chronik_coordinator::coordinator::partition_for(name, count);
@@ -82,7 +86,7 @@ pub(super) fn partition_of(image: &MetaImage, topic: InternalTopic, name: &str) 
 }
 
 /// Returns all partitions of an internal topic; empty if the topic does not exist yet.
-pub(super) fn partitions(image: &MetaImage, topic: InternalTopic) -> Vec<PartitionKey> {
+pub(super) fn internal_topic_partitions(image: &MetaImage, topic: InternalTopic) -> Vec<PartitionKey> {
     let Some(topic) = image.topic(topic.name()) else { return Vec::new() };
     let indexes = (0..).take(topic.partitions.len());
     indexes.map(|partition| PartitionKey::new(topic.id, PartitionIndex(partition))).collect()
@@ -112,23 +116,24 @@ impl InternalTopics {
     /// # Errors
     /// COORDINATOR_NOT_AVAILABLE while the topic cannot be created, because the metadata quorum is
     /// unavailable or no broker is registered yet.
-    pub(crate) async fn partition_for(
+    pub(crate) async fn find_partition_or_create_topic(
         &self,
         topic: InternalTopic,
         name: &str,
         deadline_ms: u64,
     ) -> Result<PartitionKey, ErrorCode> {
-        if let Some(key) = partition_of(&self.metadata.image(), topic, name) {
+        if let Some(key) = coordinator_partition_of(&self.metadata.image(), topic, name) {
             return Ok(key);
         }
         self.controller
             .pass_metadata_gate(deadline_ms)
             .await
             .map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        if partition_of(&self.metadata.image(), topic, name).is_none() {
+        if coordinator_partition_of(&self.metadata.image(), topic, name).is_none() {
             self.create_topic(topic, deadline_ms).await;
         }
-        partition_of(&self.metadata.image(), topic, name).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+        coordinator_partition_of(&self.metadata.image(), topic, name)
+            .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Creates an internal topic. Of several concurrent callers one succeeds; the others get
@@ -159,7 +164,7 @@ impl InternalTopics {
             let resolved = image.resolve_broker_config(key, config.node, &config.broker_config)?;
             resolved.value?.trim().parse::<i64>().ok()
         };
-        let [partitions, replicas, segment_bytes] = topic.config_keys().map(read_number);
+        let [partitions, replicas, segment_bytes] = topic.broker_config_keys().map(read_number);
         let brokers = image.brokers.len().max(1) as i64;
         let configs = [
             ("cleanup.policy", Some("compact".to_owned())),

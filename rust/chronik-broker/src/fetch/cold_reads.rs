@@ -10,7 +10,7 @@ use chronik_log::disk::read_non_blocking;
 use chronik_replica::Host;
 use chronik_wire::types::PartitionKey;
 
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::hosts::{Hosts, ShardGone};
 use crate::limits;
 use crate::runtime::Runtime;
@@ -37,14 +37,15 @@ impl LogReader {
     {
         for attempt in 0..limits::COLD_READ_TRIES_MAX {
             let task = read.clone();
-            let (result, miss) = self.hosts.with(key, move |host| read_non_blocking(|| task(host))).await?;
+            let (result, miss) =
+                self.hosts.run_on_host(key, move |host| read_non_blocking(|| task(host))).await?;
             let Some(cold_range) = miss else { return Ok(result) };
-            count(&self.counters.cold_reads);
+            increment(&self.counters.cold_reads);
             let read_ahead_bytes = limits::COLD_READ_BYTES << attempt;
             self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
         }
         // Every attempt missed the cache, for example because the prefetched pages were evicted. Fall back to
         // a blocking read, so that the request completes.
-        self.hosts.with(key, read).await
+        self.hosts.run_on_host(key, read).await
     }
 }

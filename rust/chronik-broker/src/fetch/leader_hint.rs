@@ -11,7 +11,7 @@ use crate::cluster::shared_view::SharedView;
 
 /// Returns the id and epoch of the partition's leader, or -1 for both if this node knows no live leader.
 pub(crate) fn current_leader_hint(view: &SharedView, key: PartitionKey) -> LeaderIdAndEpoch {
-    match view.with(|view| view.leader(key)) {
+    match view.with(|view| view.live_leader(key)) {
         Some((leader, epoch)) => LeaderIdAndEpoch { leader_id: leader.0, leader_epoch: epoch.0 },
         None => LeaderIdAndEpoch::default(),
     }

@@ -25,7 +25,7 @@ impl ParkedWaiter {
             let (key, waiter) = (*key, Arc::clone(&parked.waiter));
             // Ignore failures. If the replica no longer exists, the caller's next read reports that. If the
             // replica already has too many waiters, this partition does not wake the request.
-            let _ = parked.hosts.with(key, move |host| host.park(key, &waiter)).await;
+            let _ = parked.hosts.run_on_host(key, move |host| host.park_waiter(key, &waiter)).await;
         }
         parked
     }
@@ -35,7 +35,7 @@ impl Drop for ParkedWaiter {
     fn drop(&mut self) {
         for key in &self.keys {
             let (key, waiter) = (*key, Arc::clone(&self.waiter));
-            drop(self.hosts.with(key, move |host| host.unpark(key, &waiter)));
+            drop(self.hosts.run_on_host(key, move |host| host.unpark_waiter(key, &waiter)));
         }
     }
 }

@@ -5,7 +5,7 @@
 //! 1. [`admit`] rejects or redirects the fetch if that is possible without knowing the end of the log.
 //!    Otherwise it enters the read gate, unless the topic's read consistency allows the fetch to skip it.
 //! 2. The handler waits until the gate opens.
-//! 3. [`serve`] takes one [`ReadView`] of the replica and builds the result from it, so that the records, the
+//! 3. [`read_partition`] takes one [`ReadView`] of the replica and builds the result from it, so that the records, the
 //!    watermarks and the leader epoch are consistent with each other. If the gate fails,
 //!    [`serve_after_gate_failure`] builds the result instead.
 //!
@@ -69,7 +69,7 @@ impl FetchSpec {
     }
 
     /// Returns the spec with the index at which the read gate opened.
-    pub(crate) fn after_gate(self, gate_index: Index) -> FetchSpec {
+    pub(crate) fn with_gate_index(self, gate_index: Index) -> FetchSpec {
         FetchSpec { gate_index, ..self }
     }
 }
@@ -153,7 +153,7 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
             Some(&view),
         )));
     }
-    let is_at_end = spec.request.fetch_offset >= visible_end(spec, &view).0;
+    let is_at_end = spec.request.fetch_offset >= visible_end_offset(spec, &view).0;
     let mut needs_gate = match spec.target.consistency {
         ReadConsistency::Linearizable => true,
         ReadConsistency::Tail => is_at_end,
@@ -182,7 +182,7 @@ pub(crate) fn serve_after_gate_failure(
 ) -> PartitionReadResult {
     if spec.target.consistency == ReadConsistency::Tail {
         // With `tail` consistency, records that are already applied may be served without passing the gate.
-        let result = serve(host, spec, role, limit);
+        let result = read_partition(host, spec, role, limit);
         if !result.data.records.is_empty() {
             return result;
         }
@@ -191,7 +191,7 @@ pub(crate) fn serve_after_gate_failure(
     if is_injected(Mutant::EmptyOnTimeout)
         && let Some(view) = &view
     {
-        return final_result(watermark_data(spec, view));
+        return final_result(data_with_watermarks(spec, view));
     }
     let mut data = error_with_leader_hint(
         spec,
@@ -205,7 +205,7 @@ pub(crate) fn serve_after_gate_failure(
 }
 
 /// Reads the partition and builds its result from a single [`ReadView`] of the replica.
-pub(crate) fn serve(
+pub(crate) fn read_partition(
     host: &mut Host,
     spec: &FetchSpec,
     role_at_admission: Role,
@@ -224,7 +224,7 @@ pub(crate) fn serve(
         return final_result(error_with_leader_hint(spec, ErrorCode::UNKNOWN_LEADER_EPOCH, Some(&view)));
     }
     if let Some(diverging) = find_diverging_epoch(host, spec) {
-        let mut data = watermark_data(spec, &view);
+        let mut data = data_with_watermarks(spec, &view);
         data.diverging_epoch = diverging;
         return final_result(data);
     }
@@ -232,13 +232,13 @@ pub(crate) fn serve(
     if from < view.log_start || from > view.high_watermark {
         return final_result(error_with_leader_hint(spec, ErrorCode::OFFSET_OUT_OF_RANGE, Some(&view)));
     }
-    let end = visible_end(spec, &view);
+    let end = visible_end_offset(spec, &view);
     assert!(
         end <= view.high_watermark,
         "visible end offset {end} exceeds the high watermark {}",
         view.high_watermark
     );
-    let mut data = watermark_data(spec, &view);
+    let mut data = data_with_watermarks(spec, &view);
     if from < end {
         match host.read(spec.target.key, from, end, limit.max_bytes, limit.at_least_one) {
             Ok(batches) => {
@@ -308,7 +308,7 @@ fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_admission: Role) ->
     if view.role != role_at_admission {
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    errors::check_gate_pass(spec.gate_index, view).err()
+    errors::check_gate_index_applied(spec.gate_index, view).err()
 }
 
 fn find_preferred_replica(spec: &FetchSpec, view: &ReadView) -> Option<NodeId> {
@@ -329,12 +329,12 @@ pub(crate) fn redirect_data(partition: i32, replica: NodeId) -> PartitionData {
 }
 
 /// Returns the offset below which the request's isolation level may read.
-fn visible_end(spec: &FetchSpec, view: &ReadView) -> Offset {
+fn visible_end_offset(spec: &FetchSpec, view: &ReadView) -> Offset {
     if spec.options.committed_only { view.last_stable_offset } else { view.high_watermark }
 }
 
 /// Builds a successful result with the watermarks and log start offset of `view`, and no records yet.
-fn watermark_data(spec: &FetchSpec, view: &ReadView) -> PartitionData {
+fn data_with_watermarks(spec: &FetchSpec, view: &ReadView) -> PartitionData {
     PartitionData {
         partition_index: spec.request.partition,
         high_watermark: view.high_watermark.0,

@@ -95,7 +95,7 @@ impl PartitionFetch {
         matches!(self.state, FetchState::Unresolved)
     }
 
-    pub(crate) fn is_gated(&self) -> bool {
+    pub(crate) fn is_waiting_at_gate(&self) -> bool {
         matches!(self.state, FetchState::Gated { .. })
     }
 
@@ -164,7 +164,7 @@ impl PartitionFetch {
 
     /// Moves from `Served` back to `Readable`, so that the log is read again; does nothing in other states.
     /// The read gate is not passed a second time.
-    pub(crate) fn mark_stale(&mut self) {
+    pub(crate) fn mark_for_reread(&mut self) {
         if let FetchState::Served(permit) = self.state {
             self.state = FetchState::Readable(permit);
         }

@@ -95,7 +95,7 @@ impl FetchSessionCache {
     ///
     /// # Errors
     /// FETCH_SESSION_ID_NOT_FOUND or INVALID_FETCH_SESSION_EPOCH. Both apply to the whole request.
-    pub(crate) fn begin(
+    pub(crate) fn begin_fetch(
         &mut self,
         request: &FetchRequest,
         version: i16,
@@ -108,7 +108,7 @@ impl FetchSessionCache {
             }
             let creates_session = version >= 7 && request.session_epoch == EPOCH_NEW;
             let session = if creates_session {
-                SessionKind::New(self.create(&requested))
+                SessionKind::New(self.create_session(&requested))
             } else {
                 SessionKind::Sessionless
             };
@@ -191,7 +191,11 @@ impl FetchSessionCache {
     ///
     /// This also applies when the response was not full: a batch that exceeds the remaining space is only
     /// returned once its partition comes first.
-    pub(crate) fn rotate(&mut self, kind: SessionKind, served: &HashSet<(TopicNameOrId, i32)>) {
+    pub(crate) fn move_served_partitions_to_end(
+        &mut self,
+        kind: SessionKind,
+        served: &HashSet<(TopicNameOrId, i32)>,
+    ) {
         let (SessionKind::New(id) | SessionKind::Incremental(id)) = kind else { return };
         let Some(session) = self.sessions.get_mut(&id) else { return };
         if served.is_empty() || served.len() >= session.partitions.len() {
@@ -202,7 +206,7 @@ impl FetchSessionCache {
         session.partitions = front.into_iter().chain(back).collect();
     }
 
-    fn create(&mut self, requested: &[RequestedPartition]) -> i32 {
+    fn create_session(&mut self, requested: &[RequestedPartition]) -> i32 {
         if requested.is_empty() || requested.len() > limits::FETCH_PARTITIONS_MAX || self.max_sessions == 0 {
             return NO_SESSION;
         }
@@ -261,7 +265,7 @@ mod tests {
     use super::*;
     use chronik_wire::messages::fetch::{FetchTopic, ForgottenTopic};
 
-    fn request(session_id: i32, session_epoch: i32, partitions: &[i32]) -> FetchRequest {
+    fn fetch_request(session_id: i32, session_epoch: i32, partitions: &[i32]) -> FetchRequest {
         let partitions = partitions
             .iter()
             .map(|partition| FetchPartition { partition: *partition, ..FetchPartition::default() })
@@ -270,7 +274,7 @@ mod tests {
         FetchRequest { session_id, session_epoch, topics, ..FetchRequest::default() }
     }
 
-    fn result(partition: i32, high_watermark: i64) -> PartitionData {
+    fn partition_data(partition: i32, high_watermark: i64) -> PartitionData {
         PartitionData {
             partition_index: partition,
             high_watermark,
@@ -285,7 +289,7 @@ mod tests {
     }
 
     fn open_session(cache: &mut FetchSessionCache) -> i32 {
-        match cache.begin(&request(0, 0, &[0, 1]), 12, false).expect("begins").session {
+        match cache.begin_fetch(&fetch_request(0, 0, &[0, 1]), 12, false).expect("begins").session {
             SessionKind::New(id) => id,
             other => panic!("{other:?}"),
         }
@@ -295,11 +299,11 @@ mod tests {
     fn incremental_response_omits_partition_until_its_watermark_changes() {
         let mut cache = FetchSessionCache::new(7);
         let id = open_session(&mut cache);
-        assert!(cache.record_result(SessionKind::New(id), &topic(), &result(0, 5)));
-        let plan = cache.begin(&request(id, 1, &[]), 12, false).expect("continues");
+        assert!(cache.record_result(SessionKind::New(id), &topic(), &partition_data(0, 5)));
+        let plan = cache.begin_fetch(&fetch_request(id, 1, &[]), 12, false).expect("continues");
         assert_eq!(plan.partitions.len(), 2);
-        assert!(!cache.record_result(plan.session, &topic(), &result(0, 5)));
-        assert!(cache.record_result(plan.session, &topic(), &result(0, 6)));
+        assert!(!cache.record_result(plan.session, &topic(), &partition_data(0, 5)));
+        assert!(cache.record_result(plan.session, &topic(), &partition_data(0, 6)));
     }
 
     #[test]
@@ -307,21 +311,21 @@ mod tests {
         let mut cache = FetchSessionCache::new(7);
         let id = open_session(&mut cache);
         let kind = SessionKind::Incremental(id);
-        cache.record_result(kind, &topic(), &result(0, 5));
-        let hint = PartitionData { preferred_read_replica: 2, ..result(0, -1) };
+        cache.record_result(kind, &topic(), &partition_data(0, 5));
+        let hint = PartitionData { preferred_read_replica: 2, ..partition_data(0, -1) };
         assert!(cache.record_result(kind, &topic(), &hint));
         assert!(cache.record_result(kind, &topic(), &hint));
-        assert!(cache.record_result(kind, &topic(), &result(0, 5)));
-        assert!(!cache.record_result(kind, &topic(), &result(0, 5)));
+        assert!(cache.record_result(kind, &topic(), &partition_data(0, 5)));
+        assert!(!cache.record_result(kind, &topic(), &partition_data(0, 5)));
     }
 
     #[test]
     fn wrong_session_epoch_and_unknown_session_id_are_rejected() {
         let mut cache = FetchSessionCache::new(7);
         let id = open_session(&mut cache);
-        let wrong = cache.begin(&request(id, 2, &[]), 12, false);
+        let wrong = cache.begin_fetch(&fetch_request(id, 2, &[]), 12, false);
         assert_eq!(wrong.expect_err("rejected"), ErrorCode::INVALID_FETCH_SESSION_EPOCH);
-        let unknown = cache.begin(&request(id.wrapping_add(1) & i32::MAX, 1, &[]), 12, false);
+        let unknown = cache.begin_fetch(&fetch_request(id.wrapping_add(1) & i32::MAX, 1, &[]), 12, false);
         assert_eq!(unknown.expect_err("rejected"), ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
     }
 
@@ -329,26 +333,26 @@ mod tests {
     fn forgotten_partitions_are_removed_and_full_fetch_closes_the_session() {
         let mut cache = FetchSessionCache::new(7);
         let id = open_session(&mut cache);
-        let mut forget = request(id, 1, &[]);
+        let mut forget = fetch_request(id, 1, &[]);
         forget.forgotten_topics_data =
             vec![ForgottenTopic { topic: "t".to_owned(), partitions: vec![0], ..ForgottenTopic::default() }];
-        assert_eq!(cache.begin(&forget, 12, false).expect("continues").partitions.len(), 1);
-        let full = cache.begin(&request(id, -1, &[0]), 12, false).expect("served");
+        assert_eq!(cache.begin_fetch(&forget, 12, false).expect("continues").partitions.len(), 1);
+        let full = cache.begin_fetch(&fetch_request(id, -1, &[0]), 12, false).expect("served");
         assert_eq!(full.session, SessionKind::Sessionless);
-        assert!(cache.begin(&request(id, 2, &[]), 12, false).is_err());
+        assert!(cache.begin_fetch(&fetch_request(id, 2, &[]), 12, false).is_err());
     }
 
     #[test]
     fn session_is_closed_when_its_last_partition_is_forgotten() {
         let mut cache = FetchSessionCache::new(7);
         let id = open_session(&mut cache);
-        let mut forget = request(id, 1, &[]);
+        let mut forget = fetch_request(id, 1, &[]);
         forget.forgotten_topics_data = vec![ForgottenTopic {
             topic: "t".to_owned(),
             partitions: vec![0, 1],
             ..ForgottenTopic::default()
         }];
-        let plan = cache.begin(&forget, 12, false).expect("accepted");
+        let plan = cache.begin_fetch(&forget, 12, false).expect("accepted");
         assert_eq!((plan.session, plan.partitions.len()), (SessionKind::Sessionless, 0));
         assert!(cache.sessions.is_empty());
     }
@@ -362,7 +366,7 @@ mod tests {
         assert_eq!((cache.sessions.len(), cache.evicted), (2, 2));
         cache.max_sessions = 0;
         assert_eq!(
-            cache.begin(&request(0, 0, &[0]), 12, false).expect("served").session,
+            cache.begin_fetch(&fetch_request(0, 0, &[0]), 12, false).expect("served").session,
             SessionKind::New(0)
         );
     }
@@ -372,7 +376,7 @@ mod tests {
         let mut cache = FetchSessionCache::new(7);
         let first = open_session(&mut cache);
         let second = open_session(&mut cache);
-        cache.begin(&request(first, 1, &[]), 12, false).expect("used");
+        cache.begin_fetch(&fetch_request(first, 1, &[]), 12, false).expect("used");
         for _ in 2..limits::FETCH_SESSIONS_MAX {
             open_session(&mut cache);
         }

@@ -24,7 +24,11 @@ pub(crate) async fn handle(
     }
     let deadline_ms = context.arrived_ms + limits::COORDINATOR_SEARCH_MS;
     let topic = InternalTopic::ConsumerOffsets;
-    let offsets_key = context.broker.coordinators.partition_for(topic, &request.group_id, deadline_ms).await;
+    let offsets_key = context
+        .broker
+        .coordinators
+        .ensure_topic_and_find_partition(topic, &request.group_id, deadline_ms)
+        .await;
     let offsets_partition = match offsets_key {
         Ok(key) => key.partition,
         Err(error_code) => {

@@ -67,7 +67,8 @@ async fn add_partitions(
     if requested.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in AddPartitionsToTxn request"));
     }
-    let found = context.broker.lookup.find(context.gate_deadline_ms(), &requested, |_, _, _| ()).await;
+    let found =
+        context.broker.lookup.resolve_partitions(context.gate_deadline_ms(), &requested, |_, _, _| ()).await;
     if found.iter().any(Result::is_err) {
         return Ok(not_attempted_result(transaction, found));
     }

@@ -14,7 +14,7 @@
 
 use std::net::IpAddr;
 
-use chronik_metadata::{Action, AlterQuotas, ItemError, QuotaChange, QuotaValue, ReplyBody, is_quota};
+use chronik_metadata::{Action, AlterQuotas, ItemError, QuotaChange, QuotaValue, ReplyBody, is_quota_name};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::alter_client_quotas::{
     AlterClientQuotasRequest, AlterClientQuotasResponse, EntityData, EntryData, EntryResult, OpData,
@@ -64,9 +64,11 @@ async fn alter_quotas(
     };
     let reply = reply.map_err(|error| errors::to_item_error(&error))?;
     let ReplyBody::QuotasAltered(mut outcomes) = reply.body else {
-        return Err(errors::to_item_error(&ControllerError::from_reply(&reply.body)));
+        return Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&reply.body)));
     };
-    if !request.validate_only && !broker.controller.await_topics(reply.offset, &[], deadline_ms).await {
+    if !request.validate_only
+        && !broker.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await
+    {
         let message = "The request timed out. The quotas were changed, but not every broker has applied the change yet.".to_owned();
         let timed_out = ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message };
         outcomes
@@ -101,6 +103,6 @@ fn to_quota_change(entry: EntryData) -> QuotaChange {
     QuotaChange {
         entity: entry.entity.into_iter().map(|part| (part.entity_type, part.entity_name)).collect(),
         // Removing an unknown quota is a no-op instead of an error, because it cannot have been set.
-        ops: entry.ops.into_iter().filter(|op| !op.remove || is_quota(&op.key)).map(op).collect(),
+        ops: entry.ops.into_iter().filter(|op| !op.remove || is_quota_name(&op.key)).map(op).collect(),
     }
 }

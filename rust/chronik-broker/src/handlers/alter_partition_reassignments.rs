@@ -43,7 +43,7 @@ pub(crate) async fn handle(
                     .await;
                 Ok(outcomes)
             }
-            other => Err(ControllerError::from_reply(&other)),
+            other => Err(ControllerError::from_unexpected_reply(&other)),
         },
         Err(error) => Err(error),
     };

@@ -114,6 +114,6 @@ async fn alter_credentials(
     let action = Action::AlterScramCredentials(AlterScramCredentials { changes });
     match commit_and_propagate(context, action).await?.body {
         ReplyBody::ScramCredentialsAltered(outcomes) => Ok(outcomes),
-        other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
+        other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),
     }
 }

@@ -17,7 +17,7 @@ use chronik_wire::messages::api_versions::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::features::{CLUSTER_LEVEL_FEATURE, Feature, features};
+use crate::admin::features::{CLUSTER_LEVEL_FEATURE, Feature, enabled_features};
 use crate::apis::api_versions;
 use crate::release::Release;
 
@@ -25,7 +25,7 @@ pub(crate) async fn handle(
     context: Context,
     _request: ApiVersionsRequest,
 ) -> HandlerResult<ApiVersionsResponse> {
-    let release = context.release();
+    let release = context.kafka_release();
     let supported = |Feature { name, level }| SupportedFeatureKey {
         name: name.to_owned(),
         min_version: level,
@@ -37,11 +37,11 @@ pub(crate) async fn handle(
         max_version_level: level,
     };
     let node = &context.broker.node;
-    let level = node.membership.level();
+    let level = node.membership.active_level();
     let mut response = ApiVersionsResponse {
         api_keys: api_versions(release),
-        supported_features: features(release).map(supported).collect(),
-        finalized_features: features(release).map(finalized).collect(),
+        supported_features: enabled_features(release).map(supported).collect(),
+        finalized_features: enabled_features(release).map(finalized).collect(),
         // The cluster level is the only feature that changes, and it only rises.
         finalized_features_epoch: i64::from(level.0 - Level::V1.0),
         ..ApiVersionsResponse::default()

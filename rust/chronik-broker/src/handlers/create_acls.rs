@@ -48,7 +48,7 @@ async fn create_acls(
     let reply = commit_and_propagate(context, Action::CreateAcls { acls }).await?;
     match reply.body {
         ReplyBody::AclsCreated(outcomes) => Ok(outcomes),
-        other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
+        other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),
     }
 }
 

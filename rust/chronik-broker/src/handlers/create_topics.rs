@@ -42,7 +42,7 @@ pub(crate) async fn handle(
     let topics: Vec<NewTopic> = request.topics.into_iter().map(to_new_topic).collect();
     let mut mutations = MutationQuota::for_request(&context, QUOTA_ERRORS_FROM);
     let admitted: Vec<Result<(), ItemError>> =
-        topics.iter().map(|topic| admit_topic(&context, topic, &mut mutations)).collect();
+        topics.iter().map(|topic| precheck_topic(&context, topic, &mut mutations)).collect();
     let throttle_time_ms = mutations.throttle_time_ms();
     let creatable = topics.iter().zip(&admitted).filter(|(_, admitted)| admitted.is_ok());
     let creatable = creatable.map(|(topic, _)| topic.clone()).collect();
@@ -67,7 +67,7 @@ pub(crate) async fn handle(
 /// Runs the checks that precede the call to the controller: the topic must not be internal, its name must not
 /// collide with another topic's, and its settings must be valid. Then charges its partitions to the client's
 /// quota. An existing topic skips both steps.
-fn admit_topic(
+fn precheck_topic(
     context: &Context,
     topic: &NewTopic,
     mutations: &mut MutationQuota<'_>,

@@ -62,7 +62,7 @@ async fn delete_acls(context: &Context, filters: Vec<AclFilter>) -> Result<Vec<V
     let reply = commit_and_propagate(context, Action::DeleteAcls { filters }).await?;
     match reply.body {
         ReplyBody::AclsDeleted(removed) => Ok(removed),
-        other => Err(errors::to_item_error(&ControllerError::from_reply(&other))),
+        other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),
     }
 }
 

@@ -71,11 +71,14 @@ pub(crate) async fn handle(
         .flat_map(|topic| topic.partitions.iter().map(|requested| requested.offset))
         .collect();
     // Start all partitions before awaiting any, so that they proceed concurrently.
-    let started =
-        context.broker.lookup.find(context.gate_deadline_ms(), &requested, |index, image, target| {
+    let started = context.broker.lookup.resolve_partitions(
+        context.gate_deadline_ms(),
+        &requested,
+        |index, image, target| {
             let offset = offsets.get(index).copied().unwrap_or(HIGH_WATERMARK);
             start_deletion(&context, image, &target, offset, deadline_ms)
-        });
+        },
+    );
     let mut proposed = Vec::with_capacity(count);
     for started in started.await {
         proposed.push(match started {
@@ -141,8 +144,11 @@ fn start_deletion(
         return StartedDeletion::Rejected(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
     let should_forward_to = |leader: &NodeId| context.connection.pinned && *leader != broker.node.config.node;
-    if let Some(leader) =
-        broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader).filter(should_forward_to)
+    if let Some(leader) = broker
+        .node
+        .with_cluster_view(|view| view.live_leader(key))
+        .map(|(leader, _)| leader)
+        .filter(should_forward_to)
     {
         let remaining_ms = deadline_ms.saturating_sub(broker.runtime.now_ms());
         let sent = broker.peers.send(
@@ -156,7 +162,11 @@ fn start_deletion(
         );
     }
     let gate_ms = deadline_ms.min(context.gate_deadline_ms());
-    StartedDeletion::Local(key, offset, broker.hosts.with(key, move |host| host.enter_gate(key, gate_ms)))
+    StartedDeletion::Local(
+        key,
+        offset,
+        broker.hosts.run_on_host(key, move |host| host.enter_gate(key, gate_ms)),
+    )
 }
 
 /// Builds the request that forwards one partition to its leader.
@@ -184,7 +194,8 @@ async fn propose_deletion(
             // A replica that cannot pass the read gate may have a stale high watermark, so it must not
             // validate the offset.
             gate.await.map_err(|_| not_leader)?.await.map_err(|_| not_leader)?.map_err(|_| not_leader)?;
-            let moved = context.broker.hosts.with(key, move |host| move_log_start(host, key, offset)).await;
+            let moved =
+                context.broker.hosts.run_on_host(key, move |host| move_log_start(host, key, offset)).await;
             moved
                 .map_err(|_| not_leader)?
                 .map(|new_start| ProposedDeletion::Local(key, new_start))
@@ -222,7 +233,7 @@ async fn wait_for_deletion(
     };
     let parked = ParkedWaiter::new(broker.hosts.clone(), vec![key]).await;
     loop {
-        let view = broker.hosts.with(key, move |host| host.view(key)).await;
+        let view = broker.hosts.run_on_host(key, move |host| host.view(key)).await;
         let view =
             view.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?.map_err(|error| to_error_code(&error))?;
         if view.log_start >= new_start {
@@ -231,7 +242,7 @@ async fn wait_for_deletion(
         if view.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        let woken = timeout_at(&*broker.runtime, deadline_ms, parked.waiter.wait()).await;
+        let woken = timeout_at(&*broker.runtime, deadline_ms, parked.waiter.wait_for_changes()).await;
         woken.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     }
 }

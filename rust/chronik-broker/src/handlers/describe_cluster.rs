@@ -17,7 +17,7 @@ use chronik_wire::messages::describe_cluster::{
 };
 
 use super::{Context, HandlerResult};
-use crate::authorization::cluster_operations;
+use crate::authorization::authorized_cluster_operations;
 use crate::errors;
 use crate::metadata::view::MetadataView;
 
@@ -43,7 +43,7 @@ pub(crate) async fn handle(
         return Ok(Some(error_response(error_code, message)));
     }
     let metadata = MetadataView::for_request(&context).await;
-    let listed = metadata.brokers(&context.broker.node.view, request.include_fenced_brokers).into_iter();
+    let listed = metadata.list_brokers(&context.broker.node.view, request.include_fenced_brokers).into_iter();
     let brokers = listed
         .map(|listed| DescribeClusterBroker {
             broker_id: listed.id.0,
@@ -63,7 +63,7 @@ pub(crate) async fn handle(
         metadata.controller_id(&context.broker.controller, &context.broker.node.view).await;
     response.brokers = brokers;
     response.cluster_authorized_operations =
-        cluster_operations(&context.permissions, request.include_cluster_authorized_operations);
+        authorized_cluster_operations(&context.permissions, request.include_cluster_authorized_operations);
     Ok(Some(response))
 }
 

@@ -138,7 +138,7 @@ fn broker_entries(
 ) -> Result<Vec<ConfigEntry>, ItemError> {
     let node = context.broker.node.config.node;
     if name.is_empty() {
-        return Ok(cluster_entries(metadata));
+        return Ok(cluster_default_entries(metadata));
     }
     if name.parse() != Ok(node.0) {
         let message = format!(
@@ -182,7 +182,7 @@ fn group_entries(
 
 /// Returns the cluster-wide dynamic overrides. Other settings are omitted, because they can differ between
 /// brokers.
-fn cluster_entries(metadata: &MetadataView) -> Vec<ConfigEntry> {
+fn cluster_default_entries(metadata: &MetadataView) -> Vec<ConfigEntry> {
     let overrides = metadata.image.broker_overrides(None).iter();
     overrides
         .filter_map(|(name, value)| {

@@ -17,7 +17,7 @@ use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::describe_groups::{DescribeGroupsRequest, DescribeGroupsResponse};
 
 use super::{Context, HandlerResult};
-use crate::authorization::group_operations;
+use crate::authorization::authorized_group_operations;
 
 pub(crate) async fn handle(
     context: Context,
@@ -36,7 +36,7 @@ pub(crate) async fn handle(
         context.describe_groups(request.groups, single_group_request, results, call, extract).await?;
     for group in &mut groups {
         group.authorized_operations =
-            group_operations(&permissions, with_operations, &group.group_id, group.error_code);
+            authorized_group_operations(&permissions, with_operations, &group.group_id, group.error_code);
     }
     Ok(Some(DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }))
 }

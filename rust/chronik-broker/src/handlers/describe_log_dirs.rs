@@ -24,7 +24,7 @@ use chronik_wire::messages::describe_log_dirs::{
 };
 
 use super::{Context, HandlerResult};
-use crate::inspection::{Inventory, ReplicaStatus, all_progress, inventory};
+use crate::inspection::{Inventory, ReplicaStatus, collect_inventory, collect_task_and_follower_progress};
 
 pub(crate) async fn handle(
     context: Context,
@@ -38,7 +38,7 @@ pub(crate) async fn handle(
     });
     let broker = &context.broker;
     let image = broker.node.image();
-    let Inventory { replicas, volume, .. } = inventory(&broker.hosts).await;
+    let Inventory { replicas, volume, .. } = collect_inventory(&broker.hosts).await;
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for replica in replicas {
         let Some(topic) = image.topic_by_id(replica.key.topic) else { continue };
@@ -62,8 +62,11 @@ pub(crate) async fn handle(
         topics: topics.into_iter().map(topic).collect(),
         ..DescribeLogDirsResult::default()
     };
-    let progress =
-        if request.include_progress { all_progress(&broker.node, &broker.hosts).await } else { Vec::new() };
+    let progress = if request.include_progress {
+        collect_task_and_follower_progress(&broker.node, &broker.hosts).await
+    } else {
+        Vec::new()
+    };
     Ok(Some(DescribeLogDirsResponse {
         results: vec![directory],
         progress,

@@ -40,9 +40,9 @@ pub(crate) async fn handle(
     };
     let requested: Vec<_> = request.topics.iter().flat_map(topic_partitions).collect();
     // Enter all read gates before awaiting any, so that they proceed concurrently.
-    let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
+    let gates = context.broker.lookup.resolve_partitions(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
-        (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
+        (key, context.broker.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)))
     });
     let mut gates = gates.await.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -77,7 +77,7 @@ async fn read_after_gate(
     context
         .broker
         .hosts
-        .with(key, move |host| read_producers(host, key, gate_index))
+        .run_on_host(key, move |host| read_producers(host, key, gate_index))
         .await
         .map_err(|_| not_hosted)?
 }
@@ -88,7 +88,7 @@ fn read_producers(
     gate_index: Index,
 ) -> Result<Vec<ProducerState>, ErrorCode> {
     let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
-    errors::check_gate_pass(gate_index, &view)?;
+    errors::check_gate_index_applied(gate_index, &view)?;
     let producers = host.producers(key).map_err(|error| errors::from_read_error(&error))?;
     let to_wire = |state: chronik_replica::ProducerState| ProducerState {
         producer_id: state.producer,

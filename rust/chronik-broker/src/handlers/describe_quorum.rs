@@ -40,7 +40,7 @@ pub(crate) async fn handle(
     if !requested.all(|(topic, partition)| is_metadata_log(&topic.topic_name, partition.partition_index)) {
         return Ok(Some(unknown_partition_response(&request)));
     }
-    let deadline_ms = context.metadata_deadline_ms();
+    let deadline_ms = context.metadata_gate_deadline_ms();
     let mut view_changes = context.broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();
@@ -85,7 +85,7 @@ async fn describe_from_leader(
     deadline_ms: u64,
 ) -> Option<DescribeQuorumResponse> {
     let broker = &context.broker;
-    let leader = broker.controller.leader().await?;
+    let leader = broker.controller.controller_node().await?;
     if leader != broker.node.config.node {
         if context.connection.is_forwarded {
             return None;
@@ -94,7 +94,7 @@ async fn describe_from_leader(
         let response = broker.peers.await_response(sent, deadline_ms).await?;
         return Some(response).filter(|response| !response.error_code.is_error());
     }
-    let quorum = broker.hosts.with(PartitionKey::META, QuorumState::from_leader).await.ok()??;
+    let quorum = broker.hosts.run_on_host(PartitionKey::META, QuorumState::read_if_leader).await.ok()??;
     Some(quorum.to_response(broker.node.image(), leader, broker.runtime.wall_ms()))
 }
 
@@ -108,7 +108,7 @@ struct QuorumState {
 }
 
 impl QuorumState {
-    fn from_leader(host: &mut Host) -> Option<QuorumState> {
+    fn read_if_leader(host: &mut Host) -> Option<QuorumState> {
         let view = host.view(PartitionKey::META).ok().filter(|view| view.role == Role::Leader)?;
         let replica = host.replica(PartitionKey::META)?;
         let voters = replica.membership().voters.iter().map(|member| member.node).collect();
@@ -145,7 +145,7 @@ impl QuorumState {
         // configuration, but can no longer vote.
         let is_voter = |state: &ReplicaState| {
             let node = NodeId(state.replica_id);
-            let lost = image.brokers.contains_key(&node) && !image.has_vote(node);
+            let lost = image.brokers.contains_key(&node) && !image.is_eligible_voter(node);
             self.voters.contains(&node) && !lost
         };
         let mut states: Vec<ReplicaState> = self.members.iter().map(member).chain([leader_state]).collect();

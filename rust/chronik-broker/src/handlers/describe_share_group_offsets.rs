@@ -119,7 +119,8 @@ async fn resolve_topics(
     let names: Vec<_> =
         topics.iter().map(|topic| (TopicNameOrId::Name(topic.topic_name.clone()), 0)).collect();
     let deadline_ms = context.gate_deadline_ms();
-    let found = context.broker.lookup.find(deadline_ms, &names, |_, _, target| target.key.topic).await;
+    let found =
+        context.broker.lookup.resolve_partitions(deadline_ms, &names, |_, _, target| target.key.topic).await;
     if found.contains(&Err(PartitionLookupError::Unconfirmed)) {
         return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);
     }
@@ -163,7 +164,8 @@ async fn fetch_end_offset(
     partition_id: (TopicId, i32),
 ) -> Result<i64, ErrorCode> {
     let key = PartitionKey::new(partition_id.0, PartitionIndex(partition_id.1));
-    let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
+    let leader =
+        context.broker.node.with_cluster_view(|view| view.live_leader(key)).map(|(leader, _)| leader);
     let leader = leader.ok_or(ErrorCode::LEADER_NOT_AVAILABLE)?;
     let partition = ListOffsetsPartition {
         partition_index: partition_id.1,

@@ -22,7 +22,7 @@ use chronik_wire::messages::describe_topic_partitions::{
 };
 
 use super::{Context, HandlerResult};
-use crate::authorization::topic_operations;
+use crate::authorization::authorized_topic_operations;
 use crate::connection::CloseReason;
 use crate::limits;
 use crate::metadata::topics::{is_internal, missing_topic_error};
@@ -103,14 +103,19 @@ impl ResponsePage<'_> {
         let remaining = topic.partitions.len().saturating_sub(from);
         let taken = remaining.min(self.capacity);
         if taken > 0 || remaining == 0 {
-            let partitions = self.metadata.partitions(&self.context.broker.node.view, topic, from, taken);
+            let partitions =
+                self.metadata.list_partitions(&self.context.broker.node.view, topic, from, taken);
             self.topics.push(DescribeTopicPartitionsResponseTopic {
                 error_code: ErrorCode::NONE,
                 name: Some(topic.name.to_string()),
                 topic_id: topic.id,
                 is_internal: is_internal(&topic.name),
                 partitions: partitions.into_iter().map(Into::into).collect(),
-                topic_authorized_operations: topic_operations(&self.context.permissions, true, &topic.name),
+                topic_authorized_operations: authorized_topic_operations(
+                    &self.context.permissions,
+                    true,
+                    &topic.name,
+                ),
             });
             self.capacity -= taken;
         }
@@ -130,7 +135,7 @@ impl ResponsePage<'_> {
         self.topics.push(DescribeTopicPartitionsResponseTopic {
             error_code,
             name: Some(name.to_owned()),
-            topic_authorized_operations: topic_operations(&self.context.permissions, true, name),
+            topic_authorized_operations: authorized_topic_operations(&self.context.permissions, true, name),
             ..DescribeTopicPartitionsResponseTopic::default()
         });
         None

@@ -62,7 +62,7 @@ pub(crate) async fn handle(
     if context
         .broker
         .controller
-        .pass_metadata_gate(deadline_ms.min(context.metadata_deadline_ms()))
+        .pass_metadata_gate(deadline_ms.min(context.metadata_gate_deadline_ms()))
         .await
         .is_err()
     {
@@ -153,7 +153,8 @@ impl PartitionElection {
         topic: &TopicPartitions,
         partition: i32,
     ) -> PartitionElection {
-        let planned = plan_transfer(context, image, election_type, &topic.topic, PartitionIndex(partition));
+        let planned =
+            plan_leader_transfer(context, image, election_type, &topic.topic, PartitionIndex(partition));
         let (outcome, transfer) = match planned {
             Ok(transfer) => (None, Some(transfer)),
             Err(code) => (Some(code), None),
@@ -163,7 +164,7 @@ impl PartitionElection {
 }
 
 /// Returns the leadership transfer that a partition needs, or the error code if none is needed or possible.
-fn plan_transfer(
+fn plan_leader_transfer(
     context: &Context,
     image: &MetaImage,
     election_type: i8,
@@ -175,7 +176,8 @@ fn plan_transfer(
     let preferred =
         topic.partition(partition).and_then(|assignment| assignment.replicas.first()).ok_or(unknown)?;
     let key = PartitionKey::new(topic.id, partition);
-    let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
+    let leader =
+        context.broker.node.with_cluster_view(|view| view.live_leader(key)).map(|(leader, _)| leader);
     if election_type == UNCLEAN {
         return Err(match leader {
             Some(_) => ErrorCode::ELECTION_NOT_NEEDED,
@@ -185,7 +187,7 @@ fn plan_transfer(
     if leader == Some(*preferred) {
         return Err(ErrorCode::ELECTION_NOT_NEEDED);
     }
-    let alive = context.broker.node.view(|view| view.is_alive(*preferred));
+    let alive = context.broker.node.with_cluster_view(|view| view.is_alive(*preferred));
     match leader {
         Some(from) if alive => Ok(LeaderTransfer { key, from, to: *preferred }),
         _ => Err(ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE),
@@ -204,7 +206,7 @@ async fn run_elections(context: &Context, elections: &mut [PartitionElection], d
     for election in elections.iter_mut().filter(|election| election.outcome.is_none()) {
         let Some(LeaderTransfer { key, from, to }) = election.transfer else { continue };
         if from == local_node {
-            let started = broker.hosts.with(key, move |host| host.transfer_leader(key, to)).await;
+            let started = broker.hosts.run_on_host(key, move |host| host.transfer_leader(key, to)).await;
             election.outcome = match started {
                 Ok(Ok(())) => None,
                 Ok(Err(error)) => Some(to_error_code(&error)),
@@ -281,7 +283,7 @@ async fn wait_for_new_leader(context: &Context, transfer: LeaderTransfer, deadli
     let mut view_changes = broker.node.view.subscribe();
     loop {
         view_changes.borrow_and_update();
-        let leader = broker.node.view(|view| view.leader(transfer.key));
+        let leader = broker.node.with_cluster_view(|view| view.live_leader(transfer.key));
         if leader.is_some_and(|(leader, _)| leader == transfer.to) {
             return ErrorCode::NONE;
         }

@@ -74,9 +74,9 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::{Context, HandlerResult};
 use crate::admin::quotas::{Quota, QuotaType};
-use crate::admin::throttling::{charge, find_quota};
+use crate::admin::throttling::{charge_and_throttle, find_quota};
 use crate::connection::CloseReason;
-use crate::counters::{BrokerCounters, add, count};
+use crate::counters::{BrokerCounters, add, increment};
 use crate::fetch::leader_hint::leader_endpoints;
 use crate::fetch::parked::ParkedWaiter;
 use crate::fetch::partition::{self, FetchSpec, FetchTarget, RackInfo, ReadLimit, ReadOptions};
@@ -115,13 +115,13 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
     let mut fetch = ActiveFetch::new(context, &request, plan.partitions);
 
     // 1. Find the partitions in this node's metadata and authorize the client.
-    fetch.resolve();
+    fetch.resolve_partitions();
     fetch.inject_errors(&faults, false);
-    fetch.authorize();
+    fetch.fail_unauthorized_partitions();
     fetch.update_timeline();
 
     // 2. Enter the read gates. Partitions that need no gate are read immediately.
-    fetch.admit().await;
+    fetch.submit_to_replicas().await;
     fetch.retry_unresolved().await;
 
     // 3. Read each partition when its gate opens. Its replica then has every record that was committed before
@@ -138,8 +138,8 @@ pub(crate) async fn handle(mut context: Context, request: FetchRequest) -> Handl
     // 5. Respond.
     fetch.inject_errors(&faults, true);
     fetch.update_timeline();
-    let delivery = interception::finish(&fetch.context, &faults);
-    let response = fetch.respond(plan.session);
+    let delivery = interception::finish_interception(&fetch.context, &faults);
+    let response = fetch.finish_and_build_response(plan.session);
     delivery.map(|()| Some(response))
 }
 
@@ -161,13 +161,13 @@ impl ActiveFetch {
         let config = &context.broker.node.config;
         let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(limits::FETCH_WAIT_MS_MAX);
         let gate_ms = wait_ms.max(limits::GATE_WAIT_MS_MIN).min(config.gate_cap_ms);
-        let racks = collect_racks(&context, &request.rack_id);
+        let racks = rack_info_for_redirect(&context, &request.rack_id);
         let quota = find_quota(&context, QuotaType::Fetch);
         // Limit the response to the quota's burst size. A larger one could throttle the client for longer
         // than its request timeout.
         let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
         let broker = &context.broker;
-        let settings = broker.topic_configs.broker(&broker.node.image(), config);
+        let settings = broker.topic_configs.broker_settings(&broker.node.image(), config);
         let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_max_bytes);
         let max_bytes = max_bytes.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes);
         ActiveFetch {
@@ -191,7 +191,7 @@ impl ActiveFetch {
     }
 
     /// Looks up the `Unresolved` partitions in the current metadata image.
-    fn resolve(&mut self) {
+    fn resolve_partitions(&mut self) {
         let broker = &self.context.broker;
         let image = broker.node.image();
         for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {
@@ -203,7 +203,7 @@ impl ActiveFetch {
     }
 
     /// Fails the partitions that the client may not read. The ACLs are checked on every request of a session.
-    fn authorize(&mut self) {
+    fn fail_unauthorized_partitions(&mut self) {
         for part in &mut self.partitions {
             match self.context.permissions.authorize_topic_name_or_id(&part.topic) {
                 Ok(()) => {}
@@ -215,7 +215,7 @@ impl ActiveFetch {
     }
 
     /// Submits the `Resolved` partitions to their replicas, and reads those that need no gate.
-    async fn admit(&mut self) {
+    async fn submit_to_replicas(&mut self) {
         let deadline_ms = self.gate_deadline_ms;
         // Submit all before awaiting any, so that the gates are entered concurrently.
         let mut replies = Vec::new();
@@ -223,7 +223,7 @@ impl ActiveFetch {
             let FetchState::Resolved(target) = *part.state() else { continue };
             let spec = FetchSpec::new(target, &part.request, &self.options);
             let admit = move |host: &mut Host| partition::admit(host, &spec, deadline_ms);
-            replies.push((part, target, self.context.broker.hosts.with(target.key, admit)));
+            replies.push((part, target, self.context.broker.hosts.run_on_host(target.key, admit)));
         }
         for (part, target, reply) in replies {
             match reply.await {
@@ -247,8 +247,8 @@ impl ActiveFetch {
             self.gate_deadline_ms.min(self.context.arrived_ms + limits::GATE_STRAGGLER_MS_MAX)
         };
         let is_current = self.context.broker.controller.pass_metadata_gate(deadline_ms).await.is_ok();
-        self.resolve();
-        self.authorize();
+        self.resolve_partitions();
+        self.fail_unauthorized_partitions();
         for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {
             part.fail(if is_current {
                 part.topic.unknown_topic_error()
@@ -256,14 +256,14 @@ impl ActiveFetch {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
             });
         }
-        self.admit().await;
+        self.submit_to_replicas().await;
     }
 
     /// Waits until no partition is `Gated`, and reads each one as its gate opens. Once there is something to return,
     /// the remaining gates get at most `GATE_STRAGGLER_MS_MAX`.
     async fn wait_for_gates(&mut self) {
         let broker = Rc::clone(&self.context.broker);
-        self.context.trace_step("waits at the read gate");
+        self.context.add_trace_step("waits at the read gate");
         let entered_us = broker.runtime.now_us();
         let mut deadline_ms = self.gate_deadline_ms + GATE_GRACE_MS;
         while self.has_gated_partition() {
@@ -300,8 +300,8 @@ impl ActiveFetch {
     /// of the log, which the replica has not confirmed.
     fn fail_pending_gates(&mut self) {
         let code = crate::errors::from_fetch_gate_error(GateErrorKind::Behind, self.context.version);
-        for part in self.partitions.iter_mut().filter(|part| part.is_gated()) {
-            count(&self.context.broker.node.counters.fetches_refused_by_gate);
+        for part in self.partitions.iter_mut().filter(|part| part.is_waiting_at_gate()) {
+            increment(&self.context.broker.node.counters.fetches_refused_by_gate);
             part.fail(code);
         }
     }
@@ -321,7 +321,7 @@ impl ActiveFetch {
         let mut used_bytes = self.record_bytes();
         for part in &mut self.partitions {
             let FetchState::GateFailed { target, role, error } = *part.state() else { continue };
-            count(&broker.node.counters.fetches_refused_by_gate);
+            increment(&broker.node.counters.fetches_refused_by_gate);
             let spec = FetchSpec::new(target, &part.request, &self.options);
             let limit = ReadLimit::new(&part.request, self.max_bytes, used_bytes);
             let read =
@@ -354,10 +354,10 @@ impl ActiveFetch {
             let FetchState::Readable(permit) = *part.state() else { continue };
             // This read replaces the result of an earlier one.
             used_bytes -= part.record_bytes();
-            let spec =
-                FetchSpec::new(permit.target, &part.request, &self.options).after_gate(permit.gate_index);
+            let spec = FetchSpec::new(permit.target, &part.request, &self.options)
+                .with_gate_index(permit.gate_index);
             let limit = ReadLimit::new(&part.request, self.max_bytes, used_bytes);
-            let read = move |host: &mut Host| partition::serve(host, &spec, permit.role, limit);
+            let read = move |host: &mut Host| partition::read_partition(host, &spec, permit.role, limit);
             match self.context.broker.logs.read(permit.target.key, read).await {
                 Ok(result) => part.on_read(permit, result),
                 Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
@@ -375,23 +375,24 @@ impl ActiveFetch {
         if keys.is_empty() || broker.runtime.now_ms() >= self.long_poll_deadline_ms {
             return;
         }
-        count(&broker.node.counters.fetches_parked);
-        self.context.trace_step("waits for records");
+        increment(&broker.node.counters.fetches_parked);
+        self.context.add_trace_step("waits for records");
         let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
         // Read again, because records that were applied between the first read and the registration of the
         // waiter did not wake it.
-        self.partitions.iter_mut().for_each(PartitionFetch::mark_stale);
+        self.partitions.iter_mut().for_each(PartitionFetch::mark_for_reread);
         self.read_partitions().await;
         while !self.can_respond() {
             let Some(changed) =
-                timeout_at(&*broker.runtime, self.long_poll_deadline_ms, parked.waiter.wait()).await
+                timeout_at(&*broker.runtime, self.long_poll_deadline_ms, parked.waiter.wait_for_changes())
+                    .await
             else {
                 return;
             };
             let changed: HashSet<PartitionKey> = changed.into_iter().collect();
             for part in &mut self.partitions {
                 if part.long_poll_key().is_some_and(|key| changed.contains(&key)) {
-                    part.mark_stale();
+                    part.mark_for_reread();
                 }
             }
             self.read_partitions().await;
@@ -399,7 +400,7 @@ impl ActiveFetch {
     }
 
     fn has_gated_partition(&self) -> bool {
-        self.partitions.iter().any(PartitionFetch::is_gated)
+        self.partitions.iter().any(PartitionFetch::is_waiting_at_gate)
     }
 
     /// Whether the response can be sent without waiting for more records.
@@ -417,11 +418,13 @@ impl ActiveFetch {
     }
 
     /// Builds the response, and updates the fetch session, the quota and the counters.
-    fn respond(mut self, session: SessionKind) -> FetchResponse {
+    fn finish_and_build_response(mut self, session: SessionKind) -> FetchResponse {
         let broker = Rc::clone(&self.context.broker);
         let mut sessions = broker.fetch_sessions.borrow_mut();
-        let throttle_time_ms =
-            self.quota.as_ref().map_or(0, |quota| charge(&self.context, quota, self.record_bytes()));
+        let throttle_time_ms = self
+            .quota
+            .as_ref()
+            .map_or(0, |quota| charge_and_throttle(&self.context, quota, self.record_bytes()));
         let mut response = FetchResponse {
             throttle_time_ms,
             session_id: match session {
@@ -437,8 +440,11 @@ impl ActiveFetch {
                 update_counters(&broker.node.counters, &part);
             }
             log_fetch(&self.context, &part);
-            part.result.error_code =
-                crate::errors::for_version(part.result.error_code, ApiKey::Fetch, self.context.version);
+            part.result.error_code = crate::errors::downgrade_for_version(
+                part.result.error_code,
+                ApiKey::Fetch,
+                self.context.version,
+            );
             if !part.result.records.is_empty() {
                 with_records.insert((part.topic.clone(), part.request.partition));
             }
@@ -457,7 +463,7 @@ impl ActiveFetch {
             }
             push_partition(&mut response.responses, &part.topic, part.result);
         }
-        sessions.rotate(session, &with_records);
+        sessions.move_served_partitions_to_end(session, &with_records);
         if !hints.is_empty() {
             let listener = self.context.connection.listener.as_deref();
             response.node_endpoints = leader_endpoints(&broker.node.image(), &hints, listener);
@@ -477,7 +483,7 @@ impl ActiveFetch {
         let image = self.context.broker.node.image();
         for part in &mut self.partitions {
             let (topic, partition) = (topic_name(&image, &part.topic), Some(part.request.partition));
-            if let Some(code) = faults.error(topic, partition)
+            if let Some(code) = faults.error_for(topic, partition)
                 && faults.rejects(topic, partition) != after_serving
             {
                 part.fail(code);
@@ -491,7 +497,7 @@ impl ActiveFetch {
                 self.partitions.iter().map(|PartitionFetch { topic, request, result, .. }| {
                     (topic, request.partition, request.fetch_offset, result)
                 });
-            trace.note_fetch(&self.context.broker.node.image(), partitions);
+            trace.record_fetch_results(&self.context.broker.node.image(), partitions);
         }
     }
 
@@ -500,7 +506,7 @@ impl ActiveFetch {
         for part in &mut self.partitions {
             match *part.state() {
                 FetchState::Gated { target, role, .. } => part.skip_gate(target, role),
-                _ => part.mark_stale(),
+                _ => part.mark_for_reread(),
             }
         }
         self.read_partitions().await;
@@ -520,22 +526,22 @@ fn interception_subject(image: &MetaImage, partitions: &[RequestedPartition]) ->
 fn begin_session(broker: &BrokerParts, request: &FetchRequest, version: i16) -> Result<FetchPlan, ErrorCode> {
     let mut sessions = broker.fetch_sessions.borrow_mut();
     let evicted = sessions.evicted;
-    let settings = broker.topic_configs.broker(&broker.node.image(), &broker.node.config);
+    let settings = broker.topic_configs.broker_settings(&broker.node.image(), &broker.node.config);
     sessions.max_sessions = settings.fetch_sessions_max;
-    let plan = sessions.begin(request, version, version >= BY_ID_FROM)?;
+    let plan = sessions.begin_fetch(request, version, version >= BY_ID_FROM)?;
     let counters = &broker.node.counters;
     if matches!(plan.session, SessionKind::New(id) if id != 0) {
-        count(&counters.fetch_sessions_created);
+        increment(&counters.fetch_sessions_created);
     }
     if sessions.evicted > evicted {
-        count(&counters.fetch_sessions_evicted);
+        increment(&counters.fetch_sessions_evicted);
     }
     Ok(plan)
 }
 
 /// Returns the racks from which a preferred read replica is chosen. Returns `None` if the client must not be
 /// redirected: it has sent no rack id, it uses the pinned address, or follower fetches are disabled.
-fn collect_racks(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> {
+fn rack_info_for_redirect(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> {
     let config = &context.broker.node.config;
     if client_rack.is_empty()
         || context.version < RACK_FROM
@@ -545,7 +551,7 @@ fn collect_racks(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> 
         return None;
     }
     let image = context.broker.node.image();
-    let live_node_racks = context.broker.node.view(|view| view.live_nodes());
+    let live_node_racks = context.broker.node.with_cluster_view(|view| view.live_nodes());
     let live_node_racks = live_node_racks
         .into_iter()
         .filter_map(|node| Some((node, image.brokers.get(&node)?.rack.clone()?)))
@@ -559,7 +565,7 @@ fn collect_racks(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> 
 
 /// Returns the leader of the partition if it is known and is another node.
 fn remote_leader(node: &NodeState, key: PartitionKey) -> Option<NodeId> {
-    let leader = node.view(|view| view.leadership(key).and_then(|known| known.leader));
+    let leader = node.with_cluster_view(|view| view.leadership(key).and_then(|known| known.leader));
     leader.filter(|leader| *leader != node.config.node)
 }
 
@@ -602,13 +608,13 @@ fn update_counters(counters: &BrokerCounters, part: &PartitionFetch) {
     counters.count_partition_error(part.result.error_code);
     add(&counters.bytes_fetched, part.record_bytes());
     if part.result.diverging_epoch.end_offset >= 0 {
-        count(&counters.epochs_diverging);
+        increment(&counters.epochs_diverging);
     }
     if part.result.preferred_read_replica >= 0 {
-        count(&counters.preferred_replica_hints);
+        increment(&counters.preferred_replica_hints);
     } else if part.result.error_code == ErrorCode::NONE {
         let is_leader = part.diagnostics().role == Some(Role::Leader);
-        count(if is_leader {
+        increment(if is_leader {
             &counters.fetches_served_as_leader
         } else {
             &counters.fetches_served_as_follower

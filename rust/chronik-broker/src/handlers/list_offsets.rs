@@ -41,7 +41,7 @@ use chronik_wire::types::{Offset, PartitionKey};
 
 use super::{Context, HandlerResult};
 use crate::connection::CloseReason;
-use crate::counters::count;
+use crate::counters::increment;
 use crate::errors;
 use crate::limits;
 use crate::metadata::lookup::PartitionLookupError;
@@ -79,9 +79,9 @@ pub(crate) async fn handle(
         .map(|(partition, _)| partition.clone())
         .collect();
     // Enter all read gates before awaiting any, so that they proceed concurrently.
-    let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
+    let gates = context.broker.lookup.resolve_partitions(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
-        (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
+        (key, context.broker.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)))
     });
     let gates = gates.await;
     let mut gates = gates.into_iter();
@@ -128,7 +128,7 @@ async fn read_after_gate(
 ) -> Result<FoundOffset, ErrorCode> {
     let not_hosted = ErrorCode::NOT_LEADER_OR_FOLLOWER;
     let version = context.version;
-    if version < min_version_for(requested.timestamp) {
+    if version < min_version_for_timestamp(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
     let gate = gate.await.map_err(|_| not_hosted)?;
@@ -159,7 +159,7 @@ fn find_offset(
     if view.stopped {
         return Err(ErrorCode::KAFKA_STORAGE_ERROR);
     }
-    errors::check_gate_pass(pass, &view)?;
+    errors::check_gate_index_applied(pass, &view)?;
     errors::check_leader_epoch(requested.current_leader_epoch, view.leader_epoch)?;
     let epoch = view.leader_epoch.0;
     let end = if committed_only { view.last_stable_offset } else { view.high_watermark };
@@ -200,7 +200,7 @@ fn find_offset(
 }
 
 /// Returns the first API version that allows this timestamp.
-const fn min_version_for(timestamp: i64) -> i16 {
+const fn min_version_for_timestamp(timestamp: i64) -> i16 {
     match timestamp {
         MAX_TIMESTAMP => 7,
         EARLIEST_LOCAL_TIMESTAMP => 8,
@@ -239,7 +239,7 @@ fn to_partition_response(
 ) -> ListOffsetsPartitionResponse {
     match found {
         Ok((offset, timestamp, leader_epoch)) => {
-            count(&context.broker.node.counters.offset_lists_served);
+            increment(&context.broker.node.counters.offset_lists_served);
             ListOffsetsPartitionResponse {
                 partition_index: partition,
                 error_code: ErrorCode::NONE,

@@ -39,8 +39,8 @@ use chronik_wire::messages::metadata::{
 use chronik_wire::types::TopicId;
 
 use super::{Context, HandlerResult};
-use crate::admin::topics::{check_collision, topic_with_defaults};
-use crate::authorization::{Permissions, cluster_operations, topic_operations};
+use crate::admin::topics::{check_name_collision, topic_with_defaults};
+use crate::authorization::{Permissions, authorized_cluster_operations, authorized_topic_operations};
 use crate::connection::CloseReason;
 use crate::interception::{self, Faults, Subject, intercept};
 use crate::limits;
@@ -110,7 +110,7 @@ pub(crate) async fn handle(
         // Inject errors only into topics. The brokers stay in the response, because the client needs them to
         // retry.
         for topic in &mut topics {
-            let Some(error_code) = faults.error(topic.name.as_deref().unwrap_or_default(), None) else {
+            let Some(error_code) = faults.error_for(topic.name.as_deref().unwrap_or_default(), None) else {
                 continue;
             };
             *topic = MetadataResponseTopic {
@@ -122,13 +122,13 @@ pub(crate) async fn handle(
         }
     }
     hide_unauthorized_topics(&context.permissions, &mut topics, by_id.as_deref());
-    interception::finish(&context, &faults)?;
+    interception::finish_interception(&context, &faults)?;
     Ok(Some(MetadataResponse {
         brokers: list_brokers(&context, &metadata),
         cluster_id: metadata.image.cluster_id.clone(),
         controller_id: metadata.controller_id(&context.broker.controller, &context.broker.node.view).await,
         topics,
-        cluster_authorized_operations: cluster_operations(
+        cluster_authorized_operations: authorized_cluster_operations(
             &context.permissions,
             request.include_cluster_authorized_operations,
         ),
@@ -219,7 +219,7 @@ async fn auto_create_topics(
             creation_errors.insert(name.clone(), code);
             continue;
         }
-        match check_collision(&metadata.image, name) {
+        match check_name_collision(&metadata.image, name) {
             Ok(()) => missing.push(topic_with_defaults(name.clone())),
             Err(error) => drop(creation_errors.insert(name.clone(), error.code)),
         }
@@ -290,14 +290,14 @@ fn describe_topic(
     metadata: &MetadataView,
     topic: &Topic,
 ) -> MetadataResponseTopic {
-    let partitions = metadata.partitions(&context.broker.node.view, topic, 0, usize::MAX);
+    let partitions = metadata.list_partitions(&context.broker.node.view, topic, 0, usize::MAX);
     MetadataResponseTopic {
         error_code: ErrorCode::NONE,
         name: Some(topic.name.to_string()),
         topic_id: topic.id,
         is_internal: is_internal(&topic.name),
         partitions: partitions.into_iter().map(MetadataResponsePartition::from).collect(),
-        topic_authorized_operations: topic_operations(
+        topic_authorized_operations: authorized_topic_operations(
             &context.permissions,
             request.include_topic_authorized_operations,
             &topic.name,
@@ -319,16 +319,18 @@ fn topic_error(
     // Topic names in the response are not nullable before version 12.
     let name = if context.version < TOPICS_BY_ID_FROM { Some(name.unwrap_or_default()) } else { name };
     let topic_authorized_operations = match requested {
-        RequestedTopic::Name(name) => {
-            topic_operations(&context.permissions, request.include_topic_authorized_operations, name)
-        }
+        RequestedTopic::Name(name) => authorized_topic_operations(
+            &context.permissions,
+            request.include_topic_authorized_operations,
+            name,
+        ),
         _ => OPERATIONS_UNKNOWN,
     };
     MetadataResponseTopic { error_code, name, topic_id, topic_authorized_operations, ..Default::default() }
 }
 
 fn list_brokers(context: &Context, metadata: &MetadataView) -> Vec<MetadataResponseBroker> {
-    let listed = metadata.brokers(&context.broker.node.view, false).into_iter();
+    let listed = metadata.list_brokers(&context.broker.node.view, false).into_iter();
     listed
         .map(|listed| MetadataResponseBroker {
             node_id: listed.id.0,

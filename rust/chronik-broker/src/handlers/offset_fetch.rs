@@ -110,7 +110,7 @@ async fn fetch_group_offsets(
     if by_id {
         let image = context.broker.node.image();
         // Omit deleted topics, because they have no id for the response.
-        response.topics.retain_mut(|topic| set_topic_id(&image, topic));
+        response.topics.retain_mut(|topic| try_set_topic_id(&image, topic));
         response.topics.extend(unknown);
     }
     response
@@ -162,7 +162,7 @@ fn unknown_topic_result(topic: &OffsetFetchRequestTopics) -> OffsetFetchResponse
 }
 
 /// Sets the topic's id from its name. Returns whether the topic exists.
-fn set_topic_id(image: &MetaImage, topic: &mut OffsetFetchResponseTopics) -> bool {
+fn try_set_topic_id(image: &MetaImage, topic: &mut OffsetFetchResponseTopics) -> bool {
     topic.topic_id = image.topic(&topic.name).map_or(TopicId::ZERO, |known| known.id);
     topic.topic_id != TopicId::ZERO
 }

@@ -44,9 +44,9 @@ pub(crate) async fn handle(
         .flat_map(|topic| topic.partitions.iter().map(move |requested| (name(topic), requested.partition)))
         .collect();
     // Enter all read gates before awaiting any, so that they proceed concurrently.
-    let gates = context.broker.lookup.find(deadline_ms, &requested, |_, _, target| {
+    let gates = context.broker.lookup.resolve_partitions(deadline_ms, &requested, |_, _, target| {
         let key = target.key;
-        (key, context.broker.hosts.with(key, move |host| host.enter_gate(key, deadline_ms)))
+        (key, context.broker.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)))
     });
     let mut gates = gates.await.into_iter();
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -70,7 +70,11 @@ pub(crate) async fn handle(
                     context.broker.node.counters.count_partition_error(code);
                     EpochEndOffset {
                         partition: requested.partition,
-                        error_code: errors::for_version(code, ApiKey::OffsetForLeaderEpoch, context.version),
+                        error_code: errors::downgrade_for_version(
+                            code,
+                            ApiKey::OffsetForLeaderEpoch,
+                            context.version,
+                        ),
                         leader_epoch: -1,
                         end_offset: -1,
                     }
@@ -116,7 +120,7 @@ fn find_epoch_end(
     epoch: i32,
 ) -> Result<(i32, i64), ErrorCode> {
     let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
-    errors::check_gate_pass(gate_index, &view)?;
+    errors::check_gate_index_applied(gate_index, &view)?;
     errors::check_leader_epoch(client_epoch, view.leader_epoch)?;
     if epoch > view.leader_epoch.0 {
         return Ok((-1, -1));

@@ -47,10 +47,10 @@ use chronik_wire::types::Offset;
 
 use super::{Context, HandlerResult};
 use crate::admin::quotas::QuotaType;
-use crate::admin::throttling::{charge, find_quota};
+use crate::admin::throttling::{charge_and_throttle, find_quota};
 use crate::connection::CloseReason;
 use crate::coordinators::accepts_client_produce;
-use crate::counters::{add, count};
+use crate::counters::{add, increment};
 use crate::errors;
 use crate::fetch::leader_hint::{current_leader_hint, leader_endpoints};
 use crate::interception::{self, Faults, Subject, intercept, topic_name};
@@ -82,13 +82,14 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     })
     .await;
     let quota = find_quota(&context, QuotaType::Produce);
-    let throttle_time_ms = quota.map_or(0, |quota| charge(&context, &quota, context.frame_bytes));
+    let throttle_time_ms =
+        quota.map_or(0, |quota| charge_and_throttle(&context, &quota, context.frame_bytes));
     let acks = match request.acks {
         -1 => Acks::All,
         0 => Acks::None,
         1 => Acks::Leader,
         _ => {
-            interception::finish(&context, &faults)?;
+            interception::finish_interception(&context, &faults)?;
             let rejection = request.error_response(version, ErrorCode::INVALID_REQUIRED_ACKS);
             return Ok(Some(ProduceResponse { throttle_time_ms, ..rejection }));
         }
@@ -105,8 +106,8 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     }
     let pending = start_appends(&context, &partitions, &mut records, &options).await;
     match pending.iter().find(|batch_state| !matches!(batch_state, PendingBatch::Rejected(_))) {
-        Some(PendingBatch::Forwarded(..)) => context.trace_step("is forwarded to the leader"),
-        Some(_) if acks == Acks::All => context.trace_step("waits for a majority of the replicas"),
+        Some(PendingBatch::Forwarded(..)) => context.add_trace_step("is forwarded to the leader"),
+        Some(_) if acks == Acks::All => context.add_trace_step("waits for a majority of the replicas"),
         _ => {}
     }
 
@@ -117,7 +118,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
     if options.faults.has_errors() {
         inject_errors(&context.broker.node.image(), &options.faults, &mut results);
     }
-    interception::finish(&context, &options.faults)?;
+    interception::finish_interception(&context, &options.faults)?;
     if acks == Acks::None {
         let first_error =
             results.iter().map(|(_, result)| result.error_code).find(|code| *code != ErrorCode::NONE);
@@ -134,7 +135,7 @@ fn inject_errors(
     results: &mut [(TopicNameOrId, PartitionProduceResponse)],
 ) {
     for (topic, result) in results {
-        if let Some(code) = faults.error(topic_name(image, topic), Some(result.index)) {
+        if let Some(code) = faults.error_for(topic_name(image, topic), Some(result.index)) {
             *result = error_result(result.index, code.into());
         }
     }
@@ -172,10 +173,11 @@ async fn start_appends(
     } else {
         Some(context.connection.lock_produce_order().await)
     };
-    let started = context.broker.lookup.find(options.deadline_ms, partitions, |index, image, target| {
-        let records = records.get_mut(index).and_then(Option::take);
-        start_append(context, image, target, records, options)
-    });
+    let started =
+        context.broker.lookup.resolve_partitions(options.deadline_ms, partitions, |index, image, target| {
+            let records = records.get_mut(index).and_then(Option::take);
+            start_append(context, image, target, records, options)
+        });
     let reject_absent = |error| match error {
         PartitionLookupError::Unknown(code) => PendingBatch::Rejected(code.into()),
         PartitionLookupError::Unconfirmed => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
@@ -203,7 +205,7 @@ fn start_append(
 ) -> PendingBatch {
     let (topic, partition) = (&*target.topic.name, Some(target.key.partition.0));
     if let Some(code) =
-        options.faults.error(topic, partition).filter(|_| options.faults.rejects(topic, partition))
+        options.faults.error_for(topic, partition).filter(|_| options.faults.rejects(topic, partition))
     {
         return PendingBatch::Rejected(code.into());
     }
@@ -217,7 +219,7 @@ fn start_append(
     let config = &context.broker.node.config;
     let settings = context.broker.topic_configs.get(image, &target.topic, config);
     let wall_ms = context.broker.runtime.wall_ms();
-    let records = records.map(|records| detach_from_frame(records, context.frame_bytes));
+    let records = records.map(|records| copy_if_small_part_of_frame(records, context.frame_bytes));
     let (batch, header) = match validate_and_prepare_batch(records, &settings, context.version, wall_ms) {
         Ok(validated) => validated,
         Err(rejection) => return PendingBatch::Rejected(rejection),
@@ -228,7 +230,8 @@ fn start_append(
         return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
     let key = target.key;
-    let leader = context.broker.node.view(|view| view.leader(key)).map(|(leader, _)| leader);
+    let leader =
+        context.broker.node.with_cluster_view(|view| view.live_leader(key)).map(|(leader, _)| leader);
     if let (true, Some(leader)) = (context.connection.pinned, leader.filter(|leader| *leader != config.node))
     {
         let forwarded = BatchToForward {
@@ -250,7 +253,7 @@ fn start_append(
         .as_ref()
         .is_some_and(|transaction| transaction.adds_partitions || context.broker.transactions.is_enabled());
     let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
-    let reply = context.broker.hosts.with(key, move |host| {
+    let reply = context.broker.hosts.run_on_host(key, move |host| {
         if transactional && needs_verification {
             start_transactional_append(host, key, batch, &header, acks, deadline_ms)
         } else {
@@ -268,7 +271,7 @@ fn start_append(
 
 /// Copies a batch that is smaller than half of its request frame. The batch would otherwise keep the whole
 /// frame's buffer allocated for as long as it stays in memory.
-fn detach_from_frame(records: Bytes, frame_bytes: usize) -> Bytes {
+fn copy_if_small_part_of_frame(records: Bytes, frame_bytes: usize) -> Bytes {
     if records.len() < frame_bytes / 2 { Bytes::copy_from_slice(&records) } else { records }
 }
 
@@ -300,12 +303,12 @@ async fn finish_append(
     let counters = &context.broker.node.counters;
     let (target, reply, (records, bytes), append_time_ms) = match batch_state {
         PendingBatch::Rejected(rejection) => {
-            count(&counters.batches_refused);
+            increment(&counters.batches_refused);
             counters.count_partition_error(rejection.code);
             return error_result(partition, rejection);
         }
         PendingBatch::Forwarded(target, forwarded) => {
-            count(&counters.produces_forwarded);
+            increment(&counters.produces_forwarded);
             return forwarded.wait_for_result(&context.broker.peers, target.key).await;
         }
         PendingBatch::Appending { target, reply, records_and_bytes, append_time_ms } => {
@@ -325,10 +328,10 @@ async fn finish_append(
         Ok(appended) => {
             assert!(appended.base_offset >= Offset::ZERO, "records were appended without an offset");
             if appended.duplicate {
-                context.trace_step("is a duplicate, and gets the offset of the original");
-                count(&counters.batches_deduplicated);
+                context.add_trace_step("is a duplicate, and gets the offset of the original");
+                increment(&counters.batches_deduplicated);
             } else {
-                count(&counters.batches_appended);
+                increment(&counters.batches_appended);
                 add(&counters.records_appended, records);
                 add(&counters.bytes_appended, bytes);
             }
@@ -341,7 +344,7 @@ async fn finish_append(
             }
         }
         Err(error) => {
-            count(&counters.batches_refused);
+            increment(&counters.batches_refused);
             let mut response = error_result(partition, errors::from_append_error(&error).into());
             counters.count_partition_error(response.error_code);
             if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
@@ -373,8 +376,8 @@ fn build_response(
     let mut leaders: Vec<LeaderIdAndEpoch> = Vec::new();
     let mut last_topic: Option<TopicNameOrId> = None;
     for (topic, mut result) in results {
-        let code = errors::for_version(result.error_code, ApiKey::Produce, context.version);
-        result.error_code = errors::for_release(code, context.release());
+        let code = errors::downgrade_for_version(result.error_code, ApiKey::Produce, context.version);
+        result.error_code = errors::downgrade_for_release(code, context.kafka_release());
         if context.connection.pinned {
             // Omit the leader hint, because a client of the pinned address knows only this node.
             result.current_leader = LeaderIdAndEpoch::default();
@@ -411,7 +414,7 @@ mod tests {
         let frame = Bytes::from(vec![7; 1_000]);
         let shares_frame = |length: usize| {
             let batch = frame.slice(..length);
-            let stored = detach_from_frame(batch.clone(), frame.len());
+            let stored = copy_if_small_part_of_frame(batch.clone(), frame.len());
             assert_eq!(stored, batch);
             stored.as_ptr() == frame.as_ptr()
         };

@@ -34,5 +34,5 @@ pub(crate) async fn handle(
         );
     }
     let error_code = chosen.err().unwrap_or(ErrorCode::NONE);
-    Ok(Some(SaslHandshakeResponse { error_code, mechanisms: authentication.mechanisms() }))
+    Ok(Some(SaslHandshakeResponse { error_code, mechanisms: authentication.enabled_mechanisms() }))
 }

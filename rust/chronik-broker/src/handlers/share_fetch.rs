@@ -34,9 +34,9 @@ use tokio::sync::{oneshot, watch};
 use super::share_acknowledge::submit_acknowledgements;
 use super::{Context, HandlerResult};
 use crate::admin::quotas::{Quota, QuotaType};
-use crate::admin::throttling::{charge, find_quota};
+use crate::admin::throttling::{charge_and_throttle, find_quota};
 use crate::connection::CloseReason;
-use crate::counters::count;
+use crate::counters::increment;
 use crate::fetch::parked::ParkedWaiter;
 use crate::limits;
 use crate::runtime::timeout_at;
@@ -182,7 +182,7 @@ impl ActiveShareFetch {
         };
         let mut parts: Vec<SharePartitionFetch> = partitions.into_iter().zip(led).map(part).collect();
         self.acquire_records(&mut parts).await;
-        if !has_result(&parts) {
+        if !has_records_or_error(&parts) {
             self.long_poll(&mut parts).await;
         }
         ShareFetchResult { parts, quota: self.quota }
@@ -237,13 +237,13 @@ impl ActiveShareFetch {
         if broker.runtime.now_ms() >= self.long_poll_deadline_ms {
             return;
         }
-        count(&broker.node.counters.share_fetches_parked);
+        increment(&broker.node.counters.share_fetches_parked);
         let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
         loop {
             // Records may have arrived before the waiter was registered, so try first. Any later change wakes
             // the request.
             self.acquire_records(parts).await;
-            if has_result(parts) {
+            if has_records_or_error(parts) {
                 return;
             }
             let handles = parts.iter_mut().filter_map(|part| part.leader.as_mut());
@@ -251,7 +251,7 @@ impl ActiveShareFetch {
             let change = async {
                 tokio::select! {
                     biased;
-                    _ = parked.waiter.wait() => {}
+                    _ = parked.waiter.wait_for_changes() => {}
                     () = released => {}
                 }
             };
@@ -274,7 +274,7 @@ async fn wait_for_any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
 
 /// Whether the response should be sent now: a partition has an error or has acquired records. Waiting longer
 /// would use up the lock duration of those records.
-fn has_result(parts: &[SharePartitionFetch]) -> bool {
+fn has_records_or_error(parts: &[SharePartitionFetch]) -> bool {
     parts.iter().any(|part| part.error != ErrorCode::NONE || !part.acquired.ranges.is_empty())
 }
 
@@ -314,7 +314,7 @@ fn build_response(
         data.acknowledge_error_code = code;
     }
     results.sort_by_key(|(partition, _)| *partition);
-    let codes = results.iter().map(|(partition, data)| (*partition, effective_error(data)));
+    let codes = results.iter().map(|(partition, data)| (*partition, fetch_or_acknowledge_error(data)));
     let (hints, node_endpoints) = leader_hints(context, codes);
     let node = &context.broker.node;
     let lock_ms = ShareRules::resolve(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
@@ -327,7 +327,10 @@ fn build_response(
         }
     }
     ShareFetchResponse {
-        throttle_time_ms: fetched.quota.as_ref().map_or(0, |quota| charge(context, quota, bytes)),
+        throttle_time_ms: fetched
+            .quota
+            .as_ref()
+            .map_or(0, |quota| charge_and_throttle(context, quota, bytes)),
         acquisition_lock_timeout_ms: i32::try_from(lock_ms).unwrap_or(i32::MAX),
         responses,
         node_endpoints,
@@ -355,7 +358,7 @@ fn to_partition_data(part: SharePartitionFetch) -> PartitionData {
 
 /// Returns the fetch error, or else the acknowledgement error. This code decides whether the partition gets a
 /// leader hint.
-fn effective_error(data: &PartitionData) -> ErrorCode {
+fn fetch_or_acknowledge_error(data: &PartitionData) -> ErrorCode {
     if data.error_code == ErrorCode::NONE { data.acknowledge_error_code } else { data.error_code }
 }
 
@@ -367,7 +370,7 @@ fn begin_session(
     let node = &context.broker.node;
     let plan = node.share.begin_fetch(member, request, sessions_max(&node.config, &node.image()))?;
     if let Some(session_number) = plan.opened_session {
-        count(&node.counters.share_sessions_opened);
+        increment(&node.counters.share_sessions_opened);
         context.connection.share_sessions.register(&node.share, member, session_number);
     }
     Ok(plan)

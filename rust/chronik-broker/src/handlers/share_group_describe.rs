@@ -9,7 +9,7 @@ use chronik_coordinator::groups::{GroupCall, GroupReply};
 use chronik_wire::messages::share_group_describe::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
 use super::{Context, HandlerResult};
-use crate::authorization::group_operations;
+use crate::authorization::authorized_group_operations;
 
 pub(crate) async fn handle(
     context: Context,
@@ -28,7 +28,7 @@ pub(crate) async fn handle(
         context.describe_groups(request.group_ids, single_group_request, results, call, extract).await?;
     for group in &mut groups {
         group.authorized_operations =
-            group_operations(&permissions, with_operations, &group.group_id, group.error_code);
+            authorized_group_operations(&permissions, with_operations, &group.group_id, group.error_code);
     }
     Ok(Some(ShareGroupDescribeResponse { groups, ..ShareGroupDescribeResponse::default() }))
 }

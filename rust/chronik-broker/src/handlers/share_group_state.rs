@@ -56,7 +56,8 @@ async fn call_share_coordinators(
     let group: Arc<str> = Arc::from(group);
     let partitions: Vec<(TopicNameOrId, i32)> =
         requested.iter().map(|(topic, partition, _)| (TopicNameOrId::Id(*topic), *partition)).collect();
-    let found = context.broker.lookup.find(context.gate_deadline_ms(), &partitions, |_, _, _| ()).await;
+    let found =
+        context.broker.lookup.resolve_partitions(context.gate_deadline_ms(), &partitions, |_, _, _| ()).await;
     let mut replies = Vec::with_capacity(requested.len());
     for ((topic, partition, call), found) in requested.into_iter().zip(found) {
         let reply = match found {

@@ -47,7 +47,7 @@ pub(crate) async fn handle(
         response.iter_mut().flat_map(|response| &mut response.topics).flat_map(|topic| &mut topic.partitions)
     {
         partition.error_code =
-            errors::for_version(partition.error_code, ApiKey::TxnOffsetCommit, context.version);
+            errors::downgrade_for_version(partition.error_code, ApiKey::TxnOffsetCommit, context.version);
     }
     Ok(response)
 }
@@ -119,7 +119,10 @@ async fn verify_transaction(
         return Ok(None);
     }
     let (producer, epoch) = (request.producer_id, request.producer_epoch);
-    let guard = broker.hosts.with(key, move |host| host.begin_verification(key, producer, epoch)).await;
+    let guard = broker
+        .hosts
+        .run_on_host(key, move |host| host.begin_transaction_verification(key, producer, epoch))
+        .await;
     let guard = guard.map_err(|_| ErrorCode::NOT_COORDINATOR)?;
     let verified = Some(VerifiedTransaction { producer, epoch, guard });
     if guard.is_none() {
@@ -133,7 +136,7 @@ async fn verify_transaction(
         adds_partitions,
     };
     let deadline_ms = context.gate_deadline_ms();
-    let codes = broker.transactions.verify(&check, deadline_ms).await;
+    let codes = broker.transactions.verify_partitions(&check, deadline_ms).await;
     match codes.first().copied().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
         ErrorCode::NONE => Ok(verified),
         // Use the older code for fencing. A producer can recover from it by aborting, whereas PRODUCER_FENCED

@@ -27,7 +27,7 @@ pub(crate) async fn handle(
     };
     let outcome = reply.and_then(|reply| match reply.body {
         ReplyBody::Done => Ok(()),
-        other => Err(ControllerError::from_reply(&other)),
+        other => Err(ControllerError::from_unexpected_reply(&other)),
     });
     let rejection = outcome.err().map(|error| errors::to_item_error(&error));
     Ok(Some(UnregisterBrokerResponse {

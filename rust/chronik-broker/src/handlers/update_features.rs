@@ -16,7 +16,7 @@ use chronik_wire::messages::update_features::{
 };
 
 use super::{Context, HandlerResult};
-use crate::admin::features::{CLUSTER_LEVEL_FEATURE, features};
+use crate::admin::features::{CLUSTER_LEVEL_FEATURE, enabled_features};
 use crate::cluster::levels::RaiseError;
 use crate::release::Release;
 
@@ -33,7 +33,7 @@ pub(crate) async fn handle(
 ) -> HandlerResult<UpdateFeaturesResponse> {
     let valid_types = if context.version >= UPGRADE_TYPE_FROM { 1..=3 } else { i8::MIN..=i8::MAX };
     let rejection = |update: &FeatureUpdateKey| {
-        kafka_feature_error(update, context.release()).or_else(|| {
+        kafka_feature_error(update, context.kafka_release()).or_else(|| {
             let upgrade_type = update.upgrade_type;
             (!valid_types.contains(&upgrade_type)).then(|| {
                 format!(
@@ -78,7 +78,7 @@ async fn update_cluster_level(
         (ErrorCode::INVALID_UPDATE_VERSION, reason)
     };
     let level = Level(u16::try_from(requested_level).unwrap_or(0));
-    if update.upgrade_type != UPGRADE && level > context.broker.node.membership.level() {
+    if update.upgrade_type != UPGRADE && level > context.broker.node.membership.active_level() {
         return Err(invalid(&"Can't downgrade to a newer version."));
     }
     let deadline_ms = context.deadline_ms(request.timeout_ms);
@@ -99,7 +99,7 @@ fn kafka_feature_error(update: &FeatureUpdateKey, release: Release) -> Option<St
     }
     let name: String = update.feature.chars().take(100).collect();
     let level = update.max_version_level;
-    let reason = match features(release).find(|feature| feature.name == update.feature) {
+    let reason = match enabled_features(release).find(|feature| feature.name == update.feature) {
         None => "The cluster does not support this feature.".to_owned(),
         Some(feature) if feature.level != level => {
             format!("The cluster only supports version {}.", feature.level)

@@ -36,7 +36,7 @@ pub(crate) async fn handle(
     let broker = &context.broker;
     let deadline_ms = context.arrived_ms + limits::MARKER_WAIT_MS_MAX;
     // Start all writes before awaiting any, so that they proceed concurrently.
-    let started = broker.lookup.find(deadline_ms, &partitions, |index, _, target| {
+    let started = broker.lookup.resolve_partitions(deadline_ms, &partitions, |index, _, target| {
         let marker = *markers.get(index)?;
         Some(write_marker(&broker.hosts, &broker.node.counters, target.key, marker, deadline_ms))
     });

@@ -7,6 +7,6 @@ mod progress;
 mod replicas;
 
 pub use self::access::{Visibility, authenticate, certificate_principal};
-pub(crate) use self::progress::all_progress;
-pub(crate) use self::replicas::inventory;
+pub(crate) use self::progress::collect_task_and_follower_progress;
+pub(crate) use self::replicas::collect_inventory;
 pub use self::replicas::{Inventory, ReplicaStatus};

@@ -14,10 +14,10 @@ use crate::node_state::NodeState;
 
 /// Returns the progress of a node's own background tasks, and of the followers of the partitions that it
 /// leads.
-pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkProgress> {
-    let (image, live) = (node.image(), Arc::new(node.view(|view| view.live_nodes())));
+pub(crate) async fn collect_task_and_follower_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkProgress> {
+    let (image, live) = (node.image(), Arc::new(node.with_cluster_view(|view| view.live_nodes())));
     let mut all = node.background_tasks.progress(node.config.node, &image);
-    for shard_reply in hosts.query_each(move |host| follower_progress(host, &image, &live)) {
+    for shard_reply in hosts.query_all_shards(move |host| follower_progress(host, &image, &live)) {
         all.extend(shard_reply.await.unwrap_or_default());
     }
     all
@@ -25,7 +25,7 @@ pub(crate) async fn all_progress(node: &NodeState, hosts: &Hosts) -> Vec<WorkPro
 
 fn follower_progress(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<WorkProgress> {
     let mut found = Vec::new();
-    for key in host.keys() {
+    for key in host.partition_keys() {
         let Some(replica) = host.replica(key).filter(|replica| replica.is_leader()) else { continue };
         let Some(topic) = image.topic_by_id(key.topic) else { continue };
         let (Some(assignment), Ok(view)) = (topic.partition(key.partition), host.view(key)) else { continue };

@@ -39,18 +39,21 @@ pub struct Inventory {
 
 /// Collects the inventory from every shard. A shard that has stopped, because the node is shutting down,
 /// contributes nothing.
-pub(crate) async fn inventory(hosts: &Hosts) -> Inventory {
+pub(crate) async fn collect_inventory(hosts: &Hosts) -> Inventory {
     let mut replicas = Vec::new();
-    for shard_reply in hosts.query_each(replica_statuses) {
+    for shard_reply in hosts.query_all_shards(replica_statuses) {
         replicas.extend(shard_reply.await.unwrap_or_default());
     }
-    let disk = hosts.with(PartitionKey::META, |host| (host.volume_bytes(), host.is_disk_full())).await;
+    let disk = hosts
+        .run_on_host(PartitionKey::META, |host| (host.total_and_free_disk_bytes(), host.is_disk_full()))
+        .await;
     let (volume, is_disk_full) = disk.unwrap_or_default();
     Inventory { replicas, volume, is_disk_full }
 }
 
 fn replica_statuses(host: &mut Host) -> Vec<ReplicaStatus> {
-    let replicas = host.keys().filter(|key| *key != PartitionKey::META).filter_map(|key| host.replica(key));
+    let replicas =
+        host.partition_keys().filter(|key| *key != PartitionKey::META).filter_map(|key| host.replica(key));
     let statuses = replicas.map(|replica| ReplicaStatus {
         key: replica.key(),
         bytes: replica.log().size_bytes(),

@@ -25,7 +25,7 @@ struct InjectedError {
 }
 
 impl Faults {
-    pub(super) fn add(&mut self, rule: &InterceptionRule) {
+    pub(super) fn add_from_rule(&mut self, rule: &InterceptionRule) {
         self.delay_ms = self.delay_ms.saturating_add(rule.delay_ms);
         let (code, is_after_serving) = match rule.action {
             InterceptionAction::Serve => return,
@@ -51,12 +51,12 @@ impl Faults {
     }
 
     /// Returns the error that the response carries for a topic, or for one partition of it.
-    pub(crate) fn error(&self, topic: &str, partition: Option<i32>) -> Option<ErrorCode> {
+    pub(crate) fn error_for(&self, topic: &str, partition: Option<i32>) -> Option<ErrorCode> {
         prevailing_error(self.errors_of(topic, partition))
     }
 
     /// Returns the error for a request that can only fail as a whole.
-    pub(super) fn request_error(&self) -> Option<ErrorCode> {
+    pub(super) fn whole_request_error(&self) -> Option<ErrorCode> {
         prevailing_error(self.errors.iter())
     }
 

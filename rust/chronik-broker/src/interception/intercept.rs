@@ -20,7 +20,7 @@ use crate::share_groups::{ShareMember, ShareTable};
 /// Fails if the test has made the cluster unreachable for the client of this request.
 pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), CloseReason> {
     if may_intercept(context)
-        && context.broker.node.config.interceptions.should_close(&envelope(context, api))
+        && context.broker.node.config.interceptions.should_close(&build_envelope(context, api))
     {
         return Err(CloseReason::Unreachable);
     }
@@ -41,24 +41,25 @@ pub(crate) async fn intercept(
         return Faults::default();
     }
     let node = &context.broker.node;
-    let faults = node.config.interceptions.apply_rules(&envelope(context, api), &subject(&node.image()));
+    let faults =
+        node.config.interceptions.apply_rules(&build_envelope(context, api), &subject(&node.image()));
     if faults.delay_ms > 0 {
-        context.trace_step("is delayed by the test");
+        context.add_trace_step("is delayed by the test");
         let runtime = Rc::clone(&context.broker.runtime);
         context.connection.mute_until(runtime.now_ms() + faults.delay_ms);
         context.connection.wait_until_unmuted(&*runtime).await;
         context.arrived_ms = runtime.now_ms();
     }
     if faults.has_rejection() {
-        context.trace_step("is rejected by the test");
+        context.add_trace_step("is rejected by the test");
     }
     faults
 }
 
 /// Completes an interception once the response is ready. Fails if the response must be dropped.
-pub(crate) fn finish(context: &Context, faults: &Faults) -> Result<(), CloseReason> {
+pub(crate) fn finish_interception(context: &Context, faults: &Faults) -> Result<(), CloseReason> {
     if faults.has_error_after_serving() {
-        context.trace_step("gets an error from the test after it was served");
+        context.add_trace_step("gets an error from the test after it was served");
     }
     if faults.closes_connection { Err(CloseReason::ResponseDropped) } else { Ok(()) }
 }
@@ -97,8 +98,8 @@ impl Interceptor {
     /// Returns the error that replaces the response, if any, together with the body of the request. Fails if
     /// the response must be dropped.
     pub(crate) fn finish(&self) -> Result<Option<(ErrorCode, Reader)>, CloseReason> {
-        finish(&self.context, &self.faults)?;
-        Ok(self.faults.request_error().map(|code| (code, self.body.clone())))
+        finish_interception(&self.context, &self.faults)?;
+        Ok(self.faults.whole_request_error().map(|code| (code, self.body.clone())))
     }
 }
 
@@ -106,7 +107,7 @@ fn may_intercept(context: &Context) -> bool {
     !context.broker.node.config.interceptions.is_empty() && context.connection.is_client()
 }
 
-fn envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
+fn build_envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
     Envelope {
         api,
         version: context.version,

@@ -17,7 +17,7 @@ mod rule;
 mod subject;
 
 pub(crate) use self::faults::Faults;
-pub(crate) use self::intercept::{Interceptor, check_reachable, finish, intercept};
+pub(crate) use self::intercept::{Interceptor, check_reachable, finish_interception, intercept};
 pub use self::registry::{InterceptedRequest, Interception, Interceptions};
 pub use self::rule::{Chance, InterceptionAction, InterceptionError, InterceptionRule};
 pub(crate) use self::subject::{Subject, topic_name};

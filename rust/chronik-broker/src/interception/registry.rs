@@ -88,13 +88,13 @@ impl Interception {
     }
 
     /// Returns the number of requests that the rule has intercepted.
-    pub fn count(&self) -> u64 {
+    pub fn intercepted_count(&self) -> u64 {
         self.active.count.load(Ordering::Relaxed)
     }
 
     /// Returns the most recently intercepted requests, oldest first; at most
     /// [`limits::INTERCEPTED_REQUESTS_MAX`].
-    pub fn requests(&self) -> Vec<InterceptedRequest> {
+    pub fn intercepted_requests(&self) -> Vec<InterceptedRequest> {
         self.active.requests.lock().iter().cloned().collect()
     }
 
@@ -126,7 +126,7 @@ impl Interceptions {
     ///
     /// # Errors
     /// The rule can never match, or too many rules are active.
-    pub fn add(self: &Arc<Self>, rule: InterceptionRule) -> Result<Interception, InterceptionError> {
+    pub fn add_rule(self: &Arc<Self>, rule: InterceptionRule) -> Result<Interception, InterceptionError> {
         rule.validate()?;
         let mut rules = self.rules.lock();
         rules.retain(|active| !active.is_exhausted());
@@ -200,7 +200,7 @@ impl Interceptions {
         // The lock is held throughout, so that two shards cannot both use the last of a rule's `times`.
         for active in self.rules.lock().iter() {
             if includes_action(active.rule.action) && active.try_intercept(envelope, subject) {
-                faults.add(&active.rule);
+                faults.add_from_rule(&active.rule);
             }
         }
         faults
@@ -223,7 +223,7 @@ mod tests {
     use super::InterceptionAction::{Close, FailAfterServing, Reject};
     use super::*;
 
-    fn rule(api: ApiKey) -> InterceptionRule {
+    fn rule_for_api(api: ApiKey) -> InterceptionRule {
         InterceptionRule { api: Some(api), ..InterceptionRule::default() }
     }
 
@@ -232,7 +232,7 @@ mod tests {
     }
 
     /// Returns the faults of a request for partition 0 of each topic.
-    fn send(rules: &Interceptions, node: i32, api: ApiKey, topics: &[&str]) -> Faults {
+    fn faults_for_request(rules: &Interceptions, node: i32, api: ApiKey, topics: &[&str]) -> Faults {
         let (mut subject, image) = (Subject::default(), MetaImage::default());
         for topic in topics {
             subject.add_partitions(&image, &TopicNameOrId::Name((*topic).to_owned()), vec![0]);
@@ -249,60 +249,67 @@ mod tests {
             node: Some(NodeId(2)),
             times: Some(1),
             action: Reject(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-            ..rule(ApiKey::Produce)
+            ..rule_for_api(ApiKey::Produce)
         };
-        let orders = rules.add(orders).expect("valid");
+        let orders = rules.add_rule(orders).expect("valid");
         for (node, api, topic) in
             [(1, ApiKey::Produce, "orders"), (2, ApiKey::Fetch, "orders"), (2, ApiKey::Produce, "other")]
         {
-            assert_eq!(send(&rules, node, api, &[topic]), Faults::default());
+            assert_eq!(faults_for_request(&rules, node, api, &[topic]), Faults::default());
         }
-        assert_eq!((orders.count(), orders.is_active()), (0, true));
-        let faults = send(&rules, 2, ApiKey::Produce, &["orders", "other"]);
-        assert_eq!(faults.error("orders", Some(0)), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        assert_eq!((orders.intercepted_count(), orders.is_active()), (0, true));
+        let faults = faults_for_request(&rules, 2, ApiKey::Produce, &["orders", "other"]);
+        assert_eq!(faults.error_for("orders", Some(0)), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         assert!(faults.rejects("orders", Some(0)) && !faults.rejects("other", Some(0)));
-        assert_eq!(send(&rules, 2, ApiKey::Produce, &["orders"]), Faults::default());
-        assert_eq!((orders.count(), orders.is_active()), (1, false));
+        assert_eq!(faults_for_request(&rules, 2, ApiKey::Produce, &["orders"]), Faults::default());
+        assert_eq!((orders.intercepted_count(), orders.is_active()), (1, false));
     }
 
     #[test]
     fn delays_add_up_and_the_oldest_rejection_prevails() {
         let rules = Arc::new(Interceptions::default());
         let add = |action, delay_ms| {
-            rules.add(InterceptionRule { action, delay_ms, ..rule(ApiKey::Heartbeat) }).expect("valid")
+            rules
+                .add_rule(InterceptionRule { action, delay_ms, ..rule_for_api(ApiKey::Heartbeat) })
+                .expect("valid")
         };
         let late = add(FailAfterServing(ErrorCode::REQUEST_TIMED_OUT), 0);
         let first = add(Reject(ErrorCode::REBALANCE_IN_PROGRESS), 5);
         let second = add(Reject(ErrorCode::UNKNOWN_MEMBER_ID), 7);
-        let faults = send(&rules, 1, ApiKey::Heartbeat, &[]);
-        assert_eq!((faults.delay_ms, faults.request_error()), (12, Some(ErrorCode::REBALANCE_IN_PROGRESS)));
+        let faults = faults_for_request(&rules, 1, ApiKey::Heartbeat, &[]);
+        assert_eq!(
+            (faults.delay_ms, faults.whole_request_error()),
+            (12, Some(ErrorCode::REBALANCE_IN_PROGRESS))
+        );
         first.remove();
-        let faults = send(&rules, 1, ApiKey::Heartbeat, &[]);
-        assert_eq!(faults.request_error(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
+        let faults = faults_for_request(&rules, 1, ApiKey::Heartbeat, &[]);
+        assert_eq!(faults.whole_request_error(), Some(ErrorCode::UNKNOWN_MEMBER_ID));
         rules.clear();
         assert!(rules.is_empty() && !second.is_active());
-        assert_eq!(late.count(), 2);
+        assert_eq!(late.intercepted_count(), 2);
     }
 
     #[test]
     fn sampling_follows_the_probability_and_the_request_log_is_bounded() {
         let rules = Arc::new(Interceptions::default());
         let chance = Some(Chance { probability: 0.25, seed: 1 });
-        let sampled = rules.add(InterceptionRule { chance, ..rule(ApiKey::Fetch) }).expect("valid");
+        let sampled =
+            rules.add_rule(InterceptionRule { chance, ..rule_for_api(ApiKey::Fetch) }).expect("valid");
         for _ in 0..8_000 {
-            send(&rules, 1, ApiKey::Fetch, &[]);
+            faults_for_request(&rules, 1, ApiKey::Fetch, &[]);
         }
-        assert!((1_850..2_150).contains(&sampled.count()), "{}", sampled.count());
-        assert_eq!(sampled.requests().len(), limits::INTERCEPTED_REQUESTS_MAX);
+        assert!((1_850..2_150).contains(&sampled.intercepted_count()), "{}", sampled.intercepted_count());
+        assert_eq!(sampled.intercepted_requests().len(), limits::INTERCEPTED_REQUESTS_MAX);
     }
 
     #[test]
     fn a_closed_request_does_not_use_up_other_rules() {
         let rules = Arc::new(Interceptions::default());
-        let counted = rules.add(rule(ApiKey::Fetch)).expect("valid");
-        let closing = rules.add(InterceptionRule { action: Close, ..rule(ApiKey::Fetch) }).expect("valid");
+        let counted = rules.add_rule(rule_for_api(ApiKey::Fetch)).expect("valid");
+        let closing =
+            rules.add_rule(InterceptionRule { action: Close, ..rule_for_api(ApiKey::Fetch) }).expect("valid");
         assert!(rules.should_close(&envelope(1, ApiKey::Fetch)));
-        assert_eq!((counted.count(), closing.count()), (0, 1));
+        assert_eq!((counted.intercepted_count(), closing.intercepted_count()), (0, 1));
     }
 
     #[test]
@@ -317,21 +324,26 @@ mod tests {
     #[test]
     fn invalid_rules_are_rejected() {
         let rules = Arc::new(Interceptions::default());
-        let heartbeat = InterceptionRule { topic: Some("t".to_owned()), ..rule(ApiKey::Heartbeat) };
+        let heartbeat = InterceptionRule { topic: Some("t".to_owned()), ..rule_for_api(ApiKey::Heartbeat) };
         assert_eq!(
-            rules.add(heartbeat).expect_err("invalid"),
+            rules.add_rule(heartbeat).expect_err("invalid"),
             InterceptionError::NoSuchField { api: ApiKey::Heartbeat, field: "topic" }
         );
-        let slow = InterceptionRule { delay_ms: u64::MAX, ..rule(ApiKey::Fetch) };
+        let slow = InterceptionRule { delay_ms: u64::MAX, ..rule_for_api(ApiKey::Fetch) };
         assert_eq!(
-            rules.add(slow).expect_err("invalid"),
+            rules.add_rule(slow).expect_err("invalid"),
             InterceptionError::DelayTooLong { delay_ms: u64::MAX }
         );
         for _ in 0..limits::INTERCEPTIONS_MAX {
-            rules.add(InterceptionRule { times: Some(1), ..rule(ApiKey::Fetch) }).expect("valid");
+            rules
+                .add_rule(InterceptionRule { times: Some(1), ..rule_for_api(ApiKey::Fetch) })
+                .expect("valid");
         }
-        assert_eq!(rules.add(rule(ApiKey::Fetch)).expect_err("invalid"), InterceptionError::TooManyRules);
-        send(&rules, 1, ApiKey::Fetch, &[]);
-        rules.add(rule(ApiKey::Fetch)).expect("exhausted rules free their slots");
+        assert_eq!(
+            rules.add_rule(rule_for_api(ApiKey::Fetch)).expect_err("invalid"),
+            InterceptionError::TooManyRules
+        );
+        faults_for_request(&rules, 1, ApiKey::Fetch, &[]);
+        rules.add_rule(rule_for_api(ApiKey::Fetch)).expect("exhausted rules free their slots");
     }
 }

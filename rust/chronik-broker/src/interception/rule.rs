@@ -110,7 +110,7 @@ pub(super) struct Envelope<'a> {
 impl InterceptionRule {
     pub(super) fn validate(&self) -> Result<(), InterceptionError> {
         if let Some(api) = self.api
-            && let Some(field) = self.field_missing_from(api)
+            && let Some(field) = self.filter_field_missing_from(api)
         {
             return Err(InterceptionError::NoSuchField { api, field: field.name() });
         }
@@ -125,20 +125,23 @@ impl InterceptionRule {
         self.api.is_none_or(|api| api == envelope.api)
             && self.node.is_none_or(|node| node == envelope.node)
             && self.client_id.as_deref().is_none_or(|id| Some(id) == envelope.client_id)
-            && self.field_missing_from(envelope.api).is_none()
+            && self.filter_field_missing_from(envelope.api).is_none()
             && self.group.as_ref().is_none_or(|group| subject.groups.contains(group))
             && self.transactional_id.as_ref().is_none_or(|id| subject.transactional_ids.contains(id))
             && subject.includes(self.topic.as_deref(), self.partition)
     }
 
     /// Returns a field that this rule filters by but that requests of `api` do not have.
-    fn field_missing_from(&self, api: ApiKey) -> Option<Field> {
+    fn filter_field_missing_from(&self, api: ApiKey) -> Option<Field> {
         let filters = [
             (Field::Topic, self.topic.is_some()),
             (Field::Partition, self.partition.is_some()),
             (Field::Group, self.group.is_some()),
             (Field::TransactionalId, self.transactional_id.is_some()),
         ];
-        filters.into_iter().find(|(field, is_set)| *is_set && !field.is_in(api)).map(|(field, _)| field)
+        filters
+            .into_iter()
+            .find(|(field, is_set)| *is_set && !field.exists_in_api(api))
+            .map(|(field, _)| field)
     }
 }

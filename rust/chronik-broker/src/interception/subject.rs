@@ -38,9 +38,9 @@ impl Field {
     }
 
     /// Whether requests of `api` can have this field.
-    pub(super) fn is_in(self, api: ApiKey) -> bool {
+    pub(super) fn exists_in_api(self, api: ApiKey) -> bool {
         match self {
-            Field::Topic => WITH_TOPICS_ONLY.contains(&api) || Field::Partition.is_in(api),
+            Field::Topic => WITH_TOPICS_ONLY.contains(&api) || Field::Partition.exists_in_api(api),
             // The Fetch handler supplies the partitions of the fetch session.
             Field::Partition => api == ApiKey::Fetch || WITH_PARTITIONS.contains(&api),
             Field::Group => WITH_GROUPS.contains(&api),

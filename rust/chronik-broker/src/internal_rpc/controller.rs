@@ -20,7 +20,7 @@ use crate::cluster::Cluster;
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::config::BrokerConfig;
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::hosts::Hosts;
 use crate::internal_rpc::calls::CallResponse;
 use crate::internal_rpc::message::NodeMessage;
@@ -56,7 +56,7 @@ pub enum ControllerError {
 impl ControllerError {
     /// Converts a reply that is not of the expected type into an error, using the rejection in it if there is
     /// one.
-    pub(crate) fn from_reply(body: &ReplyBody) -> ControllerError {
+    pub(crate) fn from_unexpected_reply(body: &ReplyBody) -> ControllerError {
         ControllerError::Rejected(body.rejection().cloned().unwrap_or_else(|| ItemError {
             code: ErrorCode::UNKNOWN_SERVER_ERROR,
             message: "unexpected response type from controller".to_owned(),
@@ -101,9 +101,9 @@ impl ControllerClient {
         action: Action,
         deadline_ms: u64,
     ) -> Result<CommandReply, ControllerError> {
-        count(&self.counters.controller_calls);
+        increment(&self.counters.controller_calls);
         // The image can be ahead of the stored level, for example while the disk is full.
-        let level = self.membership.level().max(self.metadata.image().level);
+        let level = self.membership.active_level().max(self.metadata.image().level);
         action.check_level(level).map_err(ControllerError::Rejected)?;
         let started_ms = self.runtime.now_ms();
         let id = self.rpc.next_command_id();
@@ -116,7 +116,7 @@ impl ControllerClient {
                 break;
             }
             view_changes.borrow_and_update();
-            let target = self.leader().await.or_else(|| self.choose_relay_node(attempt));
+            let target = self.controller_node().await.or_else(|| self.choose_relay_node(attempt));
             match target {
                 Some(node) if node == self.config.node => {
                     if let Some(reply) = self.apply_locally(id, bytes.clone(), deadline_ms).await {
@@ -169,14 +169,15 @@ impl ControllerClient {
 
     /// Returns the leader of the metadata group according to the local replica or, failing that, the cluster
     /// view.
-    pub(crate) async fn leader(&self) -> Option<NodeId> {
+    pub(crate) async fn controller_node(&self) -> Option<NodeId> {
         let local_view =
-            self.hosts.with(PartitionKey::META, |host| host.view(PartitionKey::META)).await.ok()?.ok();
+            self.hosts.run_on_host(PartitionKey::META, |host| host.view(PartitionKey::META)).await.ok()?.ok();
         let raft_leader = local_view.and_then(|view| match view.role {
             Role::Leader => Some(self.config.node),
             Role::Follower => view.leader,
         });
-        raft_leader.or_else(|| self.view.with(|view| view.leader(PartitionKey::META)).map(|(node, _)| node))
+        raft_leader
+            .or_else(|| self.view.with(|view| view.live_leader(PartitionKey::META)).map(|(node, _)| node))
     }
 
     /// Appends a command to the local metadata log and returns its reply. Returns `None` if this node is not
@@ -185,13 +186,13 @@ impl ControllerClient {
         if let Some(reply) = self.metadata.cached_reply(id) {
             return Some(reply);
         }
-        if let Some(rejection) = self.reject_if_full(&command) {
+        if let Some(rejection) = self.reject_if_metadata_full(&command) {
             return Some(rejection);
         }
         let batch = build_command_batch(&command, self.runtime.wall_ms())?;
         let appended = self
             .hosts
-            .with(PartitionKey::META, move |host| {
+            .run_on_host(PartitionKey::META, move |host| {
                 host.append(PartitionKey::META, batch, Acks::All, deadline_ms)
             })
             .await
@@ -208,9 +209,9 @@ impl ControllerClient {
     }
 
     /// Returns a rejection if the command would make the metadata exceed its size limit.
-    fn reject_if_full(&self, command: &Bytes) -> Option<CommandReply> {
+    fn reject_if_metadata_full(&self, command: &Bytes) -> Option<CommandReply> {
         let error = self.metadata.check_size_limit(&Command::decode(command).ok()?.action).err()?;
-        count(&self.counters.state_limit_rejections);
+        increment(&self.counters.state_limit_rejections);
         tracing::warn!(node = self.config.node.0, reason = error.message, "rejecting a metadata change");
         Some(CommandReply { offset: self.metadata.image().offset, body: ReplyBody::Rejected(error) })
     }
@@ -280,7 +281,7 @@ impl ControllerClient {
     /// Relays the command of an unregistered node to the controller.
     async fn relay_to_controller(&self, command: Bytes, deadline_ms: u64) -> Option<CommandReply> {
         let own_id = self.config.node;
-        let controller = self.leader().await.filter(|node| *node != own_id)?;
+        let controller = self.controller_node().await.filter(|node| *node != own_id)?;
         self.apply_remotely(controller, command, deadline_ms).await.ok().flatten()
     }
 }

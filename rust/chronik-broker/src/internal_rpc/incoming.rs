@@ -29,7 +29,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         }
         NodeMessage::LeadershipRequest => cluster.send_leaderships(from),
         NodeMessage::Leadership { from_version, to_version, changes } => {
-            cluster.on_announcement(from, from_version, to_version, &changes);
+            cluster.on_leadership_announcement(from, from_version, to_version, &changes);
         }
         NodeMessage::ControllerCall { call_id, command } => {
             runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, command)));
@@ -48,7 +48,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             node.rpc.send(from, NodeMessage::QuorumStatusReply { call_id, has_reached_target });
         }
         NodeMessage::ForwardRequest { call_id, client, frame } => {
-            peers.on_request(from, call_id, client, frame)
+            peers.on_forwarded_request(from, call_id, client, frame)
         }
         NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),
         NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {

@@ -39,7 +39,7 @@ impl LevelReport {
     }
 
     /// Reads the report at the end of a message, if there is one.
-    pub(super) fn read_tail(reader: &mut Reader) -> Result<Option<LevelReport>, DecodeError> {
+    pub(super) fn read_from_message_end(reader: &mut Reader) -> Result<Option<LevelReport>, DecodeError> {
         if reader.remaining() == 0 {
             return Ok(None);
         }

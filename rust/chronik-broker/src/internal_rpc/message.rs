@@ -213,10 +213,10 @@ const LEADER_CHANGE_BYTES_MIN: usize = KEY_BYTES + 4 + 4 + 2;
 
 impl PeerMessage {
     /// Returns the lowest cluster level at which this message may be sent.
-    pub fn level(&self) -> Level {
+    pub fn required_level(&self) -> Level {
         match self {
-            PeerMessage::Replica(_, message) => message.level(),
-            PeerMessage::Node(message) => message.level(),
+            PeerMessage::Replica(_, message) => message.required_level(),
+            PeerMessage::Node(message) => message.required_level(),
         }
     }
 
@@ -226,7 +226,7 @@ impl PeerMessage {
             PeerMessage::Replica(key, message) => {
                 let mut head = BytesMut::with_capacity(HEAD_CAPACITY);
                 head.put_u8(KIND_REPLICA);
-                put_key(&mut head, *key);
+                put_partition_key(&mut head, *key);
                 message.encode_with_header(head)
             }
             PeerMessage::Node(message) => message.encode(),
@@ -264,7 +264,7 @@ impl PeerMessage {
         reader.set_context("kind");
         let kind = reader.read_u8()?;
         if kind == KIND_REPLICA {
-            let key = read_key(&mut reader)?;
+            let key = read_partition_key(&mut reader)?;
             let message = ReplicaMessage::decode(read_remaining(&mut reader)?)
                 .map_err(|error| PeerDecodeError::Replica(error.to_string()))?;
             return Ok(PeerMessage::Replica(key, message));
@@ -275,7 +275,7 @@ impl PeerMessage {
 
 impl NodeMessage {
     /// Returns the lowest cluster level at which this message may be sent.
-    pub fn level(&self) -> Level {
+    pub fn required_level(&self) -> Level {
         match self {
             NodeMessage::Heartbeat { .. }
             | NodeMessage::LeadershipRequest
@@ -402,7 +402,7 @@ impl NodeMessage {
             KIND_HEARTBEAT => NodeMessage::Heartbeat {
                 incarnation: reader.read_u64()?,
                 leadership_version: reader.read_u64()?,
-                levels: LevelReport::read_tail(reader)?,
+                levels: LevelReport::read_from_message_end(reader)?,
             },
             KIND_LEADERSHIP_REQUEST => NodeMessage::LeadershipRequest,
             KIND_LEADERSHIP => NodeMessage::Leadership {
@@ -451,8 +451,8 @@ impl NodeMessage {
             KIND_VOTER_STATUS_REPLY => NodeMessage::VoterStatusReply {
                 incarnation: reader.read_u64()?,
                 directory: DirectoryId(reader.read_u128()?),
-                members: read_members(reader)?,
-                levels: LevelReport::read_tail(reader)?,
+                members: read_initial_members(reader)?,
+                levels: LevelReport::read_from_message_end(reader)?,
             },
             KIND_DISK_HISTORY => NodeMessage::DiskHistory {
                 incarnation: reader.read_u64()?,
@@ -490,13 +490,13 @@ fn read_client(reader: &mut Reader) -> Result<ForwardedClient, DecodeError> {
     Ok(ForwardedClient { principal: reader.take_string(length)?, address })
 }
 
-fn put_key(out: &mut impl BufMut, key: PartitionKey) {
+fn put_partition_key(out: &mut impl BufMut, key: PartitionKey) {
     out.put_u128(key.topic.0);
     out.put_i32(key.partition.0);
 }
 
 fn put_leader_change(out: &mut impl BufMut, change: &LeaderChange) {
-    put_key(out, change.key);
+    put_partition_key(out, change.key);
     out.put_i32(change.leader.map_or(-1, |leader| leader.0));
     out.put_i32(change.epoch.0);
     out.put_u16(change.isr.len() as u16);
@@ -505,7 +505,7 @@ fn put_leader_change(out: &mut impl BufMut, change: &LeaderChange) {
     }
 }
 
-fn read_key(reader: &mut Reader) -> Result<PartitionKey, DecodeError> {
+fn read_partition_key(reader: &mut Reader) -> Result<PartitionKey, DecodeError> {
     reader.set_context("partition key");
     Ok(PartitionKey::new(TopicId(reader.read_u128()?), PartitionIndex(reader.read_i32()?)))
 }
@@ -527,7 +527,7 @@ fn read_list<T>(
     Ok(list)
 }
 
-fn read_members(reader: &mut Reader) -> Result<InitialMembers, PeerDecodeError> {
+fn read_initial_members(reader: &mut Reader) -> Result<InitialMembers, PeerDecodeError> {
     let members = read_list(reader, "members", MEMBER_BYTES, |reader| {
         Ok((NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?)))
     })?;
@@ -551,7 +551,7 @@ fn read_payload(reader: &mut Reader) -> Result<Bytes, PeerDecodeError> {
 }
 
 fn read_leader_change(reader: &mut Reader) -> Result<LeaderChange, DecodeError> {
-    let key = read_key(reader)?;
+    let key = read_partition_key(reader)?;
     let (leader, epoch) = (reader.read_i32()?, LeaderEpoch(reader.read_i32()?));
     let members = usize::from(reader.read_u16()?);
     let mut isr = reader.allocate_array(members, 4)?;
@@ -572,7 +572,7 @@ mod tests {
         Bytes::from(PeerMessage::Node(message.clone()).encode().concat())
     }
 
-    fn any_change() -> impl Strategy<Value = LeaderChange> {
+    fn any_leader_change() -> impl Strategy<Value = LeaderChange> {
         (
             any::<u128>(),
             any::<i32>(),
@@ -602,7 +602,7 @@ mod tests {
                 }
             ),
             Just(NodeMessage::LeadershipRequest),
-            (any::<u64>(), any::<u64>(), prop::collection::vec(any_change(), 0..5)).prop_map(
+            (any::<u64>(), any::<u64>(), prop::collection::vec(any_leader_change(), 0..5)).prop_map(
                 |(from_version, to_version, changes)| NodeMessage::Leadership {
                     from_version,
                     to_version,
@@ -624,7 +624,7 @@ mod tests {
                 |(incarnation, directory, is_reply, is_missing)| {
                     let mut lineage = Lineage::default();
                     lineage.record_start(incarnation);
-                    let checked = lineage.newest().unwrap();
+                    let checked = lineage.current_epoch().unwrap();
                     if is_reply {
                         NodeMessage::DiskHistoryReply {
                             incarnation,

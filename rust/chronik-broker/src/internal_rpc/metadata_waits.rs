@@ -23,7 +23,7 @@ impl ControllerClient {
         }
         let gate = self
             .hosts
-            .with(PartitionKey::META, move |host| host.enter_gate(PartitionKey::META, deadline_ms))
+            .run_on_host(PartitionKey::META, move |host| host.enter_gate(PartitionKey::META, deadline_ms))
             .await?;
         gate.await.map_err(|_| MetadataGateError::ShuttingDown)??;
         Ok(())
@@ -32,7 +32,12 @@ impl ControllerClient {
     /// Waits until every live node has applied the metadata up to `applied`, has reconciled its replicas with
     /// it, and knows a leader for every partition of `topics`. Returns false if any node is not ready by the
     /// deadline.
-    pub(crate) async fn await_topics(&self, applied: Offset, topics: &[TopicId], deadline_ms: u64) -> bool {
+    pub(crate) async fn await_topics_on_live_nodes(
+        &self,
+        applied: Offset,
+        topics: &[TopicId],
+        deadline_ms: u64,
+    ) -> bool {
         let mut view_changes = self.view.subscribe();
         let mut pending = Vec::new();
         for node in self.view.with(|view| view.live_peers()) {
@@ -74,7 +79,7 @@ impl ControllerClient {
         self.rpc.send(node, NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() });
     }
 
-    /// Waits until this node meets the condition of [`ControllerClient::await_topics`].
+    /// Waits until this node meets the condition of [`ControllerClient::await_topics_on_live_nodes`].
     pub(crate) async fn await_topics_locally(
         &self,
         applied: Offset,
@@ -123,7 +128,7 @@ impl ControllerClient {
             topics.iter().all(|id| {
                 image.topic_by_id(*id).is_none_or(|topic| {
                     (0..topic.partitions.len()).all(|partition| {
-                        view.leader(PartitionKey::new(*id, PartitionIndex(partition as i32))).is_some()
+                        view.live_leader(PartitionKey::new(*id, PartitionIndex(partition as i32))).is_some()
                     })
                 })
             })

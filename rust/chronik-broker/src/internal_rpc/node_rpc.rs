@@ -51,7 +51,7 @@ impl NodeRpc {
     /// A message above this node's active level is dropped too; it can only be a response to a peer that
     /// activated the level earlier.
     pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
-        if message.level() > self.levels.borrow().active {
+        if message.required_level() > self.levels.borrow().active {
             tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
             return;
         }
@@ -64,7 +64,7 @@ impl NodeRpc {
     }
 
     /// Removes and returns all messages that are queued for other nodes.
-    pub fn take_messages(&self) -> Vec<(NodeId, NodeMessage)> {
+    pub fn take_outgoing_messages(&self) -> Vec<(NodeId, NodeMessage)> {
         std::mem::take(&mut self.outbox.lock())
     }
 

@@ -185,7 +185,7 @@ impl PeerRequests {
 
     /// Serves a request that another node has forwarded. A duplicate is ignored, because a batch from a
     /// non-idempotent producer has no sequence number and would be appended twice.
-    pub(crate) fn on_request(
+    pub(crate) fn on_forwarded_request(
         &self,
         from: NodeId,
         call_id: u64,

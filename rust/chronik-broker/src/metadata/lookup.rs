@@ -65,7 +65,7 @@ impl TopicLookup {
     /// Partitions in the current image are passed to `on_found` in order, before the first `await`. The
     /// others are looked up again after the metadata read gate. An unknown topic therefore neither delays the
     /// start of the other partitions of the request nor makes them fail.
-    pub(crate) async fn find<T>(
+    pub(crate) async fn resolve_partitions<T>(
         &self,
         deadline_ms: u64,
         requested: &[(TopicNameOrId, i32)],

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chronik_log::{Index, LogConfig};
-use chronik_metadata::metadata_generation;
+use chronik_metadata::derive_member_generation;
 use chronik_replica::{Host, Replica, ReplicaError, ReplicaSpec, TopicSettings, VoterStatus};
 use chronik_wire::types::{DirectoryId, PartitionKey};
 
@@ -26,7 +26,7 @@ pub(crate) fn open(
 ) -> Result<(), ReplicaError> {
     let is_initial_member = config.voters.contains(&config.node);
     let directory = membership.directory();
-    let generation = metadata_generation(directory.unwrap_or(DirectoryId(0)));
+    let generation = derive_member_generation(directory.unwrap_or(DirectoryId(0)));
     let state_machine = MetadataStateMachine { state: Arc::clone(metadata), max_level: config.max_level };
     let spec = ReplicaSpec {
         key: PartitionKey::META,
@@ -41,7 +41,7 @@ pub(crate) fn open(
         dir: directory_name(PartitionKey::META, 0),
         log: Arc::new(LogConfig::default()),
         settings: TopicSettings { min_insync_replicas: 1, retention_ms: None, ..TopicSettings::default() },
-        state_machine: Some(undecodable.watch(Box::new(state_machine))),
+        state_machine: Some(undecodable.wrap_state_machine(Box::new(state_machine))),
     };
     let log = host.prepare_log_recovery(spec.key, &spec.dir, &spec.log).require_existing().run();
     host.create_replica_with_log(spec, log)?;

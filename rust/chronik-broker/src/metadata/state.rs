@@ -46,7 +46,7 @@ impl MetadataState {
 
     /// Returns the reply to a command that this node has applied, if it is still in the reply cache.
     pub fn cached_reply(&self, id: CommandId) -> Option<CommandReply> {
-        self.controller.lock().reply(id).cloned()
+        self.controller.lock().cached_reply(id).cloned()
     }
 
     /// Returns the reply that `command` would get if it were applied now, without changing anything.
@@ -80,7 +80,9 @@ impl MetadataStateMachine {
         for record in view.records()? {
             let record = record?;
             let command = match Command::decode(&record.value.unwrap_or_default()) {
-                Ok(command) => self.check_level(command.action.level()).map(|()| Some(command))?,
+                Ok(command) => {
+                    self.check_level(command.action.required_cluster_level()).map(|()| Some(command))?
+                }
                 Err(error)
                     if Command::is_oversized_string_error(&error)
                         && self.state.image().level == Level::V1 =>

@@ -48,7 +48,11 @@ impl TopicConfigs {
     }
 
     /// Returns the effective configuration of this broker in `image`.
-    pub(crate) fn broker(&self, image: &Arc<MetaImage>, config: &BrokerConfig) -> Rc<BrokerSettings> {
+    pub(crate) fn broker_settings(
+        &self,
+        image: &Arc<MetaImage>,
+        config: &BrokerConfig,
+    ) -> Rc<BrokerSettings> {
         let mut cached = self.cached.borrow_mut();
         cached.reset_if_image_changed(image);
         let resolve = || Rc::new(image.broker_settings(config.node, &config.broker_config));

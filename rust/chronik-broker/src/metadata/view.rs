@@ -54,7 +54,8 @@ const UNKNOWN: i32 = -1;
 impl MetadataView {
     /// Tries to pass the metadata read gate, and returns the view for the request.
     pub(crate) async fn for_request(context: &Context) -> MetadataView {
-        let gate_result = context.broker.controller.pass_metadata_gate(context.metadata_deadline_ms()).await;
+        let gate_result =
+            context.broker.controller.pass_metadata_gate(context.metadata_gate_deadline_ms()).await;
         if let Err(error) = &gate_result {
             tracing::debug!(node = context.broker.node.config.node.0, %error, "responding with possibly stale metadata");
         }
@@ -70,7 +71,7 @@ impl MetadataView {
     /// Returns the brokers to list, sorted by id: the live ones, and with `include_down` also those that are
     /// down. On the pinned address, it returns only this node. If the read gate was not passed, it returns
     /// all other brokers as live, or this node if it is the only one.
-    pub(crate) fn brokers(&self, view: &SharedView, include_down: bool) -> Vec<ListedBroker> {
+    pub(crate) fn list_brokers(&self, view: &SharedView, include_down: bool) -> Vec<ListedBroker> {
         let own = self.node;
         if self.pinned {
             let listener_endpoint =
@@ -114,14 +115,14 @@ impl MetadataView {
         if self.pinned {
             return self.node.0;
         }
-        match controller.leader().await {
+        match controller.controller_node().await {
             Some(node) if self.has_passed_gate && view.with(|view| view.is_alive(node)) => node.0,
             _ => UNKNOWN,
         }
     }
 
     /// Returns up to `count` partitions of `topic`, starting at index `from`.
-    pub(crate) fn partitions(
+    pub(crate) fn list_partitions(
         &self,
         view: &SharedView,
         topic: &Topic,
@@ -129,10 +130,10 @@ impl MetadataView {
         count: usize,
     ) -> Vec<ListedPartition> {
         let indexed = (0..).zip(&topic.partitions).skip(from).take(count);
-        indexed.map(|(index, assignment)| self.partition(view, topic, index, assignment)).collect()
+        indexed.map(|(index, assignment)| self.describe_partition(view, topic, index, assignment)).collect()
     }
 
-    fn partition(
+    fn describe_partition(
         &self,
         view: &SharedView,
         topic: &Topic,
@@ -158,7 +159,7 @@ impl MetadataView {
                     offline: Vec::new(),
                 };
             }
-            let leader = view.leader(key).map(|(leader, _)| leader);
+            let leader = view.live_leader(key).map(|(leader, _)| leader);
             // As in Kafka, a removed broker stays listed as an offline replica until it is replaced, so that every tool
             // counts the partition as under-replicated.
             let vacancies = || {

@@ -27,7 +27,7 @@ use chronik_wire::types::{LeaderEpoch, PartitionKey};
 use crate::cluster::node_membership::NodeMembership;
 use crate::cluster::shared_view::SharedView;
 use crate::config::BrokerConfig;
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::hosts::Hosts;
 use crate::internal_rpc::controller::ControllerClient;
 use crate::limits;
@@ -82,16 +82,16 @@ impl CorruptReplicas {
     }
 
     /// Records that a replica is corrupt and must be replaced.
-    pub(crate) fn record(&self, key: PartitionKey, generation: u32) {
+    pub(crate) fn mark_for_replacement(&self, key: PartitionKey, generation: u32) {
         let known =
             self.pending.borrow_mut().insert(key, PendingReplacement { generation, leader_since: None });
         if known.is_none() {
-            self.report_if_irreplaceable(key);
+            self.log_if_irreplaceable(key);
         }
     }
 
     /// Logs instructions for the operator if the cluster cannot replace the replica.
-    fn report_if_irreplaceable(&self, key: PartitionKey) {
+    fn log_if_irreplaceable(&self, key: PartitionKey) {
         let (node, image) = (self.config.node.0, self.metadata.image());
         if key == PartitionKey::META {
             tracing::error!(
@@ -112,16 +112,16 @@ impl CorruptReplicas {
     /// Handles the completion of a log task on this shard. If the task found corruption, the replica has
     /// stopped and is scheduled for replacement.
     pub(crate) fn on_log_task_done(self: &Rc<Self>, report: LogTaskReport) {
-        self.hosts.own().borrow_mut().on_log_task_done(report);
+        self.hosts.own_host().borrow_mut().on_log_task_done(report);
         self.replace_newly_corrupt();
     }
 
     /// Schedules the replacement of the replicas that have stopped because of corruption since the last call.
     pub(crate) fn replace_newly_corrupt(self: &Rc<Self>) {
-        let mut host = self.hosts.own().borrow_mut();
+        let mut host = self.hosts.own_host().borrow_mut();
         for key in host.take_corrupt_replicas() {
             if let Some(replica) = host.replica(key) {
-                self.record(key, replica.member_id().generation);
+                self.mark_for_replacement(key, replica.member_id().generation);
             }
         }
         drop(host);
@@ -160,7 +160,7 @@ impl CorruptReplicas {
                         replaced,
                         "replacing corrupt replicas with empty ones, which will catch up from their leaders"
                     );
-                    count(&self.counters.replicas_replaced);
+                    increment(&self.counters.replicas_replaced);
                 }
             }
             let pause_ms = self.runtime.now_ms() + limits::REPAIR_POLL_MS;
@@ -189,7 +189,8 @@ impl CorruptReplicas {
         let stable_leader_ms = limits::REPAIR_DELAY_PEER_TIMEOUTS * self.config.peer_timeout_ms;
         let mut pending = self.pending.borrow_mut();
         for (key, replacement) in pending.iter_mut() {
-            let leader = self.view.with(|view| view.leader(*key)).filter(|(leader, _)| *leader != own_id);
+            let leader =
+                self.view.with(|view| view.live_leader(*key)).filter(|(leader, _)| *leader != own_id);
             replacement.leader_since = leader.map(|(_, epoch)| match replacement.leader_since {
                 Some((known, since_ms)) if known == epoch => (epoch, since_ms),
                 _ => (epoch, now_ms),

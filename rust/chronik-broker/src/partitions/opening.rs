@@ -95,8 +95,8 @@ impl Partitions {
         spec.state_machine = self
             .coordinators
             .create_state_machine(&topic, key)
-            .map(|machine| self.undecodable.watch(machine));
-        let mut host = self.hosts.own().borrow_mut();
+            .map(|machine| self.undecodable.wrap_state_machine(machine));
+        let mut host = self.hosts.own_host().borrow_mut();
         let log = log
             .unwrap_or_else(|| host.prepare_log_recovery(key, &spec.dir, &spec.log).require_existing().run());
         let created = host.create_replica_with_log(spec, log);
@@ -104,12 +104,12 @@ impl Partitions {
             tracing::error!(node = self.config.node.0, topic = %topic.name, partition = key.partition.0, %error,
                 "cannot open replica; this node does not serve the partition");
             if error.is_corruption() {
-                self.corrupt_replicas.record(key, generation);
+                self.corrupt_replicas.mark_for_replacement(key, generation);
                 self.corrupt_replicas.start_replacement_task();
             }
         }
         if let Some(target) = target {
-            host.set_target(key, target);
+            host.set_target_members(key, target);
         }
         created
     }

@@ -27,13 +27,13 @@ impl Partitions {
             tracing::warn!(node = self.config.node.0, first, %error,
                 "cannot delete the data of a partition that this node no longer hosts");
         }
-        self.unregister(replicas).await;
+        self.unregister_replicas(replicas).await;
     }
 
     /// Deletes the directories, except those of diverged replicas. It does so in one batch on another thread,
     /// because deleting hundreds of directories is slow.
     async fn remove_directories(&self, directories: Vec<String>) -> Option<Result<(), DiskError>> {
-        let disk = Arc::clone(self.hosts.own().borrow().disk());
+        let disk = Arc::clone(self.hosts.own_host().borrow().disk());
         let node = self.config.node.0;
         let remove = move || {
             let mut removable = Vec::new();
@@ -58,7 +58,7 @@ impl Partitions {
     /// skipped, and is checked when the recovery has finished.
     pub(super) async fn remove_orphaned_data(&self, image: &MetaImage, open_queue: &LogOpenQueue) {
         let node = self.config.node;
-        let unused = self.hosts.own().borrow().unused_directories();
+        let unused = self.hosts.own_host().borrow().unused_directories();
         let mut directories = match unused {
             Ok(directories) => directories,
             Err(error) => {

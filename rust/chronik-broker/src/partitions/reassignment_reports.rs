@@ -47,7 +47,7 @@ impl ReassignmentReports {
     /// Collects the groups that have reached their target members, and reports them in a background task.
     /// Runs after a turn.
     pub(crate) fn report_completed(self: &Rc<Self>) {
-        let completed = self.hosts.own().borrow_mut().take_completed_reassignments();
+        let completed = self.hosts.own_host().borrow_mut().take_completed_reassignments();
         if completed.is_empty() {
             return;
         }
@@ -86,7 +86,7 @@ impl ReassignmentReports {
     /// have changed in the meantime, which makes the first report outdated.
     fn take_next_report(&self) -> Vec<ArrivedPartition> {
         let image = self.metadata.image();
-        let host = self.hosts.own().borrow();
+        let host = self.hosts.own_host().borrow();
         let mut pending = self.pending.borrow_mut();
         pending.retain(|key| {
             let is_reassigning = image.assignment(*key).is_some_and(|assignment| assignment.is_reassigning());

@@ -58,7 +58,7 @@ impl Partitions {
         let is_own = |key: &PartitionKey| {
             *key != PartitionKey::META && Hosts::shard_of(*key, self.config.shards) == self.shard
         };
-        self.background_tasks.begin_opening(self.shard, keys.filter(is_own).count() as u64);
+        self.background_tasks.begin_opening_replicas(self.shard, keys.filter(is_own).count() as u64);
         let mut state = ReconcileState { startup_directories, ..ReconcileState::default() };
         loop {
             let image = Arc::clone(&images.borrow_and_update());
@@ -73,7 +73,7 @@ impl Partitions {
                 self.remove_orphaned_data(&image, &state.open_queue).await;
                 self.unregister_unassigned(&image).await;
             }
-            let missing = self.reconcile(&image, &mut state);
+            let missing = self.reconcile_with_image(&image, &mut state);
             self.start_replicas(missing, &mut state).await;
             self.remove_queued_directories().await;
             if state.deferred.is_empty() {
@@ -117,7 +117,7 @@ impl Partitions {
         } else if self.create_replica(new_replica, log).is_err_and(|error| error.is_transient()) {
             state.failed_to_open.insert(topic);
         }
-        self.background_tasks.note_opened(self.shard, 1);
+        self.background_tasks.record_opened_replicas(self.shard, 1);
         if state.open_queue.is_empty() {
             self.report_progress(state);
         }
@@ -126,18 +126,18 @@ impl Partitions {
     /// Reports progress to the tasks that wait for startup, and starts the replacement of replicas that were
     /// found corrupt.
     fn report_progress(&self, state: &ReconcileState) {
-        self.background_tasks.set_reading(self.shard, !state.open_queue.is_empty());
+        self.background_tasks.set_reading_logs(self.shard, !state.open_queue.is_empty());
         if state.is_current && state.open_queue.is_empty() {
             // Any directory that has not been opened by now belongs to no assigned replica, so count it as
             // done.
-            self.background_tasks.note_opened(self.shard, u64::MAX);
+            self.background_tasks.record_opened_replicas(self.shard, u64::MAX);
         }
         self.corrupt_replicas.start_replacement_task();
         self.replicas.wake_io_layer();
     }
 
     fn list_directories(&self) -> BTreeSet<String> {
-        let directories = self.hosts.own().borrow().directories().inspect_err(|error| {
+        let directories = self.hosts.own_host().borrow().list_disk_directories().inspect_err(|error| {
             tracing::warn!(node = self.config.node.0, %error, "cannot list the partition directories");
         });
         directories.unwrap_or_default().into_iter().collect()
@@ -145,14 +145,14 @@ impl Partitions {
 
     /// Adds replicas to the replica registry, and then creates them or queues their logs to be read.
     async fn start_replicas(&self, replicas: Vec<NewReplica>, state: &mut ReconcileState) {
-        let (registered, failed) = self.register(replicas, &state.startup_directories).await;
+        let (registered, failed) = self.register_replicas(replicas, &state.startup_directories).await;
         state.failed_to_open.extend(failed.iter().map(|new_replica| new_replica.topic.id));
         // Writing the registry waits for the disk, and a topic may have been deleted meanwhile.
         let image = self.metadata.image();
         for new_replica in registered {
             let topic = new_replica.topic.id;
             if state.startup_directories.contains(&new_replica.spec.dir) {
-                state.open_queue.add(new_replica, &self.hosts.own().borrow());
+                state.open_queue.add(new_replica, &self.hosts.own_host().borrow());
             } else if !new_replica.is_assigned_in(&image, self.config.node) {
                 self.directories_to_remove.borrow_mut().push(new_replica.spec.dir);
             } else if self.create_replica(new_replica, None).is_err_and(|error| error.is_transient()) {
@@ -162,7 +162,7 @@ impl Partitions {
     }
 
     /// Removes and reconfigures replicas to match `image`, and returns the replicas that must be started.
-    fn reconcile(&self, image: &Arc<MetaImage>, state: &mut ReconcileState) -> Vec<NewReplica> {
+    fn reconcile_with_image(&self, image: &Arc<MetaImage>, state: &mut ReconcileState) -> Vec<NewReplica> {
         let mut changed = std::mem::take(&mut state.retries);
         changed.extend(image.topics_changed_since(&state.image));
         state.image = Arc::clone(image);
@@ -197,9 +197,9 @@ impl Partitions {
     /// this node.
     fn remove_unassigned_replicas(&self, image: &MetaImage) {
         let own_id = self.config.node;
-        let mut host = self.hosts.own().borrow_mut();
+        let mut host = self.hosts.own_host().borrow_mut();
         let mut unassigned: BTreeMap<TopicId, Vec<PartitionKey>> = BTreeMap::new();
-        for key in host.keys().filter(|key| *key != PartitionKey::META) {
+        for key in host.partition_keys().filter(|key| *key != PartitionKey::META) {
             let member = image.assignment(key).and_then(|assignment| assignment.member(own_id));
             let generation = host.replica(key).map(|replica| replica.member_id().generation);
             if member.map(|member| member.generation) != generation {
@@ -219,7 +219,7 @@ impl Partitions {
             is_voter,
         };
         let target = target.into_iter().map(to_target_member).collect();
-        self.hosts.own().borrow_mut().set_target(PartitionKey::META, target);
+        self.hosts.own_host().borrow_mut().set_target_members(PartitionKey::META, target);
     }
 
     /// Removes the replicas of a topic that have moved off this node or have been replaced by a new
@@ -231,20 +231,20 @@ impl Partitions {
             current_member.map(to_member_id) != assignment.member(own_id).map(to_member_id)
         };
         let departed = self.local_partitions(before).filter(has_departed).map(|(key, _)| key);
-        self.remove_replicas(&mut self.hosts.own().borrow_mut(), departed, &now.name);
+        self.remove_replicas(&mut self.hosts.own_host().borrow_mut(), departed, &now.name);
     }
 
     /// Closes replicas of one topic and queues their directories for deletion.
     fn remove_replicas(&self, host: &mut Host, keys: impl IntoIterator<Item = PartitionKey>, topic: &str) {
         let node = self.config.node;
         for key in keys {
-            self.coordinators.remove(key);
+            self.coordinators.remove_partition(key);
             if let Some(timeline) = &self.config.timeline
                 && let Some(replica) = host.replica(key).filter(|replica| replica.is_leader())
             {
                 let change =
                     LeaderChange { key, leader: None, epoch: replica.leader_epoch(), isr: Vec::new() };
-                timeline.note_removed_leader(self.runtime.now_us(), node, topic, change);
+                timeline.record_leader_replica_removal(self.runtime.now_us(), node, topic, change);
             }
             // `close_replica` returns no directory for a replica that was never created.
             self.directories_to_remove.borrow_mut().extend(host.close_replica(key));
@@ -268,15 +268,15 @@ impl Partitions {
         let settings = topic_settings(&config, lag_max_ms);
         let log = Arc::new(log_config(&config, node_config.ages_from_ms));
         let directory = self.membership.directory();
-        let mut host = self.hosts.own().borrow_mut();
+        let mut host = self.hosts.own_host().borrow_mut();
         for (key, assignment) in self.local_partitions(topic) {
             let Some(member) = assignment.member(node_config.node) else { continue };
             let open_generation = host.replica(key).map(|replica| replica.member_id().generation);
             if open_generation == Some(member.generation) {
-                host.set_settings(key, settings.clone());
+                host.set_topic_settings(key, settings.clone());
                 host.set_log_config(key, Arc::clone(&log));
                 if state.is_current {
-                    host.set_target(key, target_members(assignment));
+                    host.set_target_members(key, target_members(assignment));
                     if assignment.is_reassigning() {
                         host.request_completion_report(key);
                     }
@@ -317,7 +317,7 @@ impl Partitions {
 
     fn remove_topic(&self, topic: &Topic) {
         let keys = self.local_partitions(topic).map(|(key, _)| key);
-        self.remove_replicas(&mut self.hosts.own().borrow_mut(), keys, &topic.name);
+        self.remove_replicas(&mut self.hosts.own_host().borrow_mut(), keys, &topic.name);
         self.view.with(|view| {
             for partition in 0..topic.partitions.len() {
                 view.remove_partition(PartitionKey::new(topic.id, PartitionIndex(partition as i32)));

@@ -21,7 +21,7 @@ use crate::hosts::Hosts;
 impl Partitions {
     /// Creates the directories of the replicas that are new, and registers them in one batch. Returns the
     /// replicas that may start, and those that must be retried.
-    pub(super) async fn register(
+    pub(super) async fn register_replicas(
         &self,
         replicas: Vec<NewReplica>,
         startup_directories: &BTreeSet<String>,
@@ -43,8 +43,11 @@ impl Partitions {
             return (replicas, Vec::new());
         }
         let count = batch.len();
-        let disk = Arc::clone(self.hosts.own().borrow().disk());
-        match self.change_registry(move |registry| add_using_reserve(registry, &batch, &*disk)).await {
+        let disk = Arc::clone(self.hosts.own_host().borrow().disk());
+        match self
+            .change_registry(move |registry| register_using_reserved_space(registry, &batch, &*disk))
+            .await
+        {
             Some(Ok(())) => return (replicas, Vec::new()),
             Some(Err(error)) => {
                 tracing::warn!(node = self.config.node.0, count, %error, "cannot create replicas; retrying");
@@ -55,7 +58,7 @@ impl Partitions {
     }
 
     /// Unregisters replicas that this node no longer hosts.
-    pub(super) async fn unregister(&self, replicas: Vec<ReplicaId>) {
+    pub(super) async fn unregister_replicas(&self, replicas: Vec<ReplicaId>) {
         if !replicas.is_empty()
             && let Some(Err(error)) = self.change_registry(move |registry| registry.remove(replicas)).await
         {
@@ -73,8 +76,10 @@ impl Partitions {
                 && Hosts::shard_of(*key, config.shards) == self.shard
                 && member.is_none_or(|member| member.generation != *generation)
         };
-        self.unregister(self.replicas.registry().replicas().into_iter().filter(is_unassigned).collect())
-            .await;
+        self.unregister_replicas(
+            self.replicas.registry().replicas().into_iter().filter(is_unassigned).collect(),
+        )
+        .await;
     }
 
     /// Runs `change` on another thread, or directly if the host syncs inline. Returns `None` if no thread ran
@@ -83,7 +88,7 @@ impl Partitions {
         &self,
         change: impl FnOnce(&ReplicaRegistry) -> Result<(), LogError> + Send + 'static,
     ) -> Option<Result<(), LogError>> {
-        if self.hosts.own().borrow().config().sync == SyncMode::Inline {
+        if self.hosts.own_host().borrow().config().sync == SyncMode::Inline {
             return Some(change(self.replicas.registry()));
         }
         let registry = Arc::clone(self.replicas.registry());
@@ -93,7 +98,7 @@ impl Partitions {
 
 /// Registers replicas. If the disk is full, it releases reserved space, as the first writes of those replicas
 /// will, but keeps the quarter of the reserve that is set aside for the metadata.
-fn add_using_reserve(
+fn register_using_reserved_space(
     registry: &ReplicaRegistry,
     replicas: &[(ReplicaId, String)],
     disk: &dyn Disk,

@@ -9,7 +9,7 @@ use chronik_replica::{AppendError, EndMarker};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::PartitionKey;
 
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::errors;
 use crate::hosts::Hosts;
 
@@ -33,7 +33,7 @@ pub(crate) fn write_marker(
     marker: EndMarker,
     deadline_ms: u64,
 ) -> impl Future<Output = ErrorCode> + use<> {
-    let reply = hosts.with(key, move |host| host.append_marker(key, marker, deadline_ms));
+    let reply = hosts.run_on_host(key, move |host| host.append_marker(key, marker, deadline_ms));
     let counters = Arc::clone(counters);
     async move {
         let outcome = match reply.await {
@@ -42,7 +42,7 @@ pub(crate) fn write_marker(
         };
         let code = outcome.map_or_else(|error| errors::from_append_error(&error), |_| ErrorCode::NONE);
         if code == ErrorCode::NONE {
-            count(&counters.transaction_markers_written);
+            increment(&counters.transaction_markers_written);
         } else {
             counters.count_partition_error(code);
         }

@@ -55,8 +55,8 @@ pub(crate) fn start_transactional_append(
     deadline_ms: u64,
 ) -> AppendStart {
     let (producer, epoch) = (header.producer_id, header.producer_epoch);
-    match host.begin_verification(key, producer, epoch) {
+    match host.begin_transaction_verification(key, producer, epoch) {
         Some(guard) => AppendStart::Unverified(batch, PendingVerification { producer, epoch, guard }),
-        None => AppendStart::Appending(host.append_verified(key, batch, acks, deadline_ms, None, false)),
+        None => AppendStart::Appending(host.append_transactional(key, batch, acks, deadline_ms, None, false)),
     }
 }

@@ -34,7 +34,7 @@ impl ProducerIdBase {
     }
 
     /// Returns the producer ids for a block that the controller has reserved, and marks them as used.
-    pub(super) fn translate_block(&self, first: i64, count: i32) -> Range<i64> {
+    pub(super) fn claim_ids_of_block(&self, first: i64, count: i32) -> Range<i64> {
         let first = self.base.load(Ordering::Relaxed).saturating_add(first);
         let end = first.saturating_add(i64::from(count));
         self.first_unused.fetch_max(end, Ordering::Relaxed);

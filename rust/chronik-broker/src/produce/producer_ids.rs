@@ -43,14 +43,14 @@ impl ProducerIdAllocator {
             let reserve = Action::AllocateProducerIds { broker: self.config.node };
             match self.controller.call(reserve, deadline_ms).await?.body {
                 ReplyBody::ProducerIds { first, count } => {
-                    let block = self.config.producer_id_base.translate_block(first, count);
+                    let block = self.config.producer_id_base.claim_ids_of_block(first, count);
                     let previous = self.block.replace(block.clone());
                     assert!(
                         !block.is_empty() && previous.end <= block.start,
                         "producer id block {block:?} is empty or not above the previous block {previous:?}"
                     );
                 }
-                other => return Err(ControllerError::from_reply(&other)),
+                other => return Err(ControllerError::from_unexpected_reply(&other)),
             }
         }
     }

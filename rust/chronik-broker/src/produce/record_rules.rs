@@ -4,7 +4,7 @@
 use bytes::BytesMut;
 use chronik_metadata::{TimestampType, TopicConfig};
 use chronik_wire::batch::{
-    BatchError, BatchView, RecordRules, RecordViolation, into_unique, recompress, stamp_append_time,
+    BatchError, BatchView, RecordRules, RecordViolation, into_mutable, recompress, stamp_append_time,
     stamp_create_time, validate_records,
 };
 use chronik_wire::error_code::ErrorCode;
@@ -64,7 +64,7 @@ pub(crate) fn prepare_for_storage(
     };
     // A large batch is by now the only user of its frame's buffer and is not copied. A small batch that still
     // shares its buffer is cheap to copy.
-    let mut stored = into_unique(stored);
+    let mut stored = into_mutable(stored);
     if uses_append_time {
         stamp_append_time(&mut stored, wall_ms);
     } else if header.max_timestamp != summary.max_timestamp || header.attributes.is_log_append_time() {

@@ -11,7 +11,7 @@ use chronik_replica::Acks;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::PartitionKey;
 
-use crate::counters::count;
+use crate::counters::increment;
 use crate::errors;
 use crate::hosts::HostReply;
 use crate::produce::pending::{AppendStart, PendingBatch, PendingVerification};
@@ -55,16 +55,16 @@ pub(crate) async fn verify_and_append(
         partitions: to_verify.iter().map(|waiting| (waiting.key, Arc::clone(&waiting.topic))).collect(),
         adds_partitions: transaction.adds_partitions,
     };
-    count(&context.broker.node.counters.transactions_verified);
-    let mut codes = context.broker.transactions.verify(&check, deadline_ms).await.into_iter();
+    increment(&context.broker.node.counters.transactions_verified);
+    let mut codes = context.broker.transactions.verify_partitions(&check, deadline_ms).await.into_iter();
     for UnverifiedBatch { index, key, batch, unverified, .. } in to_verify {
         match codes.next().unwrap_or(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
             ErrorCode::NONE => {
                 // A request that adds its own partitions uses transaction version 2, in which the first
                 // sequence number must be 0.
                 let (guard, from_zero) = (Some(unverified.guard), transaction.adds_partitions);
-                let started = context.broker.hosts.with(key, move |host| {
-                    AppendStart::Appending(host.append_verified(
+                let started = context.broker.hosts.run_on_host(key, move |host| {
+                    AppendStart::Appending(host.append_transactional(
                         key,
                         batch,
                         acks,

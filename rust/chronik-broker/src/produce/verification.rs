@@ -89,7 +89,11 @@ impl TransactionVerifier {
 
     /// Returns the coordinator's AddPartitionsToTxn error code for each partition of `check`, in order. The
     /// code is COORDINATOR_NOT_AVAILABLE if the coordinator does not respond.
-    pub(crate) async fn verify(&self, check: &TransactionCheck, deadline_ms: u64) -> Vec<ErrorCode> {
+    pub(crate) async fn verify_partitions(
+        &self,
+        check: &TransactionCheck,
+        deadline_ms: u64,
+    ) -> Vec<ErrorCode> {
         let fail_all = |code| vec![code; check.partitions.len()];
         let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
         let Some(node) =

@@ -21,7 +21,7 @@ impl Release {
     pub(crate) const LATEST: Release = Release(4, 3);
 
     /// Returns the release that a broker's configuration selects. The catalogue has validated the value.
-    pub(crate) fn configured(config: &BTreeMap<String, String>) -> Release {
+    pub(crate) fn from_config(config: &BTreeMap<String, String>) -> Release {
         config.get("chronik.kafka.version").and_then(|text| Release::parse(text)).unwrap_or(Release::LATEST)
     }
 
@@ -32,7 +32,7 @@ impl Release {
 
     /// Returns the versions of an API that both this release and chronik support, or `None` if there are
     /// none.
-    pub(crate) fn versions(self, api: ApiKey) -> Option<RangeInclusive<i16>> {
+    pub(crate) fn api_versions(self, api: ApiKey) -> Option<RangeInclusive<i16>> {
         let changes = table::CHANGES.get(api as usize)?;
         let (.., highest) = changes.iter().rfind(|(major, minor, _)| Release(*major, *minor) <= self)?;
         // No release has a higher minimum than chronik, so only the maximum is recorded.
@@ -41,8 +41,8 @@ impl Release {
     }
 
     /// Whether a client of this release may send this version of a request.
-    pub(crate) fn offers(self, api: ApiKey, version: i16) -> bool {
-        self.versions(api).is_some_and(|versions| versions.contains(&version))
+    pub(crate) fn supports_api_version(self, api: ApiKey, version: i16) -> bool {
+        self.api_versions(api).is_some_and(|versions| versions.contains(&version))
     }
 }
 
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn the_latest_release_offers_every_implemented_version() {
         for api in ApiKey::ALL {
-            assert_eq!(Release::LATEST.versions(*api), Some(api.versions()), "{api}");
+            assert_eq!(Release::LATEST.api_versions(*api), Some(api.versions()), "{api}");
         }
     }
 

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::leader::ShareLeaders;
 use super::leader_requests::ShareLeaderRequest;
 use super::sessions::{SessionPartition, ShareMember};
-use crate::counters::count;
+use crate::counters::increment;
 
 /// The acknowledgement batches that a request carries for one partition.
 pub(crate) type PartitionAcknowledgements = (SessionPartition, Vec<AcknowledgementBatch>);
@@ -42,9 +42,9 @@ impl ShareLeaders {
                 Err(code) => code,
             };
             if code == ErrorCode::NONE {
-                count(&self.counters.share_acknowledgements);
+                increment(&self.counters.share_acknowledgements);
             } else {
-                count(&self.counters.share_acknowledgements_refused);
+                increment(&self.counters.share_acknowledgements_refused);
             }
             codes.push(code);
         }
@@ -106,7 +106,7 @@ fn parse_acknowledgements(
         }
         end = batch.last_offset;
         let kind = |number: &i8| {
-            AcknowledgeType::from_number(*number).filter(|kind| may_renew || *kind != AcknowledgeType::Renew)
+            AcknowledgeType::from_code(*number).filter(|kind| may_renew || *kind != AcknowledgeType::Renew)
         };
         let types: Option<Vec<AcknowledgeType>> = batch.acknowledge_types.iter().map(kind).collect();
         acknowledgements.push(Acknowledgement {

@@ -79,7 +79,10 @@ impl ShareCoordinatorClient {
         call: &ShareCall,
         deadline_ms: u64,
     ) -> Option<ShareReply> {
-        self.coordinators.partition_for(InternalTopic::ShareGroupState, name, deadline_ms).await.ok()?;
+        self.coordinators
+            .ensure_topic_and_find_partition(InternalTopic::ShareGroupState, name, deadline_ms)
+            .await
+            .ok()?;
         let reply = match self.coordinators.find_local::<ShareCoordinator>(name) {
             Ok(partition) => {
                 let request = ShareRequest { key: key.clone(), call: call.clone() };

@@ -27,7 +27,7 @@ use super::rules::ShareRules;
 use super::table::{ShareHandle, ShareTable};
 use crate::config::BrokerConfig;
 use crate::coordinators::CoordinatorFinder;
-use crate::counters::{BrokerCounters, count};
+use crate::counters::{BrokerCounters, increment};
 use crate::fetch::cold_reads::LogReader;
 use crate::hosts::Hosts;
 use crate::limits;
@@ -82,7 +82,7 @@ impl ShareLeaders {
     ) -> ShareHandle {
         let (inbox, requests) = mpsc::channel(limits::SHARE_REQUESTS_QUEUED_MAX);
         let (changes, changed) = watch::channel(0);
-        let leader_id = self.share.next_number();
+        let leader_id = self.share.next_leader_number();
         let new = || ShareHandle { epoch, number: leader_id, inbox, changes: changed };
         let (handle, is_new) = self.share.get_or_insert_handle(group, key, new, epoch);
         if is_new {
@@ -90,7 +90,7 @@ impl ShareLeaders {
             let (leaders, channels) = (Rc::clone(self), (requests, changes));
             self.runtime.spawn(Box::pin(async move {
                 run_leader(&leaders, &share, key, epoch, channels).await;
-                leaders.share.remove_handle(&share.group, key, leader_id);
+                leaders.share.remove_leader_handle(&share.group, key, leader_id);
             }));
         }
         handle
@@ -114,7 +114,7 @@ async fn run_leader(
             return;
         }
     };
-    count(&leaders.counters.share_partitions_loaded);
+    increment(&leaders.counters.share_partitions_loaded);
     let leader = ShareLeader {
         leaders: Rc::clone(leaders),
         id: id.clone(),
@@ -175,7 +175,7 @@ async fn initial_start_offset(
     let offset_reset =
         ShareRules::resolve(&leaders.config, &leaders.metadata.image(), group).auto_offset_reset;
     let wall_ms = leaders.runtime.wall_ms();
-    let found = leaders.hosts.with(key, move |host| {
+    let found = leaders.hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| crate::errors::from_replica_error(&error))?;
         if !view.is_established_leader || view.leader_epoch != epoch {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -199,7 +199,7 @@ async fn initial_start_offset(
 type StateWrite = LocalFuture<ShareReply>;
 
 /// Asserts that the acquired ranges are ordered, do not overlap, and lie within the batches that were read.
-fn assert_acquired(acquired: &[AcquiredRange], read: &[LogBatchRange]) {
+fn assert_acquired_ranges_valid(acquired: &[AcquiredRange], read: &[LogBatchRange]) {
     let in_order = acquired.windows(2).all(|pair| pair[0].last < pair[1].first);
     let is_within_read = read.first().zip(read.last()).is_some_and(|(first, last)| {
         acquired
@@ -260,7 +260,7 @@ impl ShareLeader {
                 if reply.is_closed() {
                     return;
                 }
-                let acquired = self.fetch(&request, bytes_max).await;
+                let acquired = self.read_and_acquire(&request, bytes_max).await;
                 if let Err(Ok(undelivered)) = reply.send(acquired) {
                     // The fetch stopped waiting, so the member never received the records.
                     self.share.undo_acquire(&request.member, &undelivered.ranges);
@@ -278,7 +278,7 @@ impl ShareLeader {
         }
     }
 
-    async fn fetch(
+    async fn read_and_acquire(
         &mut self,
         request: &AcquireRequest,
         bytes_max: usize,
@@ -297,10 +297,10 @@ impl ShareLeader {
             let found = self.leaders.logs.read(self.key, move |host| read_log(host, read));
             let found = found.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)??;
             self.share.on_log_start(found.log_start);
-            let now_ms = self.leaders.runtime.clock_ms();
+            let now_ms = self.leaders.runtime.coordinator_clock_ms();
             let ranges = self.share.acquire(request, from, &found.ranges, &rules.delivery, now_ms);
             if !ranges.is_empty() {
-                assert_acquired(&ranges, &found.ranges);
+                assert_acquired_ranges_valid(&ranges, &found.ranges);
                 let batches = acquired_batches(found, &ranges);
                 return Ok(AcquiredBatches { batches, ranges });
             }
@@ -319,7 +319,7 @@ impl ShareLeader {
         acknowledgements: &[Acknowledgement],
         reply: oneshot::Sender<ErrorCode>,
     ) {
-        let (now_ms, rules) = (self.leaders.runtime.clock_ms(), self.rules());
+        let (now_ms, rules) = (self.leaders.runtime.coordinator_clock_ms(), self.rules());
         let renews = acknowledgements
             .iter()
             .any(|acknowledgement| acknowledgement.types.contains(&AcknowledgeType::Renew));
@@ -329,7 +329,7 @@ impl ShareLeader {
             self.share.acknowledge(member, acknowledgements, &rules.delivery, now_ms)
         };
         if renews && accepted.is_ok() {
-            count(&self.leaders.counters.share_locks_renewed);
+            increment(&self.leaders.counters.share_locks_renewed);
         }
         // The requester may have stopped waiting; its acknowledgements apply regardless.
         match accepted {
@@ -343,11 +343,11 @@ impl ShareLeader {
 
     /// Releases the records whose acquisition locks have expired.
     fn expire_locks(&mut self) {
-        let now_ms = self.leaders.runtime.clock_ms();
+        let now_ms = self.leaders.runtime.coordinator_clock_ms();
         if self.share.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= now_ms)
             && self.share.expire_locks(&self.rules().delivery, now_ms)
         {
-            count(&self.leaders.counters.share_locks_expired);
+            increment(&self.leaders.counters.share_locks_expired);
             self.wake_fetches();
         }
     }
@@ -355,8 +355,8 @@ impl ShareLeader {
     /// Starts writing the unpersisted changes to the share coordinator, unless there are none or a write is
     /// in flight.
     fn start_state_write(&mut self) {
-        let Some(write) = self.share.take_write() else { return };
-        count(&self.leaders.counters.share_state_writes);
+        let Some(write) = self.share.start_next_write() else { return };
+        increment(&self.leaders.counters.share_state_writes);
         let call = ShareCall::Write {
             state_epoch: self.state_epoch,
             leader_epoch: self.epoch,
@@ -380,7 +380,7 @@ impl ShareLeader {
             // this one, or the state was deleted.
             _ => (false, ErrorCode::NOT_LEADER_OR_FOLLOWER),
         };
-        let number = self.share.in_flight_write();
+        let number = self.share.in_flight_write_number();
         if self.share.on_write_complete(code == ErrorCode::NONE) {
             self.wake_fetches();
         }

@@ -34,7 +34,7 @@ pub(crate) async fn confirm_leadership(
     let enter = |_, _: &_, target: crate::metadata::lookup::ResolvedPartition| {
         (target.key, enter_gate(&broker.hosts, target.key, deadline_ms))
     };
-    let gates = broker.lookup.find(deadline_ms, &requested, enter).await;
+    let gates = broker.lookup.resolve_partitions(deadline_ms, &requested, enter).await;
     let mut led = Vec::with_capacity(gates.len());
     for gate in gates {
         led.push(match gate {
@@ -79,7 +79,7 @@ pub(crate) fn leader_hints(
 }
 
 fn enter_gate(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> EnteredGate {
-    hosts.with(key, move |host| {
+    hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
         if view.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -93,7 +93,7 @@ async fn await_gate(hosts: &Hosts, key: PartitionKey, gate: EnteredGate) -> Resu
     let gate = gate.await.map_err(|_| not_leader)??;
     let passed = gate.await.map_err(|_| not_leader)?;
     passed.map_err(|error| errors::from_fetch_gate_error(error.kind, FETCH_VERSION_FOR_GATE_ERRORS))?;
-    let led = hosts.with(key, move |host| {
+    let led = hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
         let leads = view.role == Role::Leader && view.is_established_leader && !view.stopped;
         if leads { Ok(view.leader_epoch) } else { Err(not_leader) }

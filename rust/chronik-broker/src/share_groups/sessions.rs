@@ -209,33 +209,40 @@ mod tests {
         ShareMember { group: Arc::from("g"), member: Arc::from(member) }
     }
 
-    fn request(epoch: i32, partitions: &[i32]) -> ShareFetchRequest {
+    fn share_fetch_request(epoch: i32, partitions: &[i32]) -> ShareFetchRequest {
         let partition = |index: &i32| FetchPartition { partition_index: *index, ..Default::default() };
         let partitions = partitions.iter().map(partition).collect();
         let topics = vec![FetchTopic { topic_id: TopicId(7), partitions }];
         ShareFetchRequest { share_session_epoch: epoch, topics, ..Default::default() }
     }
 
-    fn indexes(plan: &SessionPlan) -> Vec<i32> {
+    fn partition_indexes(plan: &SessionPlan) -> Vec<i32> {
         plan.partitions.iter().map(|(_, index)| *index).collect()
     }
 
     #[test]
     fn session_keeps_its_partitions_and_rotates_their_order() {
         let mut sessions = ShareSessions::default();
-        let plan = sessions.begin_fetch(&share_member("a"), &request(0, &[0, 1, 2]), 10).expect("opens");
-        assert_eq!((indexes(&plan), plan.opened_session), (vec![0, 1, 2], Some(1)));
-        let plan = sessions.begin_fetch(&share_member("a"), &request(1, &[]), 10).expect("expected epoch");
-        assert_eq!((indexes(&plan), plan.opened_session), (vec![1, 2, 0], None));
+        let plan =
+            sessions.begin_fetch(&share_member("a"), &share_fetch_request(0, &[0, 1, 2]), 10).expect("opens");
+        assert_eq!((partition_indexes(&plan), plan.opened_session), (vec![0, 1, 2], Some(1)));
+        let plan = sessions
+            .begin_fetch(&share_member("a"), &share_fetch_request(1, &[]), 10)
+            .expect("expected epoch");
+        assert_eq!((partition_indexes(&plan), plan.opened_session), (vec![1, 2, 0], None));
         let forgotten = ForgottenTopic { topic_id: TopicId(7), partitions: vec![0] };
-        let next = ShareFetchRequest { forgotten_topics_data: vec![forgotten], ..request(2, &[3]) };
+        let next =
+            ShareFetchRequest { forgotten_topics_data: vec![forgotten], ..share_fetch_request(2, &[3]) };
         assert_eq!(
-            indexes(&sessions.begin_fetch(&share_member("a"), &next, 10).expect("expected epoch")),
+            partition_indexes(&sessions.begin_fetch(&share_member("a"), &next, 10).expect("expected epoch")),
             [3, 1, 2]
         );
         sessions.begin_acknowledge(&share_member("a"), 3).expect("expected epoch");
         assert!(
-            sessions.begin_fetch(&share_member("a"), &request(-1, &[]), 10).expect("closes").closes_session
+            sessions
+                .begin_fetch(&share_member("a"), &share_fetch_request(-1, &[]), 10)
+                .expect("closes")
+                .closes_session
         );
     }
 
@@ -243,14 +250,14 @@ mod tests {
     fn unexpected_session_epochs_are_rejected() {
         let mut sessions = ShareSessions::default();
         let not_found = Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
-        assert_eq!(sessions.begin_fetch(&share_member("a"), &request(1, &[]), 10), not_found);
-        assert_eq!(sessions.begin_fetch(&share_member("a"), &request(-1, &[]), 10), not_found);
+        assert_eq!(sessions.begin_fetch(&share_member("a"), &share_fetch_request(1, &[]), 10), not_found);
+        assert_eq!(sessions.begin_fetch(&share_member("a"), &share_fetch_request(-1, &[]), 10), not_found);
         assert_eq!(sessions.begin_acknowledge(&share_member("a"), 1), not_found);
-        sessions.begin_fetch(&share_member("a"), &request(0, &[0]), 10).expect("opens");
+        sessions.begin_fetch(&share_member("a"), &share_fetch_request(0, &[0]), 10).expect("opens");
         let invalid_epoch = Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH);
-        assert_eq!(sessions.begin_fetch(&share_member("a"), &request(2, &[]), 10), invalid_epoch);
+        assert_eq!(sessions.begin_fetch(&share_member("a"), &share_fetch_request(2, &[]), 10), invalid_epoch);
         assert_eq!(sessions.begin_acknowledge(&share_member("a"), 0), invalid_epoch);
-        let mut with_acknowledgement = request(0, &[0]);
+        let mut with_acknowledgement = share_fetch_request(0, &[0]);
         with_acknowledgement.topics[0].partitions[0]
             .acknowledgement_batches
             .push(AcknowledgementBatch::default());
@@ -258,18 +265,20 @@ mod tests {
             sessions.begin_fetch(&share_member("a"), &with_acknowledgement, 10),
             Err(ErrorCode::INVALID_REQUEST)
         );
-        sessions.begin_fetch(&share_member("a"), &request(1, &[]), 10).expect("the session is still usable");
+        sessions
+            .begin_fetch(&share_member("a"), &share_fetch_request(1, &[]), 10)
+            .expect("the session is still usable");
     }
 
     #[test]
     fn session_limits_apply_and_close_reports_the_last_session_of_a_group() {
         let mut sessions = ShareSessions::default();
-        sessions.begin_fetch(&share_member("a"), &request(0, &[0]), 2).expect("opens");
-        let plan = sessions.begin_fetch(&share_member("b"), &request(0, &[0]), 2).expect("opens");
+        sessions.begin_fetch(&share_member("a"), &share_fetch_request(0, &[0]), 2).expect("opens");
+        let plan = sessions.begin_fetch(&share_member("b"), &share_fetch_request(0, &[0]), 2).expect("opens");
         let full = Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
-        assert_eq!(sessions.begin_fetch(&share_member("c"), &request(0, &[0]), 2), full);
+        assert_eq!(sessions.begin_fetch(&share_member("c"), &share_fetch_request(0, &[0]), 2), full);
         let again = sessions
-            .begin_fetch(&share_member("b"), &request(0, &[0]), 2)
+            .begin_fetch(&share_member("b"), &share_fetch_request(0, &[0]), 2)
             .expect("replaces the member's session");
         // When the connection of the replaced session closes, the member's new session stays open.
         assert_eq!(sessions.close(&share_member("b"), plan.opened_session), None);
@@ -277,11 +286,13 @@ mod tests {
         assert_eq!(sessions.close(&share_member("a"), None), Some(true));
         let many: Vec<i32> = (0..=limits::SHARE_SESSION_PARTITIONS_MAX as i32).collect();
         assert_eq!(
-            sessions.begin_fetch(&share_member("a"), &request(0, &many), 2),
+            sessions.begin_fetch(&share_member("a"), &share_fetch_request(0, &many), 2),
             Err(ErrorCode::INVALID_REQUEST)
         );
-        sessions.begin_fetch(&share_member("a"), &request(0, &many[1..]), 2).expect("exactly at the limit");
-        let one_more = sessions.begin_fetch(&share_member("a"), &request(1, &[0]), 2);
+        sessions
+            .begin_fetch(&share_member("a"), &share_fetch_request(0, &many[1..]), 2)
+            .expect("exactly at the limit");
+        let one_more = sessions.begin_fetch(&share_member("a"), &share_fetch_request(1, &[0]), 2);
         assert_eq!(one_more, Err(ErrorCode::INVALID_REQUEST));
         assert_eq!(sessions.partitions(&share_member("a")).len(), limits::SHARE_SESSION_PARTITIONS_MAX);
     }

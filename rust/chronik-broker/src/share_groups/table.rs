@@ -82,7 +82,7 @@ impl ShareTable {
     }
 
     /// Returns a unique number for a new leader.
-    pub(super) fn next_number(&self) -> u64 {
+    pub(super) fn next_leader_number(&self) -> u64 {
         self.last_number.fetch_add(1, Ordering::Relaxed) + 1
     }
 
@@ -108,7 +108,7 @@ impl ShareTable {
     }
 
     /// Removes the handle of a leader that has stopped, unless a newer leader has replaced it.
-    pub(super) fn remove_handle(&self, group: &Arc<str>, key: PartitionKey, number: u64) {
+    pub(super) fn remove_leader_handle(&self, group: &Arc<str>, key: PartitionKey, number: u64) {
         let mut handles = self.handles.lock();
         let share_key = (group.clone(), key);
         if handles.get(&share_key).is_some_and(|handle| handle.number == number) {

@@ -54,14 +54,20 @@ impl Timeline {
     }
 
     /// Records that a node has started, was frozen or has stopped.
-    pub fn note_node(&self, at_us: u64, node: NodeId, status: NodeStatus, text: &'static str) {
+    pub fn record_node_status(&self, at_us: u64, node: NodeId, status: NodeStatus, text: &'static str) {
         self.0
             .lock()
             .add(ChangeClass::NodesAndLeaders, Event { at_us, node, kind: EventKind::Node(status, text) });
     }
 
     /// Records that a node has gained or lost the leadership of partitions, or that their ISR has changed.
-    pub(crate) fn note_leaders(&self, at_us: u64, node: NodeId, image: &MetaImage, changes: &[LeaderChange]) {
+    pub(crate) fn record_leader_changes(
+        &self,
+        at_us: u64,
+        node: NodeId,
+        image: &MetaImage,
+        changes: &[LeaderChange],
+    ) {
         let mut events = self.0.lock();
         for change in changes {
             let topic = match image.topic_by_id(change.key.topic) {
@@ -75,13 +81,19 @@ impl Timeline {
     }
 
     /// Records that a node has removed its replica of a partition that it led.
-    pub(crate) fn note_removed_leader(&self, at_us: u64, node: NodeId, topic: &str, change: LeaderChange) {
+    pub(crate) fn record_leader_replica_removal(
+        &self,
+        at_us: u64,
+        node: NodeId,
+        topic: &str,
+        change: LeaderChange,
+    ) {
         let kind = EventKind::Leader(topic.into(), Box::new(change));
         self.0.lock().add(ChangeClass::NodesAndLeaders, Event { at_us, node, kind });
     }
 
     /// Records a change of a group or transaction by a coordinator.
-    pub(crate) fn note_coordinator(&self, at_us: u64, node: NodeId, mut change: CoordinatorChange) {
+    pub(crate) fn record_coordinator_change(&self, at_us: u64, node: NodeId, mut change: CoordinatorChange) {
         if let CoordinatorChange::Generation(_, _, members) = &mut change {
             let first = members.iter().take(limits::TIMELINE_MEMBERS_MAX);
             *members =

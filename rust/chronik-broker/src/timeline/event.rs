@@ -90,7 +90,7 @@ impl RequestDetails {
 
     /// Frees a slot for a failed partition that was omitted, by dropping the last partition that has no
     /// error.
-    pub(super) fn free_slot_for(&mut self, topic: &str, index: i32) {
+    pub(super) fn make_space_for_failed_partition(&mut self, topic: &str, index: i32) {
         if self.partitions_left_out > 0
             && self.position_of(topic, index).is_none()
             && let Some(successful) = self.partitions.iter().rposition(|known| !known.error.is_error())

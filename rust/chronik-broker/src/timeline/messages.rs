@@ -12,26 +12,26 @@ use chronik_wire::messages::*;
 
 use super::event::{RequestDetails, WHOLE_TOPIC, truncate_name};
 use super::topic_errors;
-use super::topic_names::{name_of, name_or_id};
+use super::topic_names::{name_of, name_or_lookup_by_id};
 
 const GROUP_KEY: i8 = 0;
 const TRANSACTION_KEY: i8 = 1;
 
-pub(super) fn note_request(
+pub(super) fn record_request_details(
     details: &mut RequestDetails,
     image: &MetaImage,
     message: &dyn Any,
     requested_topics: &dyn Fn() -> RequestedTopics,
 ) {
     if let Some(request) = message.downcast_ref::<ProduceRequest>() {
-        return note_produce(details, image, request);
+        return record_produce_details(details, image, request);
     }
     if let Some(request) = message.downcast_ref::<FetchRequest>() {
         details.numbers.push(("max_wait_ms", request.max_wait_ms.into()));
-        return details.note_text("rack", &request.rack_id);
+        return details.add_text_field("rack", &request.rack_id);
     }
-    note_group(details, image, message);
-    note_transaction(details, message);
+    record_group_request_details(details, image, message);
+    record_transaction_request_details(details, message);
     if details.partitions.is_empty()
         && let RequestedTopics::Topics(topics) = requested_topics()
     {
@@ -41,13 +41,13 @@ pub(super) fn note_request(
     }
 }
 
-fn note_produce(details: &mut RequestDetails, image: &MetaImage, request: &ProduceRequest) {
+fn record_produce_details(details: &mut RequestDetails, image: &MetaImage, request: &ProduceRequest) {
     details.transaction = request.transactional_id.as_deref().map(|id| truncate_name(id).into());
     details.numbers.push(("acks", request.acks.into()));
     let mut first = None;
     for topic in &request.topic_data {
         for data in &topic.partition_data {
-            let name = name_or_id(image, &topic.name, topic.topic_id);
+            let name = name_or_lookup_by_id(image, &topic.name, topic.topic_id);
             let Some(partition) = details.add_partition(name, data.index) else { continue };
             let Some(Ok(header)) = data.records.as_deref().map(BatchHeader::parse) else { continue };
             partition.records = header.record_count.into();
@@ -55,16 +55,20 @@ fn note_produce(details: &mut RequestDetails, image: &MetaImage, request: &Produ
         }
     }
     if let Some(header) = first.filter(|header| header.producer_id >= 0) {
-        details.note_producer(header.producer_id, header.producer_epoch);
+        details.record_producer(header.producer_id, header.producer_epoch);
         details.numbers.push(("sequence", header.base_sequence.into()));
     }
 }
 
-fn note_group(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
+fn record_group_request_details(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(request) = message.downcast_ref::<OffsetCommitRequest>() {
-        details.note_member(&request.group_id, &request.member_id, request.generation_id_or_member_epoch);
+        details.record_group_member(
+            &request.group_id,
+            &request.member_id,
+            request.generation_id_or_member_epoch,
+        );
         for topic in &request.topics {
-            let name = name_or_id(image, &topic.name, topic.topic_id);
+            let name = name_or_lookup_by_id(image, &topic.name, topic.topic_id);
             for committed in &topic.partitions {
                 if let Some(partition) = details.add_partition(name, committed.partition_index) {
                     partition.offset = committed.committed_offset;
@@ -72,53 +76,53 @@ fn note_group(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any
             }
         }
     } else if let Some(request) = message.downcast_ref::<OffsetFetchRequest>() {
-        details.note_member(
+        details.record_group_member(
             request.groups.first().map_or(&request.group_id, |group| &group.group_id),
             "",
             -1,
         );
     } else if let Some(request) = message.downcast_ref::<JoinGroupRequest>() {
-        details.note_member(&request.group_id, &request.member_id, -1);
-        details.note_text("reason", request.reason.as_deref().unwrap_or_default());
+        details.record_group_member(&request.group_id, &request.member_id, -1);
+        details.add_text_field("reason", request.reason.as_deref().unwrap_or_default());
     } else if let Some(request) = message.downcast_ref::<SyncGroupRequest>() {
-        details.note_member(&request.group_id, &request.member_id, request.generation_id);
+        details.record_group_member(&request.group_id, &request.member_id, request.generation_id);
     } else if let Some(request) = message.downcast_ref::<HeartbeatRequest>() {
-        details.note_member(&request.group_id, &request.member_id, request.generation_id);
+        details.record_group_member(&request.group_id, &request.member_id, request.generation_id);
     } else if let Some(request) = message.downcast_ref::<LeaveGroupRequest>() {
         let member = request.members.first().map_or(&request.member_id, |member| &member.member_id);
-        details.note_member(&request.group_id, member, -1);
+        details.record_group_member(&request.group_id, member, -1);
     } else if let Some(request) = message.downcast_ref::<ConsumerGroupHeartbeatRequest>() {
-        details.note_member(&request.group_id, &request.member_id, request.member_epoch);
+        details.record_group_member(&request.group_id, &request.member_id, request.member_epoch);
     } else if let Some(request) = message.downcast_ref::<ShareGroupHeartbeatRequest>() {
-        details.note_member(&request.group_id, &request.member_id, request.member_epoch);
+        details.record_group_member(&request.group_id, &request.member_id, request.member_epoch);
     } else if let Some(request) = message.downcast_ref::<StreamsGroupHeartbeatRequest>() {
-        details.note_member(&request.group_id, &request.member_id, request.member_epoch);
+        details.record_group_member(&request.group_id, &request.member_id, request.member_epoch);
     } else if let Some(ShareFetchRequest { group_id: Some(group), member_id, .. }) = message.downcast_ref() {
-        details.note_member(group, member_id.as_deref().unwrap_or_default(), -1);
+        details.record_group_member(group, member_id.as_deref().unwrap_or_default(), -1);
     } else if let Some(ShareAcknowledgeRequest { group_id: Some(group), member_id, .. }) =
         message.downcast_ref()
     {
-        details.note_member(group, member_id.as_deref().unwrap_or_default(), -1);
+        details.record_group_member(group, member_id.as_deref().unwrap_or_default(), -1);
     } else if let Some(request @ FindCoordinatorRequest { key_type: GROUP_KEY, .. }) = message.downcast_ref()
     {
-        details.note_member(request.coordinator_keys.first().unwrap_or(&request.key), "", -1);
+        details.record_group_member(request.coordinator_keys.first().unwrap_or(&request.key), "", -1);
     }
 }
 
-fn note_transaction(details: &mut RequestDetails, message: &dyn Any) {
+fn record_transaction_request_details(details: &mut RequestDetails, message: &dyn Any) {
     let id = if let Some(InitProducerIdRequest { transactional_id: Some(id), .. }) = message.downcast_ref() {
         id
     } else if let Some(request) = message.downcast_ref::<AddPartitionsToTxnRequest>() {
         &request.v3_and_below_transactional_id
     } else if let Some(request) = message.downcast_ref::<AddOffsetsToTxnRequest>() {
-        details.note_member(&request.group_id, "", -1);
+        details.record_group_member(&request.group_id, "", -1);
         &request.transactional_id
     } else if let Some(request) = message.downcast_ref::<TxnOffsetCommitRequest>() {
-        details.note_member(&request.group_id, &request.member_id, request.generation_id);
+        details.record_group_member(&request.group_id, &request.member_id, request.generation_id);
         &request.transactional_id
     } else if let Some(request) = message.downcast_ref::<EndTxnRequest>() {
-        details.note_producer(request.producer_id, request.producer_epoch);
-        details.note_text("result", if request.committed { "commit" } else { "abort" });
+        details.record_producer(request.producer_id, request.producer_epoch);
+        details.add_text_field("result", if request.committed { "commit" } else { "abort" });
         &request.transactional_id
     } else if let Some(request @ FindCoordinatorRequest { key_type: TRANSACTION_KEY, .. }) =
         message.downcast_ref()
@@ -130,17 +134,17 @@ fn note_transaction(details: &mut RequestDetails, message: &dyn Any) {
     details.transaction = Some(truncate_name(id).into());
 }
 
-pub(super) fn note_response(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
+pub(super) fn record_response_details(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(response) = message.downcast_ref::<ProduceResponse>() {
         for topic in &response.responses {
-            let name = name_or_id(image, &topic.name, topic.topic_id);
+            let name = name_or_lookup_by_id(image, &topic.name, topic.topic_id);
             for result in &topic.partition_responses {
                 if result.error_code.is_error() {
-                    details.free_slot_for(name, result.index);
+                    details.make_space_for_failed_partition(name, result.index);
                 }
                 if let Some(partition) = details.partition_entry(name, result.index) {
                     (partition.offset, partition.error) = (result.base_offset, result.error_code);
-                    details.note_text("message", result.error_message.as_deref().unwrap_or_default());
+                    details.add_text_field("message", result.error_message.as_deref().unwrap_or_default());
                 }
             }
         }
@@ -156,7 +160,7 @@ pub(super) fn note_response(details: &mut RequestDetails, image: &MetaImage, mes
     } else if let Some(response) = message.downcast_ref::<ShareFetchResponse>() {
         (details.partitions, details.partitions_left_out) = Default::default();
         for topic in &response.responses {
-            let name = name_or_id(image, "", topic.topic_id);
+            let name = name_or_lookup_by_id(image, "", topic.topic_id);
             for result in &topic.partitions {
                 let Some(partition) = details.add_partition(name, result.partition_index) else { continue };
                 let acquired = &result.acquired_records;
@@ -166,16 +170,16 @@ pub(super) fn note_response(details: &mut RequestDetails, image: &MetaImage, mes
             }
         }
     } else if let Some(response) = message.downcast_ref::<JoinGroupResponse>() {
-        details.note_text("member", &response.member_id);
+        details.add_text_field("member", &response.member_id);
         details.numbers.push(("generation", response.generation_id.into()));
     } else if let Some(response) = message.downcast_ref::<InitProducerIdResponse>() {
-        details.note_producer(response.producer_id, response.producer_epoch);
+        details.record_producer(response.producer_id, response.producer_epoch);
     } else {
-        topic_errors::note_errors(details, image, message);
+        topic_errors::record_response_errors(details, image, message);
     }
 }
 
-pub(super) fn note_fetched_partition(
+pub(super) fn record_fetched_partition(
     details: &mut RequestDetails,
     image: &MetaImage,
     (topic, index, offset): (&TopicNameOrId, i32, i64),
@@ -199,22 +203,22 @@ fn end_offset(batches: &Bytes) -> Option<i64> {
 
 impl RequestDetails {
     #[inline(never)]
-    fn note_text(&mut self, name: &'static str, text: &str) {
+    fn add_text_field(&mut self, name: &'static str, text: &str) {
         if !text.is_empty() && self.texts.iter().all(|(known, _)| *known != name) {
             self.texts.push((name, truncate_name(text).into()));
         }
     }
 
     #[inline(never)]
-    fn note_member(&mut self, group: &str, member: &str, generation: i32) {
+    fn record_group_member(&mut self, group: &str, member: &str, generation: i32) {
         self.group = Some(truncate_name(group).into());
-        self.note_text("member", member);
+        self.add_text_field("member", member);
         if generation >= 0 {
             self.numbers.push(("generation", generation.into()));
         }
     }
 
-    fn note_producer(&mut self, id: i64, epoch: i16) {
+    fn record_producer(&mut self, id: i64, epoch: i16) {
         self.numbers.extend([("producer_id", id), ("producer_epoch", epoch.into())]);
     }
 }

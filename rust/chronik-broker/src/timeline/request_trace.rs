@@ -105,7 +105,7 @@ impl RequestTrace {
     }
 
     /// Records what the request does or waits for from `at_us` on.
-    pub(crate) fn step(&self, at_us: u64, text: &'static str) {
+    pub(crate) fn add_step(&self, at_us: u64, text: &'static str) {
         self.update(|request| {
             if request.steps.len() < limits::TIMELINE_STEPS_MAX {
                 request.steps.push((at_us, text));
@@ -114,28 +114,30 @@ impl RequestTrace {
     }
 
     /// Attaches a named text, such as the user, to the request.
-    pub(crate) fn note(&self, name: &'static str, text: &str) {
+    pub(crate) fn add_text_field(&self, name: &'static str, text: &str) {
         self.update(|request| request.details.texts.push((name, truncate_name(text).into())));
     }
 
     /// Records the relevant fields of the request and the topics that it names.
-    pub(crate) fn note_request(
+    pub(crate) fn record_request_details(
         &self,
         image: &MetaImage,
         message: &dyn Any,
         requested_topics: &dyn Fn() -> RequestedTopics,
     ) {
-        self.update(|request| messages::note_request(&mut request.details, image, message, requested_topics));
+        self.update(|request| {
+            messages::record_request_details(&mut request.details, image, message, requested_topics)
+        });
     }
 
     /// Records the relevant fields of the response.
-    pub(crate) fn note_response(&self, image: &MetaImage, message: &dyn Any) {
-        self.update(|request| messages::note_response(&mut request.details, image, message));
+    pub(crate) fn record_response_details(&self, image: &MetaImage, message: &dyn Any) {
+        self.update(|request| messages::record_response_details(&mut request.details, image, message));
     }
 
     /// Records the current result and the fetch offset of each partition of a Fetch. The messages are not
     /// sufficient for this, because within a fetch session they omit unchanged partitions.
-    pub(crate) fn note_fetch<'p>(
+    pub(crate) fn record_fetch_results<'p>(
         &self,
         image: &MetaImage,
         partitions: impl Iterator<Item = (&'p TopicNameOrId, i32, i64, &'p PartitionData)> + Clone,
@@ -151,7 +153,7 @@ impl RequestTrace {
             for (topic, index, offset, data) in
                 partitions.filter(|(.., data)| has_records_or_error(data)).chain(others)
             {
-                messages::note_fetched_partition(details, image, (topic, index, offset), data);
+                messages::record_fetched_partition(details, image, (topic, index, offset), data);
             }
         });
     }

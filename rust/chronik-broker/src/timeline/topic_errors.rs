@@ -9,92 +9,94 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::*;
 
 use super::event::{RequestDetails, WHOLE_TOPIC};
-use super::topic_names::name_or_id;
+use super::topic_names::name_or_lookup_by_id;
 
 /// Kafka's resource type of a topic in the configuration APIs.
 const TOPIC_RESOURCE: i8 = 2;
 
-pub(super) fn note_errors(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
-    note_client_response(details, image, message);
-    note_admin_response(details, image, message);
+pub(super) fn record_response_errors(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
+    record_client_response_errors(details, image, message);
+    record_admin_response_errors(details, image, message);
 }
 
-fn note_client_response(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
+fn record_client_response_errors(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(response) = message.downcast_ref::<MetadataResponse>() {
         for topic in &response.topics {
-            let name = name_or_id(image, topic.name.as_deref().unwrap_or_default(), topic.topic_id);
-            details.note_error(name, WHOLE_TOPIC, topic.error_code);
+            let name = name_or_lookup_by_id(image, topic.name.as_deref().unwrap_or_default(), topic.topic_id);
+            details.record_error(name, WHOLE_TOPIC, topic.error_code);
             for result in &topic.partitions {
-                details.note_error(name, result.partition_index, result.error_code);
+                details.record_error(name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<OffsetCommitResponse>() {
         for topic in &response.topics {
-            let name = name_or_id(image, &topic.name, topic.topic_id);
+            let name = name_or_lookup_by_id(image, &topic.name, topic.topic_id);
             for result in &topic.partitions {
-                details.note_error(name, result.partition_index, result.error_code);
+                details.record_error(name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<TxnOffsetCommitResponse>() {
         for topic in &response.topics {
             for result in &topic.partitions {
-                details.note_error(&topic.name, result.partition_index, result.error_code);
+                details.record_error(&topic.name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<AddPartitionsToTxnResponse>() {
         for topic in &response.results_by_topic_v3_and_below {
             for result in &topic.results_by_partition {
-                details.note_error(&topic.name, result.partition_index, result.partition_error_code);
+                details.record_error(&topic.name, result.partition_index, result.partition_error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<OffsetForLeaderEpochResponse>() {
         for topic in &response.topics {
             for result in &topic.partitions {
-                details.note_error(&topic.topic, result.partition, result.error_code);
+                details.record_error(&topic.topic, result.partition, result.error_code);
             }
         }
     }
 }
 
-fn note_admin_response(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
+fn record_admin_response_errors(details: &mut RequestDetails, image: &MetaImage, message: &dyn Any) {
     if let Some(response) = message.downcast_ref::<CreateTopicsResponse>() {
         for result in &response.topics {
-            details.note_error(&result.name, WHOLE_TOPIC, result.error_code);
+            details.record_error(&result.name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<CreatePartitionsResponse>() {
         for result in &response.results {
-            details.note_error(&result.name, WHOLE_TOPIC, result.error_code);
+            details.record_error(&result.name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<DeleteTopicsResponse>() {
         for result in &response.responses {
-            let name = name_or_id(image, result.name.as_deref().unwrap_or_default(), result.topic_id);
-            details.note_error(name, WHOLE_TOPIC, result.error_code);
+            let name =
+                name_or_lookup_by_id(image, result.name.as_deref().unwrap_or_default(), result.topic_id);
+            details.record_error(name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<DescribeTopicPartitionsResponse>() {
         for result in &response.topics {
-            let name = name_or_id(image, result.name.as_deref().unwrap_or_default(), result.topic_id);
-            details.note_error(name, WHOLE_TOPIC, result.error_code);
+            let name =
+                name_or_lookup_by_id(image, result.name.as_deref().unwrap_or_default(), result.topic_id);
+            details.record_error(name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<DeleteRecordsResponse>() {
         for topic in &response.topics {
             for result in &topic.partitions {
-                details.note_error(&topic.name, result.partition_index, result.error_code);
+                details.record_error(&topic.name, result.partition_index, result.error_code);
             }
         }
     } else if let Some(response) = message.downcast_ref::<DescribeConfigsResponse>() {
         for result in response.results.iter().filter(|result| result.resource_type == TOPIC_RESOURCE) {
-            details.note_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
+            details.record_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
         }
     } else if let Some(response) = message.downcast_ref::<IncrementalAlterConfigsResponse>() {
         for result in response.responses.iter().filter(|result| result.resource_type == TOPIC_RESOURCE) {
-            details.note_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
+            details.record_error(&result.resource_name, WHOLE_TOPIC, result.error_code);
         }
     }
 }
 
 impl RequestDetails {
     /// Records the error of a partition, or of a topic if `index` is [`WHOLE_TOPIC`]. Does nothing on success.
-    fn note_error(&mut self, topic: &str, index: i32, error: ErrorCode) {
+    fn record_error(&mut self, topic: &str, index: i32, error: ErrorCode) {
         if !error.is_error() {
             return;
         }
@@ -103,7 +105,7 @@ impl RequestDetails {
         if let Some(entry) = entries.find(|entry| entry.index == WHOLE_TOPIC && !entry.error.is_error()) {
             entry.index = index;
         }
-        self.free_slot_for(topic, index);
+        self.make_space_for_failed_partition(topic, index);
         if let Some(entry) = self.partition_entry(topic, index) {
             entry.error = error;
         }

@@ -7,11 +7,11 @@ use chronik_wire::types::TopicId;
 pub(super) fn name_of<'a>(image: &'a MetaImage, topic: &'a TopicNameOrId) -> &'a str {
     match topic {
         TopicNameOrId::Name(name) => name,
-        TopicNameOrId::Id(id) => name_or_id(image, "", *id),
+        TopicNameOrId::Id(id) => name_or_lookup_by_id(image, "", *id),
     }
 }
 
 /// Returns `name`, or if that is empty, the name of the topic with this id.
-pub(super) fn name_or_id<'a>(image: &'a MetaImage, name: &'a str, id: TopicId) -> &'a str {
+pub(super) fn name_or_lookup_by_id<'a>(image: &'a MetaImage, name: &'a str, id: TopicId) -> &'a str {
     if name.is_empty() { image.topic_by_id(id).map_or("(unknown id)", |topic| &topic.name) } else { name }
 }

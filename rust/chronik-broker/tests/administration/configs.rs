@@ -69,7 +69,7 @@ fn describe_config(
     (config.value.clone(), config.config_source)
 }
 
-fn value(text: &str) -> Option<String> {
+fn some_string(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
@@ -82,23 +82,26 @@ fn incremental_changes_apply_at_every_node_and_replica_before_the_response() {
         alter_configs(&mut cluster, 2, vec![config_change(TOPIC, "t", &ops)], false),
         [ErrorCode::NONE]
     );
-    let key = cluster.key("t", 0);
+    let key = cluster.partition_key("t", 0);
     for node in 1..=3 {
         // No time has passed since the response, which is sent only after every node has applied the change.
         let settings = cluster.node(NodeId(node)).host.borrow().view(key).expect("hosted").settings;
         assert_eq!(settings.min_insync_replicas, 2, "node {node}");
         let policy = describe_config(&mut cluster, node, TOPIC, "t", "cleanup.policy");
-        assert_eq!(policy, (value("delete,compact"), DYNAMIC_TOPIC));
+        assert_eq!(policy, (some_string("delete,compact"), DYNAMIC_TOPIC));
     }
     let ops = [("min.insync.replicas", DELETE, None), ("cleanup.policy", SUBTRACT, Some("delete"))];
     assert_eq!(
         alter_configs(&mut cluster, 3, vec![config_change(TOPIC, "t", &ops)], false),
         [ErrorCode::NONE]
     );
-    assert_eq!(describe_config(&mut cluster, 1, TOPIC, "t", "min.insync.replicas"), (value("1"), DEFAULT));
+    assert_eq!(
+        describe_config(&mut cluster, 1, TOPIC, "t", "min.insync.replicas"),
+        (some_string("1"), DEFAULT)
+    );
     assert_eq!(
         describe_config(&mut cluster, 1, TOPIC, "t", "cleanup.policy"),
-        (value("compact"), DYNAMIC_TOPIC)
+        (some_string("compact"), DYNAMIC_TOPIC)
     );
 }
 
@@ -124,14 +127,17 @@ fn legacy_alter_configs_replaces_the_whole_configuration() {
         let response = cluster.call(NodeId(1), version, &request);
         assert!(response.responses.iter().all(|result| result.error_code.is_none()), "{response:?}");
     }
-    assert_eq!(describe_config(&mut cluster, 2, TOPIC, "t", "retention.ms"), (value("7000"), DYNAMIC_TOPIC));
+    assert_eq!(
+        describe_config(&mut cluster, 2, TOPIC, "t", "retention.ms"),
+        (some_string("7000"), DYNAMIC_TOPIC)
+    );
     assert_eq!(
         describe_config(&mut cluster, 2, TOPIC, "t", "segment.ms").1,
         DEFAULT,
         "omitted keys are reset"
     );
     let flush = describe_config(&mut cluster, 1, BROKER, "1", "log.flush.interval.messages");
-    assert_eq!(flush, (value("4711"), DYNAMIC_BROKER));
+    assert_eq!(flush, (some_string("4711"), DYNAMIC_BROKER));
     assert_ne!(
         describe_config(&mut cluster, 2, BROKER, "2", "log.flush.interval.messages").1,
         DYNAMIC_BROKER
@@ -193,7 +199,7 @@ fn invalid_changes_get_kafka_error_codes_without_affecting_other_resources() {
         [ErrorCode::INVALID_REQUEST; 2]
     );
     assert_eq!(describe_config(&mut cluster, 1, TOPIC, "t", "retention.ms").1, DEFAULT);
-    assert_eq!(describe_config(&mut cluster, 1, TOPIC, "u", "retention.ms").0, value("77"));
+    assert_eq!(describe_config(&mut cluster, 1, TOPIC, "u", "retention.ms").0, some_string("77"));
 }
 
 #[test]
@@ -203,7 +209,7 @@ fn empty_broker_name_changes_the_cluster_wide_default() {
     let all = config_change(BROKER, "", &[("log.retention.ms", SET, Some("9000"))]);
     assert_eq!(alter_configs(&mut cluster, 3, vec![all], false), [ErrorCode::NONE]);
     for node in 1..=3 {
-        assert_eq!(describe_config(&mut cluster, node, TOPIC, "t", "retention.ms"), (value("9000"), 3));
+        assert_eq!(describe_config(&mut cluster, node, TOPIC, "t", "retention.ms"), (some_string("9000"), 3));
     }
 }
 
@@ -211,15 +217,18 @@ fn empty_broker_name_changes_the_cluster_wide_default() {
 fn group_config_can_be_set_before_the_group_exists() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let key = "share.record.lock.duration.ms";
-    assert_eq!(describe_config(&mut cluster, 1, GROUP, "g", key), (value("30000"), DEFAULT));
+    assert_eq!(describe_config(&mut cluster, 1, GROUP, "g", key), (some_string("30000"), DEFAULT));
     let ops = [(key, SET, Some("20000")), ("share.auto.offset.reset", SET, Some("by_duration:PT1H"))];
     assert_eq!(
         alter_configs(&mut cluster, 2, vec![config_change(GROUP, "g", &ops)], false),
         [ErrorCode::NONE]
     );
     for node in 1..=3 {
-        assert_eq!(describe_config(&mut cluster, node, GROUP, "g", key), (value("20000"), DYNAMIC_GROUP));
-        assert_eq!(describe_config(&mut cluster, node, GROUP, "other", key), (value("30000"), DEFAULT));
+        assert_eq!(
+            describe_config(&mut cluster, node, GROUP, "g", key),
+            (some_string("20000"), DYNAMIC_GROUP)
+        );
+        assert_eq!(describe_config(&mut cluster, node, GROUP, "other", key), (some_string("30000"), DEFAULT));
     }
     let request = ListConfigResourcesRequest { resource_types: vec![GROUP] };
     let listed = cluster.call(NodeId(3), 1, &request).config_resources;

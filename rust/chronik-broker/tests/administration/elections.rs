@@ -10,7 +10,7 @@ use crate::harness::{Options, TestCluster};
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-fn elect(
+fn elect_leaders(
     cluster: &mut TestCluster,
     node: NodeId,
     kind: i8,
@@ -45,7 +45,7 @@ fn preferred_replica(cluster: &TestCluster, key: PartitionKey) -> NodeId {
 /// Transfers the leadership of partition 0 away from its preferred replica. Returns the partition's key and
 /// the preferred replica.
 fn displace_preferred_leader(cluster: &mut TestCluster, topic: &str) -> (PartitionKey, NodeId) {
-    let key = cluster.key(topic, 0);
+    let key = cluster.partition_key(topic, 0);
     let preferred = preferred_replica(cluster, key);
     assert_eq!(cluster.leader(key), Some(preferred));
     let other = *cluster.nodes.keys().find(|node| **node != preferred).expect("another node");
@@ -65,11 +65,11 @@ fn preferred_election_restores_the_preferred_leader_through_any_node() {
         let mut cluster = TestCluster::start(3, &Options::default());
         cluster.create_topic("t", 1, &[]);
         let (key, preferred) = displace_preferred_leader(&mut cluster, "t");
-        let outcome = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
+        let outcome = elect_leaders(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
         assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)], "node {node}");
-        let known = cluster.node(NodeId(node)).broker.node().view(|view| view.leader(key));
+        let known = cluster.node(NodeId(node)).broker.node().with_cluster_view(|view| view.live_leader(key));
         assert_eq!(known.map(|(leader, _)| leader), Some(preferred), "node {node}");
-        let again = elect(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
+        let again = elect_leaders(&mut cluster, NodeId(node), PREFERRED, Some(&[("t", 0)]));
         assert_eq!(again, [("t".to_owned(), 0, ErrorCode::ELECTION_NOT_NEEDED)]);
     }
 }
@@ -80,9 +80,9 @@ fn node_with_full_disk_resigns_leaderships_and_is_ineligible_until_space_is_free
     cluster.create_topic("t", 3, &[]);
     let full = cluster.leader(PartitionKey::META).expect("a controller");
     let partition = (0..3)
-        .find(|index| preferred_replica(&cluster, cluster.key("t", *index)) == full)
+        .find(|index| preferred_replica(&cluster, cluster.partition_key("t", *index)) == full)
         .expect("each node is preferred for one partition");
-    let keys = [PartitionKey::META, cluster.key("t", partition)];
+    let keys = [PartitionKey::META, cluster.partition_key("t", partition)];
     cluster.advance_ms(1_000);
     let disk = cluster.node(full).disk.clone();
     disk.set_quota(Some(disk.used_bytes() + (40 << 20)));
@@ -90,12 +90,15 @@ fn node_with_full_disk_resigns_leaderships_and_is_ineligible_until_space_is_free
         keys.iter().all(|key| cluster.leader(*key).is_some_and(|leader| leader != full))
     });
     cluster.create_topic("new", 3, &[]);
-    let mut elected = || elect(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2;
+    let mut elected = || elect_leaders(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2;
     assert_eq!(elected(), ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE);
     cluster.advance_ms(1_000);
     disk.set_quota(None);
     cluster.advance_ms(200);
-    assert_eq!(elect(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2, ErrorCode::NONE);
+    assert_eq!(
+        elect_leaders(&mut cluster, NodeId(2), PREFERRED, Some(&[("t", partition)]))[0].2,
+        ErrorCode::NONE
+    );
 }
 
 #[test]
@@ -103,9 +106,9 @@ fn election_for_all_partitions_reports_only_those_that_needed_it() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("quiet", 3, &[]);
     cluster.create_topic("t", 1, &[]);
-    assert_eq!(elect(&mut cluster, NodeId(2), PREFERRED, None), []);
+    assert_eq!(elect_leaders(&mut cluster, NodeId(2), PREFERRED, None), []);
     displace_preferred_leader(&mut cluster, "t");
-    let outcome = elect(&mut cluster, NodeId(2), PREFERRED, None);
+    let outcome = elect_leaders(&mut cluster, NodeId(2), PREFERRED, None);
     assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::NONE)]);
 }
 
@@ -114,9 +117,9 @@ fn impossible_elections_get_kafka_error_codes() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     let unknown = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
-    let outcome = elect(&mut cluster, NodeId(1), PREFERRED, Some(&[("absent", 0), ("t", 4)]));
+    let outcome = elect_leaders(&mut cluster, NodeId(1), PREFERRED, Some(&[("absent", 0), ("t", 4)]));
     assert_eq!(outcome, [("absent".to_owned(), 0, unknown), ("t".to_owned(), 4, unknown)]);
-    let outcome = elect(&mut cluster, NodeId(1), UNCLEAN, Some(&[("t", 0)]));
+    let outcome = elect_leaders(&mut cluster, NodeId(1), UNCLEAN, Some(&[("t", 0)]));
     assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::ELECTION_NOT_NEEDED)]);
     let request = ElectLeadersRequest { election_type: 7, ..Default::default() };
     assert_eq!(cluster.call(NodeId(1), 2, &request).error_code, ErrorCode::INVALID_REQUEST);
@@ -124,8 +127,8 @@ fn impossible_elections_get_kafka_error_codes() {
     let leader = cluster.leader(key).expect("a leader");
     cluster.kill(preferred);
     cluster.wait_for("the leader to detect the failure", |cluster| {
-        !cluster.node(leader).broker.node().view(|view| view.is_alive(preferred))
+        !cluster.node(leader).broker.node().with_cluster_view(|view| view.is_alive(preferred))
     });
-    let outcome = elect(&mut cluster, leader, PREFERRED, Some(&[("t", 0)]));
+    let outcome = elect_leaders(&mut cluster, leader, PREFERRED, Some(&[("t", 0)]));
     assert_eq!(outcome, [("t".to_owned(), 0, ErrorCode::PREFERRED_LEADER_NOT_AVAILABLE)]);
 }

@@ -10,7 +10,7 @@ use chronik_wire::types::NodeId;
 
 use crate::harness::{Options, TestCluster};
 
-fn cluster() -> TestCluster {
+fn cluster_with_two_log_dirs() -> TestCluster {
     let config = BTreeMap::from([("log.dirs".to_owned(), "/data/a,/data/b".to_owned())]);
     let mut cluster = TestCluster::start(3, &Options { config, ..Options::default() });
     cluster.create_topic("t", 2, &[]);
@@ -20,7 +20,7 @@ fn cluster() -> TestCluster {
 
 #[test]
 fn describe_log_dirs_lists_every_replica_with_its_size() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_two_log_dirs();
     let sizes = |cluster: &mut TestCluster, version, topics| {
         let request = DescribeLogDirsRequest { topics, ..DescribeLogDirsRequest::default() };
         let mut response = cluster.call(NodeId(2), version, &request);
@@ -39,7 +39,7 @@ fn describe_log_dirs_lists_every_replica_with_its_size() {
     let before = sizes(&mut cluster, 5, None);
     let names: Vec<_> = before.keys().map(|(name, index)| (name.as_str(), *index)).collect();
     assert_eq!(names, [("t", 0), ("t", 1), ("u", 0)], "internal logs are not shown");
-    cluster.send("t", &"x".repeat(1_000));
+    cluster.produce_value("t", &"x".repeat(1_000));
     let requested = DescribableLogDirTopic { topic: "t".to_owned(), partitions: vec![0, 9] };
     for version in 1..=5 {
         let after = sizes(&mut cluster, version, Some(vec![requested.clone()]));
@@ -51,7 +51,7 @@ fn describe_log_dirs_lists_every_replica_with_its_size() {
 
 #[test]
 fn alter_replica_log_dirs_accepts_only_the_current_directory() {
-    let mut cluster = cluster();
+    let mut cluster = cluster_with_two_log_dirs();
     let mut move_to = |path: &str, topic: &str, partition| {
         let topics = vec![AlterReplicaLogDirTopic { name: topic.to_owned(), partitions: vec![partition] }];
         let dirs = vec![AlterReplicaLogDir { path: path.to_owned(), topics }];

@@ -33,13 +33,13 @@ fn new_partitions_have_leaders_known_to_every_node_and_accept_records() {
     cluster.create_topic("t", 1, &[]);
     for (version, count) in [(0, 2), (1, 3), (2, 4), (3, 5)] {
         assert_eq!(create_partitions(&mut cluster, 2, version, ("t", count, None), false), ErrorCode::NONE);
-        let newest = cluster.key("t", count - 1);
+        let newest = cluster.partition_key("t", count - 1);
         for (node, state) in &cluster.nodes {
-            let leader = state.broker.node().view(|view| view.leader(newest));
+            let leader = state.broker.node().with_cluster_view(|view| view.live_leader(newest));
             assert!(leader.is_some(), "node {node} knows the leader when the response arrives");
         }
     }
-    let newest = cluster.key("t", 4);
+    let newest = cluster.partition_key("t", 4);
     let leader = cluster.leader(newest).expect("a leader");
     let request = crate::harness::client::produce_request(
         "t",
@@ -57,7 +57,7 @@ fn manual_replica_assignment_is_used() {
     let mut cluster = TestCluster::start(3, &Options::default());
     cluster.create_topic("t", 1, &[]);
     assert_eq!(create_partitions(&mut cluster, 1, 3, ("t", 2, Some(&[&[3, 1, 2]])), false), ErrorCode::NONE);
-    let key = cluster.key("t", 1);
+    let key = cluster.partition_key("t", 1);
     assert_eq!(cluster.leader(key), Some(NodeId(3)), "the first replica leads");
 }
 

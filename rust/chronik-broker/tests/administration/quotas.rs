@@ -14,14 +14,14 @@ use chronik_wire::messages::{
 use chronik_wire::types::NodeId;
 
 use crate::harness::client::{fetch_request, produce_request, single_record};
-use crate::harness::{Options, TestCluster, connection};
+use crate::harness::{Options, TestCluster, new_connection};
 
 type EntityPart<'a> = (&'a str, Option<&'a str>);
 
 /// The client id of the harness's requests.
 const CLIENT: &str = "test";
 
-fn entry(entity: &[EntityPart<'_>], ops: &[(&str, Option<f64>)]) -> EntryData {
+fn quota_entry(entity: &[EntityPart<'_>], ops: &[(&str, Option<f64>)]) -> EntryData {
     let part = |(kind, name): &EntityPart<'_>| EntityData {
         entity_type: (*kind).to_owned(),
         entity_name: name.map(str::to_owned),
@@ -78,11 +78,11 @@ fn quotas_set_at_one_node_are_described_at_every_node() {
     let mut cluster = TestCluster::start(3, &Options::default());
     let rate = |value| [("producer_byte_rate", Some(value))];
     let entries = vec![
-        entry(&[("client-id", Some("a"))], &rate(1.0)),
-        entry(&[("client-id", None)], &rate(2.0)),
-        entry(&[("user", Some("u")), ("client-id", Some("a"))], &rate(4.0)),
-        entry(&[("ip", Some("1.2.3.4"))], &[("connection_creation_rate", Some(8.0))]),
-        entry(&[("cow", None)], &rate(1.0)),
+        quota_entry(&[("client-id", Some("a"))], &rate(1.0)),
+        quota_entry(&[("client-id", None)], &rate(2.0)),
+        quota_entry(&[("user", Some("u")), ("client-id", Some("a"))], &rate(4.0)),
+        quota_entry(&[("ip", Some("1.2.3.4"))], &[("connection_creation_rate", Some(8.0))]),
+        quota_entry(&[("cow", None)], &rate(1.0)),
     ];
     let codes = alter_quotas(&mut cluster, 2, entries, false);
     let none = ErrorCode::NONE;
@@ -112,7 +112,7 @@ fn quotas_set_at_one_node_are_described_at_every_node() {
             assert_eq!(describe(components, false), Err(ErrorCode::INVALID_REQUEST), "{components:?}");
         }
     }
-    let remove = || vec![entry(&[("client-id", Some("a"))], &[("producer_byte_rate", None)])];
+    let remove = || vec![quota_entry(&[("client-id", Some("a"))], &[("producer_byte_rate", None)])];
     assert_eq!(alter_quotas(&mut cluster, 1, remove(), true), [none]);
     assert_eq!(
         describe_quotas(&mut cluster, 1, &[], false).expect("a valid filter").len(),
@@ -124,7 +124,7 @@ fn quotas_set_at_one_node_are_described_at_every_node() {
 }
 
 /// Produces a value of `bytes` bytes, and returns the response's throttle time in milliseconds.
-fn throttled_produce(cluster: &mut TestCluster, node: NodeId, bytes: usize) -> i32 {
+fn produce_and_get_throttle_ms(cluster: &mut TestCluster, node: NodeId, bytes: usize) -> i32 {
     let request = produce_request("t", 0, single_record(&"x".repeat(bytes)), -1, 1_000);
     let response = cluster.call(node, 9, &request);
     assert_eq!(
@@ -140,19 +140,23 @@ fn cluster_with_quotas(quotas: &[EntryData]) -> (TestCluster, NodeId) {
     cluster.create_topic("t", 1, &[]);
     let codes = alter_quotas(&mut cluster, 1, quotas.to_vec(), false);
     assert!(codes.iter().all(|code| code.is_none()), "{codes:?}");
-    let leader = cluster.leader(cluster.key("t", 0)).expect("a leader");
+    let leader = cluster.leader(cluster.partition_key("t", 0)).expect("a leader");
     (cluster, leader)
 }
 
 #[test]
 fn producer_over_quota_gets_a_throttle_time_and_its_connection_is_delayed() {
-    let rate = entry(&[("client-id", Some(CLIENT))], &[("producer_byte_rate", Some(1_000.0))]);
+    let rate = quota_entry(&[("client-id", Some(CLIENT))], &[("producer_byte_rate", Some(1_000.0))]);
     let (mut cluster, leader) = cluster_with_quotas(&[rate]);
-    assert_eq!(throttled_produce(&mut cluster, leader, 9_000), 0, "a burst of ten seconds' quota is allowed");
-    let wait_ms = throttled_produce(&mut cluster, leader, 5_000);
+    assert_eq!(
+        produce_and_get_throttle_ms(&mut cluster, leader, 9_000),
+        0,
+        "a burst of ten seconds' quota is allowed"
+    );
+    let wait_ms = produce_and_get_throttle_ms(&mut cluster, leader, 5_000);
     assert!((4_000..5_000).contains(&wait_ms), "{wait_ms}");
     // Send two requests on one connection, because the delay is enforced per connection.
-    let connection = connection(false);
+    let connection = new_connection(false);
     let produce = produce_request("t", 0, single_record(&"x".repeat(1_000)), -1, 1_000);
     let first = cluster.start_request_on(&connection, leader, 9, &produce);
     let throttle_ms = cluster.run(first).expect("open").expect("a response").throttle_time_ms;
@@ -168,11 +172,11 @@ fn producer_over_quota_gets_a_throttle_time_and_its_connection_is_delayed() {
 
 #[test]
 fn consumer_over_quota_is_throttled_and_a_fetch_is_capped_at_one_quota_window() {
-    let rate = entry(&[("client-id", None)], &[("consumer_byte_rate", Some(100.0))]);
+    let rate = quota_entry(&[("client-id", None)], &[("consumer_byte_rate", Some(100.0))]);
     let (mut cluster, leader) = cluster_with_quotas(&[rate]);
     for _ in 0..4 {
         assert_eq!(
-            throttled_produce(&mut cluster, leader, 700),
+            produce_and_get_throttle_ms(&mut cluster, leader, 700),
             0,
             "a fetch quota does not throttle produces"
         );
@@ -206,7 +210,7 @@ fn create_topic(cluster: &mut TestCluster, version: i16, name: &str, partitions:
 
 #[test]
 fn partition_mutations_over_quota_are_rejected_or_throttled() {
-    let rate = entry(&[("client-id", Some(CLIENT))], &[("controller_mutation_rate", Some(1.0))]);
+    let rate = quota_entry(&[("client-id", Some(CLIENT))], &[("controller_mutation_rate", Some(1.0))]);
     let (mut cluster, _) = cluster_with_quotas(&[rate]);
     let exceeded = ErrorCode::THROTTLING_QUOTA_EXCEEDED;
     assert_eq!(
@@ -251,18 +255,22 @@ fn partition_mutations_over_quota_are_rejected_or_throttled() {
 #[test]
 fn most_specific_quota_applies_and_usage_is_tracked_per_client() {
     let produce_quota =
-        |entity: &[EntityPart<'_>], rate| entry(entity, &[("producer_byte_rate", Some(rate))]);
+        |entity: &[EntityPart<'_>], rate| quota_entry(entity, &[("producer_byte_rate", Some(rate))]);
     let (mut cluster, leader) = cluster_with_quotas(&[
         produce_quota(&[("client-id", Some(CLIENT))], 10.0),
         produce_quota(&[("user", None), ("client-id", None)], 1_000.0),
     ]);
-    assert_eq!(throttled_produce(&mut cluster, leader, 8_000), 0, "a quota with a user takes precedence");
-    assert!(throttled_produce(&mut cluster, leader, 8_000) > 0);
+    assert_eq!(
+        produce_and_get_throttle_ms(&mut cluster, leader, 8_000),
+        0,
+        "a quota with a user takes precedence"
+    );
+    assert!(produce_and_get_throttle_ms(&mut cluster, leader, 8_000) > 0);
     let request = produce_request("t", 0, single_record(&"x".repeat(8_000)), -1, 1_000);
     let chunks = request_frame(9, 7, Some("other"), &request).expect("encodes");
     let frame = Bytes::from(chunks.concat()).slice(4..);
     let broker = cluster.node(leader).broker.clone();
-    let result = cluster.run(async move { broker.handle(&connection(false), frame).await });
+    let result = cluster.run(async move { broker.handle(&new_connection(false), frame).await });
     let chunks = result.expect("open").expect("a response");
     let (_, response) = decode_response::<ProduceRequest>(Bytes::from(chunks.concat()), 9).expect("decodes");
     assert_eq!(response.throttle_time_ms, 0, "another client has used no quota");

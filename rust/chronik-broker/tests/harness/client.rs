@@ -40,7 +40,7 @@ impl TestCluster {
             let reply = broker.call_controller(action, deadline_ms).await.expect("the controller responds");
             let ReplyBody::TopicsCreated(created) = &reply.body else { panic!("{reply:?}") };
             assert!(created.iter().all(|(_, result)| result.is_ok()), "{created:?}");
-            broker.await_topics(reply.offset, &[id], deadline_ms).await
+            broker.await_topic_propagation(reply.offset, &[id], deadline_ms).await
         });
         assert!(ready, "every node knows every leader");
     }
@@ -54,8 +54,8 @@ impl TestCluster {
 
     /// Produces one value to partition 0 at its leader with `acks=all`, and returns its offset. Panics on an
     /// error.
-    pub fn send(&mut self, topic: &str, value: &str) -> i64 {
-        let leader = self.leader(self.key(topic, 0)).expect("there is a leader");
+    pub fn produce_value(&mut self, topic: &str, value: &str) -> i64 {
+        let leader = self.leader(self.partition_key(topic, 0)).expect("there is a leader");
         let result = self.produce(leader, topic, single_record(value));
         assert_eq!(result.error_code, ErrorCode::NONE, "{result:?}");
         result.base_offset
@@ -63,12 +63,12 @@ impl TestCluster {
 
     /// Fetches partition 0 of a topic at a node.
     pub fn fetch(&mut self, node: NodeId, topic: &str, offset: i64, wait_ms: i32) -> PartitionData {
-        self.fetch_version(node, FETCH_VERSION, fetch_request(topic, offset, wait_ms))
+        self.fetch_with_version(node, FETCH_VERSION, fetch_request(topic, offset, wait_ms))
     }
 
     /// Sends a Fetch request for a single partition in the given version, and returns that partition's
     /// response.
-    pub fn fetch_version(&mut self, node: NodeId, version: i16, request: FetchRequest) -> PartitionData {
+    pub fn fetch_with_version(&mut self, node: NodeId, version: i16, request: FetchRequest) -> PartitionData {
         let response = self.call(node, version, &request);
         assert_eq!(response.error_code, ErrorCode::NONE);
         response.responses[0].partitions[0].clone()
@@ -127,7 +127,7 @@ pub fn fetch_request(topic: &str, offset: i64, wait_ms: i32) -> FetchRequest {
 }
 
 /// Returns the values of all records in a partition's fetch response.
-pub fn values(data: &PartitionData) -> Vec<String> {
+pub fn record_values(data: &PartitionData) -> Vec<String> {
     chronik_wire::batch::split_batches(data.records.to_bytes())
         .map(|batch| batch.expect("whole batches"))
         .flat_map(|batch| batch.records().expect("records").collect::<Vec<_>>())

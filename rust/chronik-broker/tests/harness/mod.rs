@@ -90,7 +90,7 @@ pub struct TestCluster {
 impl TestCluster {
     /// Starts `count` nodes and waits until the metadata image of each one lists them all.
     pub fn start(count: i32, options: &Options) -> TestCluster {
-        let mut cluster = TestCluster::boot(count, options, &[]);
+        let mut cluster = TestCluster::start_without_waiting(count, options, &[]);
         let node_count = cluster.nodes.len();
         cluster.wait_for("every node to know all nodes", |cluster| {
             cluster.nodes.values().all(|node| node.broker.node().image().brokers.len() == node_count)
@@ -100,7 +100,7 @@ impl TestCluster {
 
     /// Starts a cluster of `count` nodes without waiting for the bootstrap. The `absent` nodes stay down,
     /// with empty disks.
-    pub fn boot(count: i32, options: &Options, absent: &[NodeId]) -> TestCluster {
+    pub fn start_without_waiting(count: i32, options: &Options, absent: &[NodeId]) -> TestCluster {
         let time = Rc::new(SteppedTime::default());
         let ids: Vec<NodeId> = (1..=count).map(NodeId).collect();
         let start = |id: &NodeId| start_node(*id, &ids, &time, options, 100 + id.0 as u64, MemDisk::new());
@@ -198,7 +198,7 @@ impl TestCluster {
         version: i16,
         request: &R,
     ) -> impl Future<Output = Result<Option<R::Response>, CloseReason>> + use<R> {
-        self.start_request_on(&connection(pinned), node, version, request)
+        self.start_request_on(&new_connection(pinned), node, version, request)
     }
 
     /// Like [`TestCluster::start_request`], but on an existing connection.
@@ -231,11 +231,15 @@ impl TestCluster {
 
     /// Returns the leader of a partition according to node 1.
     pub fn leader(&self, key: PartitionKey) -> Option<NodeId> {
-        self.node(NodeId(1)).broker.node().view(|view| view.leader(key)).map(|(leader, _)| leader)
+        self.node(NodeId(1))
+            .broker
+            .node()
+            .with_cluster_view(|view| view.live_leader(key))
+            .map(|(leader, _)| leader)
     }
 
     /// Returns the key of a partition, using the metadata image of node 1.
-    pub fn key(&self, topic: &str, partition: i32) -> PartitionKey {
+    pub fn partition_key(&self, topic: &str, partition: i32) -> PartitionKey {
         let image = self.node(NodeId(1)).broker.node().image();
         PartitionKey::new(image.topic(topic).expect("topic exists").id, PartitionIndex(partition))
     }
@@ -254,7 +258,7 @@ impl TestCluster {
     }
 
     /// Drops all further messages between the replicas of one Raft group. Other groups are not affected.
-    pub fn cut_group(&mut self, key: PartitionKey) {
+    pub fn cut_raft_group(&mut self, key: PartitionKey) {
         self.cut_groups.insert(key);
     }
 
@@ -272,7 +276,7 @@ impl TestCluster {
     pub fn thaw(&mut self, node: NodeId) {
         self.frozen.remove(&node);
         let now_ms = self.now_ms();
-        self.node(node).broker.node().view(|view| view.reset_contact_times(now_ms));
+        self.node(node).broker.node().with_cluster_view(|view| view.reset_contact_times(now_ms));
     }
 
     /// Keeps all further messages from `from` to `to` in flight until [`TestCluster::release_link`] is
@@ -292,7 +296,12 @@ impl TestCluster {
 
     /// Delivers the messages held from `from` to `to` that precede the first one that matches `stop`, or all
     /// of them if none matches. The link stays held.
-    pub fn release_before(&mut self, from: NodeId, to: NodeId, stop: impl FnMut(&PeerMessage) -> bool) {
+    pub fn release_messages_before(
+        &mut self,
+        from: NodeId,
+        to: NodeId,
+        stop: impl FnMut(&PeerMessage) -> bool,
+    ) {
         let held = self.held_links.get_mut(&(from, to)).expect("the link is held");
         let count = held.iter().position(stop).unwrap_or(held.len());
         let released: Vec<_> = held.drain(..count).map(|message| (from, message)).collect();
@@ -300,7 +309,12 @@ impl TestCluster {
     }
 
     /// Returns the number of messages held from `from` to `to` that match `predicate`.
-    pub fn count_held(&self, from: NodeId, to: NodeId, predicate: impl Fn(&PeerMessage) -> bool) -> usize {
+    pub fn count_held_messages(
+        &self,
+        from: NodeId,
+        to: NodeId,
+        predicate: impl Fn(&PeerMessage) -> bool,
+    ) -> usize {
         self.held_links
             .get(&(from, to))
             .map_or(0, |held| held.iter().filter(|message| predicate(message)).count())
@@ -312,7 +326,7 @@ impl TestCluster {
         let dead = self.nodes.remove(&node).expect("the node runs");
         self.tasks.extend(self.time.take_tasks());
         self.tasks.retain(|(owner, _)| *owner != node);
-        dead.disk.kill();
+        dead.disk.simulate_process_kill();
         self.down.insert(node, dead.disk);
     }
 
@@ -322,7 +336,7 @@ impl TestCluster {
     }
 
     /// Replaces the disk of a node that is down with an empty one.
-    pub fn wipe(&mut self, node: NodeId) {
+    pub fn wipe_disk(&mut self, node: NodeId) {
         self.down.insert(node, MemDisk::new()).expect("the node was killed");
     }
 
@@ -339,7 +353,7 @@ impl TestCluster {
     }
 
     /// Tries to start a node that is down, and returns the error. Panics if the node starts.
-    pub fn start_error(&self, node: NodeId) -> ReplicaError {
+    pub fn expect_start_error(&self, node: NodeId) -> ReplicaError {
         let disk = self.down[&node].clone();
         let started = try_start_node(node, &self.initial_members, &self.time, &self.options, 1, disk);
         started.err().expect("the node fails to start")
@@ -347,7 +361,7 @@ impl TestCluster {
 
     /// Restarts a node, running or not, so that it supports levels up to `max_level`. `Level::V1` emulates
     /// release 0.1.
-    pub fn restart_with(&mut self, node: NodeId, max_level: Level) {
+    pub fn restart_with_max_level(&mut self, node: NodeId, max_level: Level) {
         if self.nodes.contains_key(&node) {
             self.kill(node);
         }
@@ -362,7 +376,7 @@ impl TestCluster {
         let old_nodes = (1..=count).map(NodeId).collect();
         let mut cluster = TestCluster::start(count, &Options { old_nodes, ..options.clone() });
         for node in (1..=count).map(NodeId) {
-            cluster.restart_with(node, Level::LATEST);
+            cluster.restart_with_max_level(node, Level::LATEST);
             cluster.wait_for("the upgraded node", |cluster| {
                 cluster.node(node).broker.node().membership.has_caught_up()
             });
@@ -371,10 +385,10 @@ impl TestCluster {
     }
 
     /// Raises the cluster level to the latest one, through node `at`.
-    pub fn raise_level(&mut self, at: NodeId) -> Result<(), chronik_broker::RaiseError> {
+    pub fn raise_level_to_latest(&mut self, at: NodeId) -> Result<(), chronik_broker::RaiseError> {
         let broker = self.node(at).broker.clone();
         let deadline_ms = self.now_ms() + 5_000;
-        self.run(async move { broker.raise_level(Level::LATEST, false, deadline_ms).await })
+        self.run(async move { broker.raise_cluster_level(Level::LATEST, false, deadline_ms).await })
     }
 
     /// Starts a node that is not an initial member, and waits until its own metadata image has its
@@ -415,13 +429,13 @@ impl TestCluster {
         let now_ms = self.now_ms();
         if now_ms >= self.ticked_at_ms + TICK_MS {
             self.ticked_at_ms = now_ms;
-            for node in self.active_nodes() {
+            for node in self.unfrozen_nodes() {
                 self.nodes[&node].host.borrow_mut().on_tick(now_ms);
             }
         }
         if now_ms >= self.last_heartbeat_ms + HEARTBEAT_MS {
             self.last_heartbeat_ms = now_ms;
-            for node in self.active_nodes() {
+            for node in self.unfrozen_nodes() {
                 self.nodes[&node].broker.on_heartbeat_interval(now_ms);
             }
         }
@@ -432,7 +446,7 @@ impl TestCluster {
     /// outgoing messages. Frozen nodes are skipped. Returns whether anything made progress.
     fn run_pass(&mut self) -> bool {
         let mut progressed = self.poll_tasks();
-        for id in self.active_nodes() {
+        for id in self.unfrozen_nodes() {
             let now_ms = self.now_ms();
             let Some(node) = self.nodes.get_mut(&id) else { continue };
             let inbox = std::mem::take(&mut node.inbox);
@@ -452,7 +466,7 @@ impl TestCluster {
                 node.broker.process_replica_reports();
                 progressed = true;
             }
-            let messages = node.broker.node().rpc.take_messages();
+            let messages = node.broker.node().rpc.take_outgoing_messages();
             out.extend(messages.into_iter().map(|(to, message)| (to, PeerMessage::Node(message))));
             progressed |= !out.is_empty();
             for (to, message) in out {
@@ -490,26 +504,26 @@ impl TestCluster {
         progressed || self.time.has_tasks()
     }
 
-    fn active_nodes(&self) -> Vec<NodeId> {
+    fn unfrozen_nodes(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().filter(|node| !self.frozen.contains(node)).collect()
     }
 }
 
 /// Returns a new client connection, to the pinned address if `pinned` is set.
-pub fn connection(pinned: bool) -> Connection {
+pub fn new_connection(pinned: bool) -> Connection {
     Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)), pinned)
 }
 
 impl TestNode {
     /// Returns the number of partition responses to Fetch that this node has served successfully as a
     /// follower.
-    pub fn served_as_follower(&self) -> u64 {
+    pub fn fetches_served_as_follower(&self) -> u64 {
         self.counters.fetches_served_as_follower.load(Ordering::Relaxed)
     }
 
     /// Returns the number of partition responses to Fetch that this node has served successfully as the
     /// leader.
-    pub fn served_as_leader(&self) -> u64 {
+    pub fn fetches_served_as_leader(&self) -> u64 {
         self.counters.fetches_served_as_leader.load(Ordering::Relaxed)
     }
 
@@ -527,7 +541,7 @@ impl TestNode {
     }
 
     /// Returns the number of ReadIndex rounds that this node's read gates have started.
-    pub fn gate_rounds(&self) -> u64 {
+    pub fn read_index_rounds(&self) -> u64 {
         self.replica_counters.to_map()["read_gate_rounds"]
     }
 }
@@ -570,7 +584,7 @@ fn try_start_node(
         ..broker_config(id, initial_members, incarnation, gate_cap_ms)
     };
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));
-    let broker = Broker::new(node, 0, time.runtime(id), Hosts::single(Rc::clone(&host)))?;
+    let broker = Broker::new(node, 0, time.runtime(id), Hosts::single_shard(Rc::clone(&host)))?;
     Ok(TestNode { id, broker, host, replica_counters, counters, disk, inbox: VecDeque::new() })
 }
 

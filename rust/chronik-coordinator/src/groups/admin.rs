@@ -41,10 +41,10 @@ pub(crate) fn list_groups(
         filter.is_empty() || filter.iter().any(|entry| entry.eq_ignore_ascii_case(value))
     };
     // A classic group in its first rebalance has no record in the log yet.
-    let unrecorded = classics.names().filter(|name| state.group(name).is_none());
+    let unrecorded = classics.group_ids().filter(|name| state.group(name).is_none());
     let names = state.groups().map(|(name, _)| name).chain(unrecorded);
     let mut listed: Vec<ListedGroup> = names
-        .map(|name| list_entry(state, classics, name))
+        .map(|name| to_listed_group(state, classics, name))
         .filter(|group| {
             matches_filter(states, &group.group_state) && matches_filter(types, &group.group_type)
         })
@@ -53,7 +53,7 @@ pub(crate) fn list_groups(
     listed
 }
 
-fn list_entry(state: &GroupsState, classics: &ClassicGroups, name: &Arc<str>) -> ListedGroup {
+fn to_listed_group(state: &GroupsState, classics: &ClassicGroups, name: &Arc<str>) -> ListedGroup {
     let membership = state.group(name).map(|group| &group.membership);
     let (protocol_type, group_state, group_type) = match membership {
         Some(Membership::Consumer(consumer)) => {
@@ -144,7 +144,7 @@ fn build_deletion_tombstones(
     let committed = group.offsets.committed().map(|(partition, _)| partition);
     let open = group.offsets.in_open_transactions().map(|(_, partition, _)| partition);
     let mut records: Vec<GroupRecord> =
-        committed.chain(open).map(|partition| offsets::tombstone(name, partition)).collect();
+        committed.chain(open).map(|partition| offsets::offset_tombstone(name, partition)).collect();
     records.extend(offsets::group_tombstones(name, group));
     Ok(records)
 }

@@ -30,7 +30,7 @@ impl ClassicGroups {
     /// group that has members but no leader.
     pub(crate) fn restart_timers(&mut self, ctx: &mut Context<'_>) {
         for group in self.groups.values_mut() {
-            group.restart_sessions(ctx);
+            group.restart_session_timers(ctx);
             if group.is_leaderless() {
                 group.prepare_rebalance(ctx);
             }
@@ -42,7 +42,7 @@ impl ClassicGroups {
     }
 
     /// Returns all group ids, in sorted order.
-    pub(crate) fn names(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn group_ids(&self) -> impl Iterator<Item = &Arc<str>> {
         self.groups.keys()
     }
 
@@ -61,7 +61,7 @@ impl ClassicGroups {
 
     /// Runs `action` on a group, creating the group if necessary. Afterwards the group is dropped if it is
     /// idle and has no record in the log.
-    pub(crate) fn update(
+    pub(crate) fn update_or_create(
         &mut self,
         ctx: &mut Context<'_>,
         name: &Arc<str>,
@@ -70,18 +70,20 @@ impl ClassicGroups {
         let group = self.groups.remove(name);
         let mut group = group.unwrap_or_else(|| ClassicGroup::new(name.clone(), ctx.inputs.wall_ms));
         action(&mut group, ctx);
-        if !group.is_idle() || is_recorded(ctx.state, name) {
+        if !group.has_no_members_or_pending_ids() || has_classic_group_record(ctx.state, name) {
             self.groups.insert(name.clone(), group);
         }
     }
 
     /// Drops the idle groups that no longer have a record in the log.
     pub(crate) fn remove_deleted(&mut self, state: &GroupsState) {
-        self.groups.retain(|name, group| !group.is_idle() || is_recorded(state, name));
+        self.groups.retain(|name, group| {
+            !group.has_no_members_or_pending_ids() || has_classic_group_record(state, name)
+        });
     }
 }
 
-fn is_recorded(state: &GroupsState, name: &str) -> bool {
+fn has_classic_group_record(state: &GroupsState, name: &str) -> bool {
     state.group(name).is_some_and(|group| matches!(group.membership, Membership::Classic(_)))
 }
 

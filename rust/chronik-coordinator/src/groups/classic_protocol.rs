@@ -13,7 +13,7 @@ use chronik_wire::messages::{
     SyncGroupRequest,
 };
 
-use super::classic::{JoinRequest, join_error, sync_error};
+use super::classic::{JoinRequest, join_error, sync_error_reply};
 use super::classic_groups::{ClassicGroups, group_exists};
 use super::consumer::classic_member;
 use super::context::Context;
@@ -38,14 +38,15 @@ pub(crate) fn join(
         return;
     }
     let request = to_join_request(request_id, request, caller);
-    if ctx.state.consumer(&name).is_some() {
+    if ctx.state.consumer_group(&name).is_some() {
         classic_member::join(ctx, classics, &name, request);
         return;
     }
     // An empty streams group with this id is deleted and replaced by the classic group.
-    let tombstones = ctx.state.streams(&name).map(|streams| streams.tombstones(&name)).unwrap_or_default();
+    let tombstones =
+        ctx.state.streams_group(&name).map(|streams| streams.tombstones(&name)).unwrap_or_default();
     tombstones.into_iter().for_each(|record| ctx.write(record.into()));
-    classics.update(ctx, &name, |group, ctx| group.join(ctx, request));
+    classics.update_or_create(ctx, &name, |group, ctx| group.join(ctx, request));
 }
 
 fn check_join(
@@ -67,10 +68,10 @@ fn check_join(
     {
         return Err(ErrorCode::INVALID_REQUEST);
     }
-    if ctx.state.share(name).is_some() {
+    if ctx.state.share_group(name).is_some() {
         return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     }
-    if let Some(streams) = ctx.state.streams(name) {
+    if let Some(streams) = ctx.state.streams_group(name) {
         // A streams group is replaced only if it is empty and the join will be accepted.
         if !streams.members.is_empty() || request.protocol_type.is_empty() || request.protocols.is_empty() {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
@@ -117,13 +118,13 @@ pub(crate) fn sync(
     request: SyncGroupRequest,
 ) {
     let name: Arc<str> = Arc::from(request.group_id.as_str());
-    if ctx.state.consumer(&name).is_some() {
+    if ctx.state.consumer_group(&name).is_some() {
         let synced = classic_member::sync(ctx, &name, &request);
-        ctx.reply(request_id, synced.map_or_else(sync_error, GroupReply::Sync));
+        ctx.reply(request_id, synced.map_or_else(sync_error_reply, GroupReply::Sync));
     } else if classics.get(&name).is_some() {
-        classics.update(ctx, &name, |group, ctx| group.sync(ctx, request_id, request));
+        classics.update_or_create(ctx, &name, |group, ctx| group.sync(ctx, request_id, request));
     } else {
-        ctx.reply(request_id, sync_error(ErrorCode::UNKNOWN_MEMBER_ID));
+        ctx.reply(request_id, sync_error_reply(ErrorCode::UNKNOWN_MEMBER_ID));
     }
 }
 
@@ -134,7 +135,7 @@ pub(crate) fn heartbeat(
     request: &HeartbeatRequest,
 ) -> HeartbeatResponse {
     let name: Arc<str> = Arc::from(request.group_id.as_str());
-    let result = if ctx.state.consumer(&name).is_some() {
+    let result = if ctx.state.consumer_group(&name).is_some() {
         classic_member::heartbeat(ctx, &name, request)
     } else if let Some(group) = classics.get(&name) {
         group.heartbeat(ctx, request)
@@ -159,10 +160,10 @@ pub(crate) fn leave(
         vec![MemberIdentity { member_id: request.member_id, ..Default::default() }]
     };
     let mut results = vec![ErrorCode::UNKNOWN_MEMBER_ID; leaving.len()];
-    if ctx.state.consumer(&name).is_some() {
+    if ctx.state.consumer_group(&name).is_some() {
         results = classic_member::leave(ctx, classics, &name, &leaving);
     } else if classics.get(&name).is_some() {
-        classics.update(ctx, &name, |group, ctx| results = group.leave(ctx, &leaving));
+        classics.update_or_create(ctx, &name, |group, ctx| results = group.leave(ctx, &leaving));
     }
     leave_response(leaving, &results, batched)
 }

@@ -23,7 +23,7 @@ pub(crate) struct CleanupSchedule {
 
 impl CleanupSchedule {
     pub(crate) fn new(config: &GroupsConfig, now_ms: i64) -> CleanupSchedule {
-        CleanupSchedule { expiry_due_ms: next_expiry_ms(config, now_ms), topics_before: None }
+        CleanupSchedule { expiry_due_ms: next_expiry_check_ms(config, now_ms), topics_before: None }
     }
 
     /// Returns the time at which the next check is due.
@@ -48,13 +48,13 @@ impl CleanupSchedule {
     pub(crate) fn take_expiry_due(&mut self, config: &GroupsConfig, now_ms: i64) -> bool {
         let is_due = self.expiry_due_ms <= now_ms;
         if is_due {
-            self.expiry_due_ms = next_expiry_ms(config, now_ms);
+            self.expiry_due_ms = next_expiry_check_ms(config, now_ms);
         }
         is_due
     }
 }
 
-fn next_expiry_ms(config: &GroupsConfig, now_ms: i64) -> i64 {
+fn next_expiry_check_ms(config: &GroupsConfig, now_ms: i64) -> i64 {
     now_ms.saturating_add(config.offsets_retention_check_interval_ms)
 }
 
@@ -94,7 +94,7 @@ pub(crate) fn expire_offsets(ctx: &mut Context<'_>, classics: &mut ClassicGroups
     }
     records.into_iter().for_each(|record| ctx.write(record));
     for name in changed.into_iter().filter(|name| ctx.state.group(name).is_none()) {
-        ctx.expired_groups.add(name);
+        ctx.expired_groups.remember(name);
     }
     purge_deleted_groups(ctx, classics);
 }
@@ -103,10 +103,11 @@ pub(crate) fn expire_offsets(ctx: &mut Context<'_>, classics: &mut ClassicGroups
 pub(crate) fn purge_deleted_groups(ctx: &mut Context<'_>, classics: &mut ClassicGroups) {
     let state = &*ctx.state;
     classics.remove_deleted(state);
-    ctx.checked_image_offsets.retain(|name, _| state.consumer(name).is_some() || state.share(name).is_some());
-    ctx.pattern_filters.retain(|name, _| state.consumer(name).is_some());
-    ctx.initializing_since_ms.retain(|name, _| state.share(name).is_some());
+    ctx.checked_image_offsets
+        .retain(|name, _| state.consumer_group(name).is_some() || state.share_group(name).is_some());
+    ctx.pattern_filters.retain(|name, _| state.consumer_group(name).is_some());
+    ctx.initializing_since_ms.retain(|name, _| state.share_group(name).is_some());
     ctx.forced_revocations
-        .retain(|(name, id)| state.consumer(name).is_some_and(|group| group.members.contains_key(id)));
-    ctx.streams.retain(|name, _| state.streams(name).is_some());
+        .retain(|(name, id)| state.consumer_group(name).is_some_and(|group| group.members.contains_key(id)));
+    ctx.streams.retain(|name, _| state.streams_group(name).is_some());
 }

@@ -169,34 +169,34 @@ impl GroupsConfig {
     }
 
     /// Returns a group's configuration overrides.
-    pub(super) fn overrides(&self, group: &str) -> &BTreeMap<String, String> {
+    pub(super) fn group_overrides(&self, group: &str) -> &BTreeMap<String, String> {
         self.topics.group_overrides(group)
     }
 
     /// Returns the effective value of `setting` for a group.
-    pub(super) fn for_group(&self, setting: BoundedGroupSetting, group: &str) -> i64 {
-        setting.for_group(self.overrides(group))
+    pub(super) fn setting_for_group(&self, setting: BoundedGroupSetting, group: &str) -> i64 {
+        setting.effective_value(self.group_overrides(group))
     }
 
     /// Returns the effective session timeout of a consumer group (KIP-848).
     pub fn consumer_session_timeout_ms(&self, group: &str) -> i64 {
-        self.consumer.session_timeout_ms.for_group(self.overrides(group))
+        self.consumer.session_timeout_ms.effective_value(self.group_overrides(group))
     }
 
     /// Returns the effective heartbeat interval of a consumer group (KIP-848).
     pub fn consumer_heartbeat_interval_ms(&self, group: &str) -> i32 {
-        let interval_ms = self.consumer.heartbeat_interval_ms.for_group(self.overrides(group));
+        let interval_ms = self.consumer.heartbeat_interval_ms.effective_value(self.group_overrides(group));
         i32::try_from(interval_ms).unwrap_or(i32::MAX)
     }
 
     /// Returns the effective session timeout of a share group.
     pub fn share_session_timeout_ms(&self, group: &str) -> i64 {
-        self.share.session_timeout_ms.for_group(self.overrides(group))
+        self.share.session_timeout_ms.effective_value(self.group_overrides(group))
     }
 
     /// Returns the effective heartbeat interval of a share group.
     pub fn share_heartbeat_interval_ms(&self, group: &str) -> i32 {
-        let interval_ms = self.share.heartbeat_interval_ms.for_group(self.overrides(group));
+        let interval_ms = self.share.heartbeat_interval_ms.effective_value(self.group_overrides(group));
         i32::try_from(interval_ms).unwrap_or(i32::MAX)
     }
 }
@@ -234,7 +234,7 @@ fn streams_config(source: &BrokerValues<'_>) -> StreamsConfig {
 fn consumer_config(source: &BrokerValues<'_>) -> ConsumerConfig {
     let mut assignors = Vec::new();
     for name in source.text("group.consumer.assignors").split(',') {
-        assignors.extend(assignor_name(name.trim()).map(str::to_owned));
+        assignors.extend(short_assignor_name(name.trim()).map(str::to_owned));
     }
     if assignors.is_empty() {
         assignors.push("uniform".to_owned());
@@ -251,7 +251,7 @@ fn consumer_config(source: &BrokerValues<'_>) -> ConsumerConfig {
 
 /// Returns the short name of a built-in assignor. Like Kafka, accepts either the short name or the Java class
 /// name.
-fn assignor_name(name: &str) -> Option<&'static str> {
+fn short_assignor_name(name: &str) -> Option<&'static str> {
     match name {
         "uniform" | "org.apache.kafka.coordinator.group.assignor.UniformAssignor" => Some("uniform"),
         "range" | "org.apache.kafka.coordinator.group.assignor.RangeAssignor" => Some("range"),
@@ -263,14 +263,14 @@ fn assignor_name(name: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    fn config(statics: &[(&str, &str)]) -> GroupsConfig {
+    fn config_with_static_settings(statics: &[(&str, &str)]) -> GroupsConfig {
         let statics = statics.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         GroupsConfig::from_image(&Arc::new(MetaImage::default()), NodeId(1), &statics)
     }
 
     #[test]
     fn defaults_match_kafka_except_for_max_group_size() {
-        let config = config(&[]);
+        let config = config_with_static_settings(&[]);
         assert_eq!(config.offset_metadata_bytes_max, 4_096);
         assert_eq!(config.offsets_retention_ms, 7 * 24 * 3_600_000);
         assert_eq!(config.offsets_retention_check_interval_ms, 600_000);
@@ -295,7 +295,7 @@ mod tests {
 
     #[test]
     fn configured_values_apply_and_are_clamped_to_their_bounds() {
-        let config = config(&[
+        let config = config_with_static_settings(&[
             ("group.max.size", "2"),
             ("group.consumer.heartbeat.interval.ms", "100"),
             ("group.consumer.session.timeout.ms", "100000"),

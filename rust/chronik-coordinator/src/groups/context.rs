@@ -58,7 +58,7 @@ impl Context<'_> {
 
     fn append(&mut self, record: &GroupRecord, transaction: Option<OpenTransaction>) {
         let encoded = record.encode();
-        self.size.on_write(record.group(), encoded.bytes());
+        self.size.on_write(record.group(), encoded.size_bytes());
         self.output.append(encoded, transaction);
     }
 
@@ -96,7 +96,7 @@ impl OutputBuilder {
     /// Appends a record to the open batch, or starts a new batch if that one is full or belongs to a
     /// different transaction.
     fn append(&mut self, record: CoordinatorRecord, transaction: Option<OpenTransaction>) {
-        let bytes = record.bytes();
+        let bytes = record.size_bytes();
         if self.open_batch.transaction != transaction || self.open_batch_bytes + bytes > limits::BATCH_BYTES {
             self.close_batch();
             self.open_batch.transaction = transaction;

@@ -18,14 +18,14 @@ pub(super) fn rebalance(
     classics: &mut ClassicGroups,
     name: &Arc<str>,
 ) -> Result<(), GroupControlError> {
-    if ctx.state.share(name).is_some() || ctx.state.streams(name).is_some() {
+    if ctx.state.share_group(name).is_some() || ctx.state.streams_group(name).is_some() {
         return Err(GroupControlError::NotAConsumerGroup);
     }
     select_members(ctx.state, classics, name, None)?;
-    if ctx.state.consumer(name).is_some() {
+    if ctx.state.consumer_group(name).is_some() {
         consumer::force_rebalance(ctx, name);
     } else {
-        classics.update(ctx, name, |group, ctx| {
+        classics.update_or_create(ctx, name, |group, ctx| {
             if group.state() != ClassicState::PreparingRebalance {
                 group.prepare_rebalance(ctx);
             }

@@ -16,7 +16,7 @@ use super::state::GroupsState;
 pub(crate) struct ExpiredGroups(VecDeque<Arc<str>>);
 
 impl ExpiredGroups {
-    pub(crate) fn add(&mut self, name: Arc<str>) {
+    pub(crate) fn remember(&mut self, name: Arc<str>) {
         if self.0.len() >= limits::EXPIRED_GROUPS_REMEMBERED_MAX {
             self.0.pop_front();
         }

@@ -31,7 +31,7 @@ pub struct Groups {
     config: GroupsConfig,
     state: GroupsState,
     size: StateSize,
-    /// See [`Coordinator::take_rejection`].
+    /// See [`Coordinator::take_state_full_rejection`].
     rejection: Option<StateFull>,
     classics: ClassicGroups,
     timers: Timers,
@@ -117,10 +117,10 @@ impl Coordinator for Groups {
     fn handle(&mut self, request_id: RequestId, request: GroupRequest, inputs: Inputs) -> Output<GroupReply> {
         self.now_ms = inputs.now_ms;
         if let Some(error) = invalid_name_error(&request) {
-            return Output::reply(request_id, request.call.error_reply(error));
+            return Output::from_reply(request_id, request.call.error_reply(error));
         }
         if self.expired_groups.is_from_former_member(&request.call, &self.state) {
-            return Output::reply(request_id, request.call.error_reply(ErrorCode::UNKNOWN_MEMBER_ID));
+            return Output::from_reply(request_id, request.call.error_reply(ErrorCode::UNKNOWN_MEMBER_ID));
         }
         if let Err(full) = self.size.check_capacity(&request.call, &self.state, self.config.state_bytes_max) {
             self.rejection = Some(full);
@@ -130,7 +130,7 @@ impl Coordinator for Groups {
                 }
                 _ => ErrorCode::GROUP_MAX_SIZE_REACHED,
             };
-            return Output::reply(request_id, request.call.error_reply(error));
+            return Output::from_reply(request_id, request.call.error_reply(error));
         }
         self.with_context(inputs, |ctx, classics| dispatch(ctx, classics, request_id, request))
     }
@@ -166,12 +166,12 @@ impl Coordinator for Groups {
         inputs: Inputs,
     ) -> Output<GroupReply> {
         self.now_ms = inputs.now_ms;
-        self.state.groups_of_producer(transaction.producer).for_each(|group| self.size.on_change(group));
+        self.state.groups_of_producer(transaction.producer).for_each(|group| self.size.mark_changed(group));
         self.state.apply_marker(transaction, committed);
         Output::default()
     }
 
-    fn take_rejection(&mut self) -> Option<StateFull> {
+    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
         self.rejection.take()
     }
 
@@ -319,13 +319,13 @@ fn on_control(
 
 /// Passes an expired timer to the module for the group's type.
 fn on_timer(ctx: &mut Context<'_>, classics: &mut ClassicGroups, name: &Arc<str>, timer: &Timer) {
-    if ctx.state.consumer(name).is_some() {
+    if ctx.state.consumer_group(name).is_some() {
         consumer::on_timer(ctx, classics, name, timer);
-    } else if ctx.state.share(name).is_some() {
+    } else if ctx.state.share_group(name).is_some() {
         share::on_timer(ctx, name, timer);
-    } else if ctx.state.streams(name).is_some() {
+    } else if ctx.state.streams_group(name).is_some() {
         streams::on_timer(ctx, name, timer);
     } else if classics.get(name).is_some() {
-        classics.update(ctx, name, |group, ctx| group.on_timer(ctx, timer));
+        classics.update_or_create(ctx, name, |group, ctx| group.on_timer(ctx, timer));
     }
 }

@@ -41,7 +41,7 @@ pub(crate) fn ensure_consumer_group(
     group: &Arc<str>,
     is_joining: bool,
 ) -> Result<(), (ErrorCode, String)> {
-    if ctx.state.consumer(group).is_some() {
+    if ctx.state.consumer_group(group).is_some() {
         return Ok(());
     }
     let not_found = |message: String| Err((ErrorCode::GROUP_ID_NOT_FOUND, message));
@@ -51,7 +51,7 @@ pub(crate) fn ensure_consumer_group(
     if !is_joining {
         return not_found(format!("Consumer group {group} not found. Join it with epoch 0."));
     }
-    if ctx.state.share(group).is_some() || ctx.state.streams(group).is_some() {
+    if ctx.state.share_group(group).is_some() || ctx.state.streams_group(group).is_some() {
         return not_found(format!("Group {group} is not a consumer group."));
     }
     if !group_exists(ctx.state, classics, group) {
@@ -66,7 +66,7 @@ pub(crate) fn ensure_consumer_group(
         Some(classic) if classic.members().len() > ctx.config.consumer.members_max => {
             return cannot_upgrade("the group size exceeds the consumer group maximum size");
         }
-        Some(classic) => match convert_members(&ctx.config.topics, classic) {
+        Some(classic) => match convert_to_consumer_members(&ctx.config.topics, classic) {
             Some(members) => members,
             None => return cannot_upgrade("the group does not use the consumer embedded protocol"),
         },
@@ -110,8 +110,8 @@ pub(crate) fn check_group_limit(
 /// Converts the members of a classic group to consumer group members. Returns `None` if they are not
 /// consumers, if a subscription or assignment does not decode, or if an assignment has user data from a
 /// custom assignor, which the conversion would lose.
-fn convert_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc<str>, Member)>> {
-    if !classic.uses_consumer_protocol() {
+fn convert_to_consumer_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc<str>, Member)>> {
+    if !classic.has_consumer_protocol_type() {
         return None;
     }
     let epoch = classic.generation();
@@ -132,7 +132,10 @@ fn convert_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc
             subscribed_topic_regex: None,
             rebalance_timeout_ms: member.rebalance_timeout_ms,
             server_assignor: None,
-            classic_member_metadata: Some(classic_metadata(member.session_timeout_ms, &member.protocols)),
+            classic_member_metadata: Some(classic_member_metadata(
+                member.session_timeout_ms,
+                &member.protocols,
+            )),
         };
         let assigned = resolve_topic_ids(image, &assigned.assigned_partitions);
         let converted = Member { metadata, epoch, ..Member::default() };
@@ -144,7 +147,7 @@ fn convert_members(image: &MetaImage, classic: &ClassicGroup) -> Option<Vec<(Arc
 }
 
 /// Returns the metadata that is stored for a classic member of a consumer group.
-pub(crate) fn classic_metadata(
+pub(crate) fn classic_member_metadata(
     session_timeout_ms: i32,
     protocols: &[(String, Bytes)],
 ) -> ClassicMemberMetadata {
@@ -182,7 +185,7 @@ pub(crate) fn encode_classic_assignment(image: &MetaImage, member: &Member) -> B
         })
     };
     let assignment = ConsumerProtocolAssignment {
-        assigned_partitions: member.assigned.topics().filter_map(list).collect(),
+        assigned_partitions: member.assigned.iter_by_topic().filter_map(list).collect(),
         user_data: None,
     };
     let classic = member.metadata.classic_member_metadata.as_ref();
@@ -200,7 +203,7 @@ fn write_upgraded_group(
     let ids: Vec<Arc<str>> = members.iter().map(|(id, _)| id.clone()).collect();
     for (id, member) in members {
         let group = || group.clone();
-        let (target, current) = (consumer::target_record(&member.assigned), member.to_record());
+        let (target, current) = (consumer::target_assignment_value(&member.assigned), member.to_record());
         let value = Some(member.metadata);
         ctx.write(GroupRecord::Member { group: group(), member: id.clone(), value });
         ctx.write(GroupRecord::Target { group: group(), member: id.clone(), value: Some(target) });
@@ -220,7 +223,7 @@ fn write_upgraded_group(
 /// Whether to downgrade the consumer group once the `leaving` members are removed: some members remain, all
 /// of them are classic members, and the migration policy and `group.max.size` allow it.
 pub(crate) fn should_downgrade_without(ctx: &Context<'_>, group: &Arc<str>, leaving: &[Arc<str>]) -> bool {
-    let Some(consumer) = ctx.state.consumer(group) else { return false };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return false };
     let mut remaining = consumer.members.iter().filter(|(id, _)| !leaving.contains(id)).peekable();
     let count = consumer.members.keys().filter(|id| !leaving.contains(id)).count();
     remaining.peek().is_some()
@@ -237,7 +240,7 @@ pub(crate) fn downgrade_to_classic(
     group: &Arc<str>,
     leaving: &[Arc<str>],
 ) {
-    let Some(consumer) = ctx.state.consumer(group) else { return };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return };
     let generation = consumer.epoch;
     let members: BTreeMap<Arc<str>, ClassicMember> = consumer
         .members
@@ -252,7 +255,7 @@ pub(crate) fn downgrade_to_classic(
     let wall_ms = ctx.inputs.wall_ms;
     let mut classic = ClassicGroup::from_members(group.clone(), generation, members, wall_ms);
     ctx.write(classic.to_record());
-    classic.restart_sessions(ctx);
+    classic.restart_session_timers(ctx);
     classic.prepare_rebalance(ctx);
     classics.insert(group.clone(), classic);
 }

@@ -35,7 +35,7 @@ impl Partitions {
     }
 
     /// Iterates over the topics, each with its partitions.
-    pub(crate) fn topics(&self) -> impl Iterator<Item = (TopicId, &BTreeSet<i32>)> + '_ {
+    pub(crate) fn iter_by_topic(&self) -> impl Iterator<Item = (TopicId, &BTreeSet<i32>)> + '_ {
         self.0.iter().map(|(topic, partitions)| (*topic, partitions))
     }
 }
@@ -73,7 +73,7 @@ impl<K: Ord + Clone> PartitionSet<K> {
     }
 
     /// Iterates over the keys, each with its partitions.
-    pub(crate) fn lists(&self) -> impl Iterator<Item = (&K, &BTreeSet<i32>)> + '_ {
+    pub(crate) fn iter_by_key(&self) -> impl Iterator<Item = (&K, &BTreeSet<i32>)> + '_ {
         self.0.iter()
     }
 

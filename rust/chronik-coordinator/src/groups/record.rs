@@ -107,12 +107,12 @@ impl GroupRecord {
         match self {
             GroupRecord::Offset { group, topic, partition, value } => {
                 let key = OffsetCommitKey { group: text(group), topic: text(topic), partition: *partition };
-                let version = value.as_ref().map_or(0, offset_version);
+                let version = value.as_ref().map_or(0, offset_value_version);
                 encode_record(OFFSET, &key, value.as_ref(), version)
             }
             GroupRecord::Classic { group, value } => {
                 let key = GroupMetadataKey { group: text(group) };
-                let version = value.as_ref().map_or(0, classic_version);
+                let version = value.as_ref().map_or(0, classic_value_version);
                 encode_record(CLASSIC_GROUP, &key, value.as_ref(), version)
             }
             GroupRecord::Epoch { group, value } => {
@@ -146,7 +146,7 @@ impl GroupRecord {
     /// it allocates, so a record with very many small elements can fail to decode.
     pub(crate) fn can_be_stored(&self) -> bool {
         let record = self.encode();
-        record.bytes() <= limits::RECORD_BYTES_MAX && GroupRecord::decode(&record).is_ok()
+        record.size_bytes() <= limits::RECORD_BYTES_MAX && GroupRecord::decode(&record).is_ok()
     }
 
     /// Decodes a record; returns `None` if its type is unknown.
@@ -222,7 +222,7 @@ impl GroupRecord {
 
 /// Chooses the version for an offset value: 1 if it has an expiry time, 4 if it has a topic id or very long
 /// metadata, and otherwise 3.
-fn offset_version(value: &OffsetCommitValue) -> i16 {
+fn offset_value_version(value: &OffsetCommitValue) -> i16 {
     if value.expire_timestamp != -1 {
         OFFSET_WITH_EXPIRY
     } else if value.topic_id == TopicId::ZERO && fits_non_flexible(&value.metadata) {
@@ -233,7 +233,7 @@ fn offset_version(value: &OffsetCommitValue) -> i16 {
 }
 
 /// Chooses the version for a classic group's value: the flexible one only if a string requires it.
-fn classic_version(value: &GroupMetadataValue) -> i16 {
+fn classic_value_version(value: &GroupMetadataValue) -> i16 {
     let group_strings = [Some(&value.protocol_type), value.protocol.as_ref(), value.leader.as_ref()];
     let member_strings = value.members.iter().flat_map(|member| {
         let GroupMetadataMember { member_id, group_instance_id, client_id, client_host, .. } = member;
@@ -310,7 +310,7 @@ pub(super) fn decode_value<M: Message>(
 mod tests {
     use super::*;
 
-    fn offset(value: OffsetCommitValue) -> GroupRecord {
+    fn offset_record(value: OffsetCommitValue) -> GroupRecord {
         GroupRecord::Offset { group: "g".into(), topic: "t".into(), partition: 7, value: Some(value) }
     }
 
@@ -323,7 +323,7 @@ mod tests {
             commit_timestamp: 9,
             ..Default::default()
         };
-        let record = offset(value).encode();
+        let record = offset_record(value).encode();
         assert_eq!(&record.key[..], b"\0\x01\0\x01g\0\x01t\0\0\0\x07");
         let expected = b"\0\x03\0\0\0\0\0\0\0\x05\0\0\0\x02\0\x01m\0\0\0\0\0\0\0\x09";
         assert_eq!(record.value.as_deref(), Some(&expected[..]));
@@ -335,7 +335,7 @@ mod tests {
             [(-1, TopicId::ZERO, 3), (77, TopicId::ZERO, 1), (-1, TopicId(4), 4)]
         {
             let value = OffsetCommitValue { offset: 1, expire_timestamp, topic_id, ..Default::default() };
-            let record = offset(value.clone());
+            let record = offset_record(value.clone());
             let encoded = record.encode();
             assert_eq!(encoded.value.as_ref().map(|value| value[1]), Some(version));
             assert_eq!(GroupRecord::decode(&encoded), Ok(Some(record)));
@@ -349,7 +349,7 @@ mod tests {
         let member = GroupMetadataMember { client_id: long, ..Default::default() };
         let group = GroupMetadataValue { members: vec![member], ..Default::default() };
         let classic = GroupRecord::Classic { group: "g".into(), value: Some(group) };
-        for record in [offset(value), classic] {
+        for record in [offset_record(value), classic] {
             assert_eq!(GroupRecord::decode(&record.encode()), Ok(Some(record)));
         }
     }

@@ -27,18 +27,18 @@ impl StateSize {
     pub(crate) fn from_state(state: &GroupsState) -> StateSize {
         let changed = state.groups().map(|(name, _)| name.clone()).collect();
         let mut size = StateSize { changed, ..StateSize::default() };
-        size.measure(state);
+        size.measure_changed_groups(state);
         size
     }
 
     /// Accounts for a record of size `bytes` that was written for `group`.
     pub(crate) fn on_write(&mut self, group: &Arc<str>, bytes: usize) {
-        self.on_change(group);
+        self.mark_changed(group);
         self.written_bytes += bytes + RECORD_OVERHEAD_BYTES;
     }
 
     /// Marks a group as changed without raising `written_bytes`.
-    pub(crate) fn on_change(&mut self, group: &Arc<str>) {
+    pub(crate) fn mark_changed(&mut self, group: &Arc<str>) {
         if !self.changed.contains(group) {
             self.changed.insert(group.clone());
         }
@@ -56,8 +56,8 @@ impl StateSize {
         if (written == 0 || fits) && self.changed.len() < limits::GROUPS_MAX {
             return Ok(());
         }
-        self.measure(state);
-        let check = |growth: Growth, added| growth.check(self.measured_bytes, added, bytes_max);
+        self.measure_changed_groups(state);
+        let check = |growth: Growth, added| growth.check_fits(self.measured_bytes, added, bytes_max);
         match call {
             GroupCall::OffsetCommit(_) => check(Growth::New, bytes_added_by_commit(call, state)),
             // Until the transaction ends, its offsets are kept in addition to those that they replace.
@@ -72,7 +72,7 @@ impl StateSize {
         }
     }
 
-    fn measure(&mut self, state: &GroupsState) {
+    fn measure_changed_groups(&mut self, state: &GroupsState) {
         for name in std::mem::take(&mut self.changed) {
             self.measured_bytes -= self.measured.remove(&name).unwrap_or(0);
             if let Some(bytes) = state.group_bytes(&name) {

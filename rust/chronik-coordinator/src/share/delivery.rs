@@ -24,7 +24,7 @@ pub enum DeliveryState {
 
 impl DeliveryState {
     /// Returns Kafka's numeric code for the state.
-    pub fn number(self) -> i8 {
+    pub fn to_code(self) -> i8 {
         match self {
             DeliveryState::Available => 0,
             DeliveryState::Acknowledged => 2,
@@ -33,7 +33,7 @@ impl DeliveryState {
     }
 
     /// Parses Kafka's numeric code. Returns `None` for a code that is unknown or never persisted.
-    pub fn from_number(number: i8) -> Option<DeliveryState> {
+    pub fn from_code(number: i8) -> Option<DeliveryState> {
         match number {
             0 => Some(DeliveryState::Available),
             2 => Some(DeliveryState::Acknowledged),
@@ -170,8 +170,8 @@ mod tests {
     #[test]
     fn delivery_state_numbers_match_kafka() {
         for number in -1..=5 {
-            let state = DeliveryState::from_number(number);
-            assert_eq!(state.map(DeliveryState::number).unwrap_or(number), number);
+            let state = DeliveryState::from_code(number);
+            assert_eq!(state.map(DeliveryState::to_code).unwrap_or(number), number);
             assert_eq!(state.is_some(), [0, 2, 4].contains(&number));
         }
     }

@@ -18,7 +18,7 @@ use super::record::{ShareRecord, ShareUpdate};
 use super::request::{
     ShareCall, ShareKey, SharePartitionState, ShareReply, ShareRequest, ShareResponse, ShareSummary,
 };
-use super::state::{ShareState, ShareStates, stored_bytes};
+use super::state::{ShareState, ShareStates, estimate_snapshot_bytes};
 use crate::capacity::{Growth, StateFull};
 use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
 
@@ -66,7 +66,7 @@ pub struct ShareCoordinator {
     /// Set after the topics have changed: the metadata from before the change, and the time at which to
     /// compare it with the current metadata to find deleted topics.
     pending_topic_cleanup: Option<(Arc<MetaImage>, i64)>,
-    /// See [`Coordinator::take_rejection`].
+    /// See [`Coordinator::take_state_full_rejection`].
     rejection: Option<StateFull>,
 }
 
@@ -92,10 +92,11 @@ impl ShareCoordinator {
 
     /// Checks that the size limit allows the state of `key` to have `batches` state batches.
     fn check_capacity(&mut self, key: &ShareKey, batches: usize) -> Result<(), ErrorCode> {
-        let before = self.state.bytes_of(key);
+        let before = self.state.snapshot_bytes_of(key);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
-        let added = stored_bytes(key, batches).saturating_sub(before);
-        self.rejection = growth.check(self.state.bytes(), added, self.config.state_bytes_max).err();
+        let added = estimate_snapshot_bytes(key, batches).saturating_sub(before);
+        self.rejection =
+            growth.check_fits(self.state.snapshot_bytes(), added, self.config.state_bytes_max).err();
         if self.rejection.is_some() { Err(ErrorCode::INVALID_REQUEST) } else { Ok(()) }
     }
 
@@ -227,9 +228,9 @@ impl ShareCoordinator {
     ) -> ShareOutput {
         let snapshot_epoch = state.snapshot_epoch;
         let mut update = ShareUpdate { snapshot_epoch, leader_epoch, start, complete_count: 0, batches };
-        let mut next = state.updated(&update);
+        let mut next = state.with_update(&update);
         let record = if state.updates < self.config.updates_per_snapshot {
-            update.complete_count = next.complete_count();
+            update.complete_count = next.complete_record_count();
             ShareRecord::Update(key, Some(update))
         } else {
             next.snapshot_epoch = next.snapshot_epoch.wrapping_add(1);
@@ -245,7 +246,7 @@ impl ShareCoordinator {
                 state_epoch: state.state_epoch,
                 leader_epoch: state.leader_epoch,
                 start: state.start,
-                complete_count: state.complete_count(),
+                complete_count: state.complete_record_count(),
             },
             None => ShareSummary {
                 state_epoch: 0,
@@ -291,8 +292,8 @@ impl Coordinator for ShareCoordinator {
     fn handle(&mut self, request_id: RequestId, request: ShareRequest, inputs: Inputs) -> ShareOutput {
         self.now_ms = inputs.now_ms;
         match self.handle_call(request.key, request.call, inputs) {
-            Ok((output, result)) => output.merge(Output::reply(request_id, Ok(result))),
-            Err(error) => Output::reply(request_id, Err(error)),
+            Ok((output, result)) => output.merge(Output::from_reply(request_id, Ok(result))),
+            Err(error) => Output::from_reply(request_id, Err(error)),
         }
     }
 
@@ -312,7 +313,7 @@ impl Coordinator for ShareCoordinator {
         Output::default()
     }
 
-    fn take_rejection(&mut self) -> Option<StateFull> {
+    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
         self.rejection.take()
     }
 

@@ -88,7 +88,7 @@ fn snapshot_value(state: &ShareState) -> ShareSnapshotValue {
         state_epoch: state.state_epoch,
         leader_epoch: state.leader_epoch.0,
         start_offset: state.start.0,
-        delivery_complete_count: state.complete_count(),
+        delivery_complete_count: state.complete_record_count(),
         create_timestamp: state.created_ms,
         write_timestamp: state.written_ms,
         state_batches: to_wire_batches(&state.batches),
@@ -135,7 +135,7 @@ pub fn to_wire_batches(batches: &[StateBatch]) -> Vec<WireBatch> {
     let batch = |batch: &StateBatch| WireBatch {
         first_offset: batch.first.0,
         last_offset: batch.last.0,
-        delivery_state: batch.state.number(),
+        delivery_state: batch.state.to_code(),
         delivery_count: batch.delivery_count,
     };
     batches.iter().map(batch).collect()
@@ -148,7 +148,7 @@ pub fn to_wire_batches(batches: &[StateBatch]) -> Vec<WireBatch> {
 /// count.
 pub fn from_wire_batches(batches: &[WireBatch]) -> Result<Vec<StateBatch>, DecodeError> {
     let batch = |batch: &WireBatch| {
-        let state = DeliveryState::from_number(batch.delivery_state)
+        let state = DeliveryState::from_code(batch.delivery_state)
             .ok_or(DecodeError::unknown("delivery state", batch.delivery_state as u8))?;
         let (first, last) = (Offset(batch.first_offset), Offset(batch.last_offset));
         let batch = StateBatch { first, last, state, delivery_count: batch.delivery_count };
@@ -189,16 +189,16 @@ mod tests {
     use chronik_wire::codec::DecodeErrorKind;
     use chronik_wire::types::TopicId;
 
-    fn key() -> ShareKey {
+    fn sample_key() -> ShareKey {
         ShareKey { group: Arc::from("readers"), topic: TopicId(5), partition: PartitionIndex(1) }
     }
 
-    fn batches() -> Vec<StateBatch> {
+    fn sample_batches() -> Vec<StateBatch> {
         let state = DeliveryState::Acknowledged;
         vec![StateBatch { first: Offset(12), last: Offset(14), state, delivery_count: 2 }]
     }
 
-    fn records() -> Vec<ShareRecord> {
+    fn sample_records() -> Vec<ShareRecord> {
         let state = ShareState {
             snapshot_epoch: 3,
             state_epoch: 1,
@@ -207,33 +207,33 @@ mod tests {
             created_ms: 1_000,
             written_ms: 2_000,
             updates: 0,
-            batches: batches(),
+            batches: sample_batches(),
         };
         let update = ShareUpdate {
             snapshot_epoch: 3,
             leader_epoch: LeaderEpoch(7),
             start: Offset(-1),
             complete_count: 3,
-            batches: batches(),
+            batches: sample_batches(),
         };
         vec![
-            ShareRecord::Snapshot(key(), Some(state)),
-            ShareRecord::Snapshot(key(), None),
-            ShareRecord::Update(key(), Some(update)),
-            ShareRecord::Update(key(), None),
+            ShareRecord::Snapshot(sample_key(), Some(state)),
+            ShareRecord::Snapshot(sample_key(), None),
+            ShareRecord::Update(sample_key(), Some(update)),
+            ShareRecord::Update(sample_key(), None),
         ]
     }
 
     #[test]
     fn records_round_trip() {
-        for record in records() {
+        for record in sample_records() {
             assert_eq!(ShareRecord::decode(&record.encode()), Ok(record));
         }
     }
 
     #[test]
     fn layout_matches_kafka() {
-        let update = records()[2].encode();
+        let update = sample_records()[2].encode();
         let mut expected_key = b"\0\x01\0\x07readers".to_vec();
         expected_key.extend(5_u128.to_be_bytes());
         expected_key.extend(1_i32.to_be_bytes());
@@ -254,7 +254,7 @@ mod tests {
 
     #[test]
     fn unknown_record_type_and_truncated_value_are_rejected() {
-        let good = records()[0].encode();
+        let good = sample_records()[0].encode();
         let other = CoordinatorRecord { key: Bytes::from_static(b"\0\x02\0\x01x"), value: None };
         assert!(matches!(ShareRecord::decode(&other).unwrap_err().kind, DecodeErrorKind::Unknown { .. }));
         let value = good.value.clone().expect("a value");

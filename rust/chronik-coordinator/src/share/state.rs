@@ -44,7 +44,7 @@ pub(crate) struct ShareState {
 
 impl ShareState {
     /// Returns the number of complete records at or after `start`, or -1 if there is no start offset.
-    pub(crate) fn complete_count(&self) -> i32 {
+    pub(crate) fn complete_record_count(&self) -> i32 {
         if self.start.0 < 0 {
             return -1;
         }
@@ -59,7 +59,7 @@ impl ShareState {
     }
 
     /// Returns the state with `update` applied. The start offset and the leader epoch never decrease.
-    pub(crate) fn updated(&self, update: &ShareUpdate) -> ShareState {
+    pub(crate) fn with_update(&self, update: &ShareUpdate) -> ShareState {
         let start = self.start.max(update.start);
         ShareState {
             leader_epoch: self.leader_epoch.max(update.leader_epoch),
@@ -75,12 +75,12 @@ impl ShareState {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShareStates {
     states: BTreeMap<ShareKey, Arc<ShareState>>,
-    /// The sum of [`stored_bytes`] over all states.
+    /// The sum of [`estimate_snapshot_bytes`] over all states.
     bytes: usize,
 }
 
 /// Estimates the size in a snapshot of a state with `batches` state batches.
-pub(crate) fn stored_bytes(key: &ShareKey, batches: usize) -> usize {
+pub(crate) fn estimate_snapshot_bytes(key: &ShareKey, batches: usize) -> usize {
     ShareKey::BYTES_MIN + key.group.len() + ShareState::BYTES_MIN + batches * StateBatch::BYTES_MIN
 }
 
@@ -103,18 +103,18 @@ impl ShareStates {
     }
 
     /// Returns the estimated size of a snapshot.
-    pub(crate) fn bytes(&self) -> usize {
+    pub(crate) fn snapshot_bytes(&self) -> usize {
         self.bytes
     }
 
     /// Returns the estimated size of one state, or 0 if it does not exist.
-    pub(crate) fn bytes_of(&self, key: &ShareKey) -> usize {
-        self.get(key).map_or(0, |state| stored_bytes(key, state.batches.len()))
+    pub(crate) fn snapshot_bytes_of(&self, key: &ShareKey) -> usize {
+        self.get(key).map_or(0, |state| estimate_snapshot_bytes(key, state.batches.len()))
     }
 
     fn put(&mut self, key: ShareKey, state: ShareState) {
-        self.bytes += stored_bytes(&key, state.batches.len());
-        self.bytes -= self.bytes_of(&key);
+        self.bytes += estimate_snapshot_bytes(&key, state.batches.len());
+        self.bytes -= self.snapshot_bytes_of(&key);
         self.states.insert(key, Arc::new(state));
     }
 
@@ -129,11 +129,11 @@ impl ShareStates {
                 self.put(key, state);
             }
             ShareRecord::Snapshot(key, None) => {
-                self.bytes -= self.bytes_of(&key);
+                self.bytes -= self.snapshot_bytes_of(&key);
                 self.states.remove(&key);
             }
             ShareRecord::Update(key, Some(update)) => {
-                match self.get(&key).map(|state| state.updated(&update)) {
+                match self.get(&key).map(|state| state.with_update(&update)) {
                     Some(updated) => self.put(key, updated),
                     None => {
                         return Err(DecodeError::inconsistent("an update of an uninitialized share state"));
@@ -175,7 +175,7 @@ impl CoordinatorState for ShareStates {
         if !states.values().all(|state| state.has_normalized_batches()) {
             return Err(DecodeError::inconsistent("batches are not in ascending order"));
         }
-        let bytes = states.iter().map(|(key, state)| stored_bytes(key, state.batches.len())).sum();
+        let bytes = states.iter().map(|(key, state)| estimate_snapshot_bytes(key, state.batches.len())).sum();
         Ok(ShareStates { states, bytes })
     }
 }

@@ -20,7 +20,7 @@ struct TestCoordinator {
     request_count: u64,
 }
 
-fn config(updates_per_snapshot: u32) -> ShareConfig {
+fn config_with_snapshot_interval(updates_per_snapshot: u32) -> ShareConfig {
     ShareConfig {
         topics: Arc::new(MetaImage::default()),
         updates_per_snapshot,
@@ -28,23 +28,26 @@ fn config(updates_per_snapshot: u32) -> ShareConfig {
     }
 }
 
-fn inputs(now_ms: i64) -> Inputs {
+fn inputs_at(now_ms: i64) -> Inputs {
     Inputs { now_ms, wall_ms: 1_000_000 + now_ms, random: 0 }
 }
 
-fn key() -> ShareKey {
+fn sample_key() -> ShareKey {
     ShareKey { group: Arc::from("readers"), topic: TopicId(5), partition: PartitionIndex(0) }
 }
 
-fn acknowledged(first: i64, last: i64) -> StateBatch {
+fn acknowledged_batch(first: i64, last: i64) -> StateBatch {
     let state = DeliveryState::Acknowledged;
     StateBatch { first: Offset(first), last: Offset(last), state, delivery_count: 1 }
 }
 
 impl TestCoordinator {
     fn new(updates_per_snapshot: u32) -> TestCoordinator {
-        let machine =
-            ShareCoordinator::activate(ShareStates::default(), config(updates_per_snapshot), inputs(0));
+        let machine = ShareCoordinator::activate(
+            ShareStates::default(),
+            config_with_snapshot_interval(updates_per_snapshot),
+            inputs_at(0),
+        );
         TestCoordinator { machine, log: ShareStates::default(), records: Vec::new(), request_count: 0 }
     }
 
@@ -53,8 +56,8 @@ impl TestCoordinator {
         let request_id = RequestId(self.request_count);
         let output = self.machine.handle(
             request_id,
-            ShareRequest { key: key(), call },
-            inputs(self.request_count as i64),
+            ShareRequest { key: sample_key(), call },
+            inputs_at(self.request_count as i64),
         );
         for batch in output.batches {
             for record in batch.records {
@@ -109,10 +112,10 @@ fn a_state_is_initialized_read_written_and_read_again() {
     let persisted = coordinator.read(3).expect("the state is initialized");
     assert_eq!(persisted, SharePartitionState { state_epoch: 0, start: Offset(-1), batches: vec![] });
     coordinator.write(0, 3, 10, vec![]).expect("the epochs are current");
-    coordinator.write(0, 3, 10, vec![acknowledged(12, 14)]).expect("the epochs are current");
-    coordinator.write(0, 3, 13, vec![acknowledged(16, 16)]).expect("the epochs are current");
+    coordinator.write(0, 3, 10, vec![acknowledged_batch(12, 14)]).expect("the epochs are current");
+    coordinator.write(0, 3, 13, vec![acknowledged_batch(16, 16)]).expect("the epochs are current");
     let persisted = coordinator.read(3).expect("the state is initialized");
-    let batches = vec![acknowledged(13, 14), acknowledged(16, 16)];
+    let batches = vec![acknowledged_batch(13, 14), acknowledged_batch(16, 16)];
     assert_eq!(persisted, SharePartitionState { state_epoch: 0, start: Offset(13), batches });
     let leader_epoch = LeaderEpoch(3);
     let summary = ShareSummary { state_epoch: 0, leader_epoch, start: Offset(13), complete_count: 3 };
@@ -139,7 +142,7 @@ fn reinitialization_fences_writes_with_the_old_state_epoch() {
     let mut coordinator = TestCoordinator::new(500);
     coordinator.initialize(4, 0).expect("initialization succeeds");
     coordinator.read(3).expect("the state is initialized");
-    coordinator.write(4, 3, 5, vec![acknowledged(7, 8)]).expect("the epochs are current");
+    coordinator.write(4, 3, 5, vec![acknowledged_batch(7, 8)]).expect("the epochs are current");
     assert_eq!(coordinator.initialize(3, 0), Err(ErrorCode::FENCED_STATE_EPOCH));
     // Repeating the initialization leaves the existing state unchanged.
     let before = coordinator.records.len();
@@ -160,13 +163,13 @@ fn duplicate_and_late_writes_change_nothing() {
     let mut coordinator = TestCoordinator::new(500);
     coordinator.initialize(0, 0).expect("initialization succeeds");
     coordinator.read(1).expect("the state is initialized");
-    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("the epochs are current");
+    coordinator.write(0, 1, 0, vec![acknowledged_batch(2, 3)]).expect("the epochs are current");
     coordinator.write(0, 1, 5, vec![]).expect("the epochs are current");
     let before = coordinator.records.len();
-    coordinator.write(0, 1, 0, vec![acknowledged(2, 3)]).expect("a duplicate write is accepted");
+    coordinator.write(0, 1, 0, vec![acknowledged_batch(2, 3)]).expect("a duplicate write is accepted");
     let state = DeliveryState::Available;
     coordinator
-        .write(0, 1, 0, vec![StateBatch { state, delivery_count: 1, ..acknowledged(2, 3) }])
+        .write(0, 1, 0, vec![StateBatch { state, delivery_count: 1, ..acknowledged_batch(2, 3) }])
         .expect("a late write is accepted");
     assert_eq!((coordinator.records.len(), coordinator.summary().start), (before, Offset(5)));
 }
@@ -178,7 +181,7 @@ fn snapshot_is_written_after_the_configured_number_of_updates() {
     coordinator.read(1).expect("the state is initialized");
     for offset in 0..10 {
         coordinator
-            .write(0, 1, 0, vec![acknowledged(2 * offset, 2 * offset)])
+            .write(0, 1, 0, vec![acknowledged_batch(2 * offset, 2 * offset)])
             .expect("the epochs are current");
     }
     let is_snapshot: Vec<bool> =
@@ -205,17 +208,17 @@ fn invalid_requests_are_rejected() {
     assert_eq!(coordinator.initialize(0, -2), Err(ErrorCode::INVALID_REQUEST));
     assert_eq!(coordinator.initialize(-2, 0), Err(ErrorCode::INVALID_REQUEST));
     coordinator.initialize(0, 0).expect("initialization succeeds");
-    for batches in [vec![acknowledged(5, 4)], vec![acknowledged(-1, 4)]] {
+    for batches in [vec![acknowledged_batch(5, 4)], vec![acknowledged_batch(-1, 4)]] {
         assert_eq!(coordinator.write(0, 1, 0, batches), Err(ErrorCode::INVALID_REQUEST));
     }
     assert_eq!(coordinator.write(0, 1, -2, vec![]), Err(ErrorCode::INVALID_REQUEST));
-    let too_many = (0..=limits::RUNS_MAX as i64).map(|run| acknowledged(2 * run, 2 * run)).collect();
+    let too_many = (0..=limits::RUNS_MAX as i64).map(|run| acknowledged_batch(2 * run, 2 * run)).collect();
     assert_eq!(coordinator.write(0, 1, 0, too_many), Err(ErrorCode::INVALID_REQUEST));
     let name = "x".repeat(limits::GROUP_BYTES_MAX + 1);
-    let oversized_key = ShareKey { group: Arc::from(name), ..key() };
+    let oversized_key = ShareKey { group: Arc::from(name), ..sample_key() };
     let call = ShareCall::Initialize { state_epoch: 0, start: Offset(0) };
     let output =
-        coordinator.machine.handle(RequestId(99), ShareRequest { key: oversized_key, call }, inputs(0));
+        coordinator.machine.handle(RequestId(99), ShareRequest { key: oversized_key, call }, inputs_at(0));
     assert_eq!(output.replies, [(RequestId(99), Err(ErrorCode::INVALID_REQUEST))]);
 }
 
@@ -238,11 +241,13 @@ fn at_the_size_limit_only_writes_that_grow_the_state_are_rejected() {
         batches,
     };
     coordinator.initialize(1, 0).expect("below the size limit");
-    coordinator.send(write(vec![acknowledged(2, 2), acknowledged(4, 4)])).expect("below the size limit");
-    coordinator.machine.configure(ShareConfig { state_bytes_max: 1, ..config(3) });
-    assert_eq!(coordinator.send(write(vec![acknowledged(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
-    assert!(coordinator.machine.take_rejection().is_some());
-    coordinator.send(write(vec![acknowledged(3, 3)])).expect("the write merges two batches");
+    coordinator
+        .send(write(vec![acknowledged_batch(2, 2), acknowledged_batch(4, 4)]))
+        .expect("below the size limit");
+    coordinator.machine.configure(ShareConfig { state_bytes_max: 1, ..config_with_snapshot_interval(3) });
+    assert_eq!(coordinator.send(write(vec![acknowledged_batch(6, 6)])), Err(ErrorCode::INVALID_REQUEST));
+    assert!(coordinator.machine.take_state_full_rejection().is_some());
+    coordinator.send(write(vec![acknowledged_batch(3, 3)])).expect("the write merges two batches");
     coordinator.send(ShareCall::Delete).expect("a deletion");
     assert_eq!(coordinator.initialize(1, 0), Err(ErrorCode::INVALID_REQUEST));
 }

@@ -48,7 +48,7 @@ impl TransactionCoordinator {
             Err(code) => (code, Output::default()),
         };
         let reply = TransactionReply::AddPartitions(add_partitions_result(request, |_, _| code));
-        output.merge(Output::reply(request_id, reply))
+        output.merge(Output::from_reply(request_id, reply))
     }
 
     pub(super) fn add_offsets(
@@ -62,8 +62,8 @@ impl TransactionCoordinator {
         let producer = (request.producer_id, request.producer_epoch);
         let partitions = Partitions::from([(Arc::from(OFFSETS_TOPIC), offsets_partition)]);
         match self.add_to_transaction(&request.transactional_id, producer, partitions, version, 0, inputs) {
-            Ok(output) => output.merge(Output::reply(request_id, add_offsets_reply(ErrorCode::NONE))),
-            Err(code) => Output::reply(request_id, add_offsets_reply(code)),
+            Ok(output) => output.merge(Output::from_reply(request_id, add_offsets_reply(ErrorCode::NONE))),
+            Err(code) => Output::from_reply(request_id, add_offsets_reply(code)),
         }
     }
 
@@ -81,7 +81,7 @@ impl TransactionCoordinator {
         if is_ongoing && partitions.is_subset(&current.partitions) {
             return Ok(Output::default());
         }
-        let next = current.with_partitions(partitions, transaction_version, inputs.wall_ms);
+        let next = current.with_added_partitions(partitions, transaction_version, inputs.wall_ms);
         let id = id.clone();
         if !fits_in_one_record(&next.partitions) || !self.has_capacity_for(&id, &next.partitions) {
             return Err(ErrorCode::POLICY_VIOLATION);

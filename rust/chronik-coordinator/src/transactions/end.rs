@@ -50,10 +50,10 @@ impl TransactionCoordinator {
         inputs: Inputs,
     ) -> TransactionOutput {
         if request.transactional_id.is_empty() {
-            return Output::reply(request_id, end_error_reply(ErrorCode::INVALID_REQUEST));
+            return Output::from_reply(request_id, end_error_reply(ErrorCode::INVALID_REQUEST));
         }
         let Some((id, current)) = self.state().entry(&request.transactional_id) else {
-            return Output::reply(request_id, end_error_reply(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
+            return Output::from_reply(request_id, end_error_reply(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
         };
         let (id, current) = (id.clone(), current.clone());
         let bumps_epoch = version >= EPOCH_BUMP_SINCE;
@@ -64,22 +64,22 @@ impl TransactionCoordinator {
         };
         let fresh_producer_id = fresh_producer_id.filter(|id| is_valid_producer_id(*id));
         match action {
-            Err(code) => Output::reply(request_id, end_error_reply(code)),
+            Err(code) => Output::from_reply(request_id, end_error_reply(code)),
             Ok(EndTxnAction::AlreadyComplete)
                 if bumps_epoch && current.producer_epoch > LAST_USABLE_EPOCH =>
             {
                 self.reply_with_new_producer_id(request_id, &id, &current, fresh_producer_id, inputs)
             }
-            Ok(EndTxnAction::AlreadyComplete) => Output::reply(request_id, end_success_reply(&current)),
+            Ok(EndTxnAction::AlreadyComplete) => Output::from_reply(request_id, end_success_reply(&current)),
             Ok(EndTxnAction::Prepare) => {
                 let next_id = match fresh_producer_id {
                     _ if !bumps_epoch || !current.is_epoch_exhausted() => NO_PRODUCER_ID,
                     Some(fresh_producer_id) => fresh_producer_id,
-                    None => return Output::reply(request_id, TransactionReply::ProducerIdNeeded),
+                    None => return Output::from_reply(request_id, TransactionReply::ProducerIdNeeded),
                 };
                 let transaction_version = if bumps_epoch { TRANSACTION_VERSION_2 } else { 0 };
                 let prepared =
-                    current.prepared(request.committed, transaction_version, next_id, inputs.wall_ms);
+                    current.to_prepared(request.committed, transaction_version, next_id, inputs.wall_ms);
                 self.prepare_transaction(&id, prepared, Some(request_id), inputs)
             }
         }
@@ -96,11 +96,11 @@ impl TransactionCoordinator {
         inputs: Inputs,
     ) -> TransactionOutput {
         let Some(fresh_producer_id) = fresh_producer_id else {
-            return Output::reply(request_id, TransactionReply::ProducerIdNeeded);
+            return Output::from_reply(request_id, TransactionReply::ProducerIdNeeded);
         };
         let next = current.with_rotated_producer_id(fresh_producer_id, inputs.wall_ms);
         let reply = end_success_reply(&next);
-        self.write_transition(id, next, inputs).merge(Output::reply(request_id, reply))
+        self.write_transition(id, next, inputs).merge(Output::from_reply(request_id, reply))
     }
 }
 
@@ -140,7 +140,7 @@ fn validate_with_epoch_bump(
     if current.producer_id != request.producer_id && !is_retry_after_id_change {
         return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
-    let is_current = requested_producer == current.producer();
+    let is_current = requested_producer == current.producer_id_and_epoch();
     // The previous epoch marks a retry only if the current one came from ending a transaction. Otherwise the
     // current epoch may belong to another producer, which uses the older protocol and has ended its own
     // transaction. Kafka does not distinguish the two cases.

@@ -51,7 +51,7 @@ impl TransactionCoordinator {
     ) -> TransactionOutput {
         let claimed = match validate_request(self.config(), &request) {
             Ok(claimed) => claimed,
-            Err(code) => return Output::reply(request_id, init_error_reply(code)),
+            Err(code) => return Output::from_reply(request_id, init_error_reply(code)),
         };
         let name = request.transactional_id.unwrap_or_default();
         let fresh_producer_id = fresh_producer_id
@@ -83,9 +83,9 @@ impl TransactionCoordinator {
         match next {
             Ok(next) => {
                 let reply = init_success_reply(&next);
-                self.write_transition(&id, next, inputs).merge(Output::reply(request_id, reply))
+                self.write_transition(&id, next, inputs).merge(Output::from_reply(request_id, reply))
             }
-            Err(error) => Output::reply(request_id, error.into()),
+            Err(error) => Output::from_reply(request_id, error.into()),
         }
     }
 
@@ -102,15 +102,15 @@ impl TransactionCoordinator {
         if self.state().len() >= limits::TRANSACTIONAL_IDS_MAX
             || !self.has_capacity_for(&id, &Partitions::new())
         {
-            return Output::reply(request_id, init_error_reply(ErrorCode::POLICY_VIOLATION));
+            return Output::from_reply(request_id, init_error_reply(ErrorCode::POLICY_VIOLATION));
         }
         match fresh_producer_id {
             Ok(producer_id) => {
                 let next = Transaction::new(producer_id, timeout_ms, inputs.wall_ms);
                 let reply = init_success_reply(&next);
-                self.write_transition(&id, next, inputs).merge(Output::reply(request_id, reply))
+                self.write_transition(&id, next, inputs).merge(Output::from_reply(request_id, reply))
             }
-            Err(error) => Output::reply(request_id, error.into()),
+            Err(error) => Output::from_reply(request_id, error.into()),
         }
     }
 
@@ -126,14 +126,14 @@ impl TransactionCoordinator {
         version: i16,
         inputs: Inputs,
     ) -> TransactionOutput {
-        if claimed.is_some_and(|claimed| claimed != current.producer()) {
-            return Output::reply(
+        if claimed.is_some_and(|claimed| claimed != current.producer_id_and_epoch()) {
+            return Output::from_reply(
                 request_id,
                 init_error_reply(fencing_error(version, PRODUCER_FENCED_SINCE)),
             );
         }
         let aborted = self.prepare_transaction(id, current.aborted_by_fencing(inputs.wall_ms), None, inputs);
-        aborted.merge(Output::reply(request_id, init_error_reply(ErrorCode::CONCURRENT_TRANSACTIONS)))
+        aborted.merge(Output::from_reply(request_id, init_error_reply(ErrorCode::CONCURRENT_TRANSACTIONS)))
     }
 }
 
@@ -180,7 +180,7 @@ fn reinit_existing_producer(
     version: i16,
     inputs: Inputs,
 ) -> Result<Transaction, InitProducerIdError> {
-    let is_current = (producer_id, epoch) == current.producer();
+    let is_current = (producer_id, epoch) == current.producer_id_and_epoch();
     let same_id = producer_id == current.producer_id;
     let is_exhausted_previous_id = producer_id == current.previous_producer_id && epoch >= LAST_USABLE_EPOCH;
     if is_current && current.is_epoch_exhausted() {
@@ -201,7 +201,7 @@ fn reinit_existing_producer(
 }
 
 fn init_success_reply(transaction: &Transaction) -> TransactionReply {
-    let (producer_id, producer_epoch) = transaction.producer();
+    let (producer_id, producer_epoch) = transaction.producer_id_and_epoch();
     TransactionReply::InitProducerId(InitProducerIdResponse {
         producer_id,
         producer_epoch,

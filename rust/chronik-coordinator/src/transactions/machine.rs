@@ -23,7 +23,7 @@ use chronik_wire::types::PartitionIndex;
 use super::config::TransactionsConfig;
 use super::markers::PendingMarkers;
 use super::request::{TransactionReply, TransactionRequest, end_error_reply, end_success_reply};
-use super::state::{TransactionsState, stored_bytes};
+use super::state::{TransactionsState, estimate_snapshot_bytes};
 use super::timer_queue::TimerQueue;
 use super::transaction::{NO_PRODUCER_ID, Partitions, Transaction, TransactionStatus};
 use super::{limits, query, record};
@@ -40,7 +40,7 @@ pub struct TransactionCoordinator {
     config: TransactionsConfig,
     timers: TimerQueue,
     markers: PendingMarkers,
-    /// See [`Coordinator::take_rejection`].
+    /// See [`Coordinator::take_state_full_rejection`].
     rejection: Option<StateFull>,
 }
 
@@ -57,12 +57,13 @@ impl TransactionCoordinator {
     }
 
     /// Whether the size limit allows a transactional ID with these partitions. A rejection is stored for
-    /// `take_rejection`.
+    /// `take_state_full_rejection`.
     pub(super) fn has_capacity_for(&mut self, id: &str, partitions: &Partitions) -> bool {
-        let before = self.state.bytes_of(id);
+        let before = self.state.snapshot_bytes_of(id);
         let growth = if before == 0 { Growth::New } else { Growth::Existing };
-        let added = stored_bytes(id, partitions).saturating_sub(before);
-        self.rejection = growth.check(self.state.bytes(), added, self.config.state_bytes_max).err();
+        let added = estimate_snapshot_bytes(id, partitions).saturating_sub(before);
+        self.rejection =
+            growth.check_fits(self.state.snapshot_bytes(), added, self.config.state_bytes_max).err();
         self.rejection.is_none()
     }
 
@@ -116,7 +117,7 @@ impl TransactionCoordinator {
         waiter: Option<RequestId>,
         inputs: Inputs,
     ) -> TransactionOutput {
-        let completed = prepared.completed(inputs.wall_ms);
+        let completed = prepared.to_completed(inputs.wall_ms);
         let reply = waiter.map(|request_id| (request_id, end_success_reply(&completed)));
         let mut output = self.write_transition(id, completed, inputs);
         output.replies.extend(reply);
@@ -133,10 +134,10 @@ impl TransactionCoordinator {
     ) -> TransactionOutput {
         let Some((id, transaction)) = self.state.entry(transactional_id) else { return Output::default() };
         let (id, transaction) = (id.clone(), transaction.clone());
-        if transaction.producer() != producer || !self.markers.on_written(&id, partitions) {
+        if transaction.producer_id_and_epoch() != producer || !self.markers.on_written(&id, partitions) {
             return Output::default();
         }
-        let waiter = self.markers.finish(&id);
+        let waiter = self.markers.stop_tracking(&id);
         self.complete_transaction(&id, &transaction, waiter, inputs)
     }
 
@@ -153,7 +154,7 @@ impl TransactionCoordinator {
                 false
             }
             _ if transaction.status.is_prepared() && transaction.partitions.is_empty() => {
-                let completed = transaction.completed(inputs.wall_ms);
+                let completed = transaction.to_completed(inputs.wall_ms);
                 let completion = self.write_transition(id, completed, inputs);
                 *output = mem::take(output).merge(completion);
                 false
@@ -230,7 +231,7 @@ impl Coordinator for TransactionCoordinator {
                 self.init_producer_id(request_id, request, version, fresh_producer_id, inputs)
             }
             TransactionRequest::AddPartitions { transaction, version } if transaction.verify_only => {
-                Output::reply(request_id, self.state.verify_partitions(&transaction, version))
+                Output::from_reply(request_id, self.state.verify_partitions(&transaction, version))
             }
             TransactionRequest::AddPartitions { transaction, version } => {
                 self.add_partitions(request_id, &transaction, version, inputs)
@@ -242,10 +243,10 @@ impl Coordinator for TransactionCoordinator {
                 self.end_txn(request_id, &request, version, fresh_producer_id, inputs)
             }
             TransactionRequest::Describe { transactional_id } => {
-                Output::reply(request_id, query::describe(&self.state, transactional_id))
+                Output::from_reply(request_id, query::describe(&self.state, transactional_id))
             }
             TransactionRequest::List(request) => {
-                Output::reply(request_id, query::list(&self.state, &request, inputs))
+                Output::from_reply(request_id, query::list(&self.state, &request, inputs))
             }
             TransactionRequest::MarkersWritten {
                 transactional_id,
@@ -288,11 +289,11 @@ impl Coordinator for TransactionCoordinator {
         Output::default()
     }
 
-    fn take_markers(&mut self) -> Vec<MarkerRequest> {
+    fn take_marker_requests(&mut self) -> Vec<MarkerRequest> {
         self.markers.take_requests()
     }
 
-    fn take_rejection(&mut self) -> Option<StateFull> {
+    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
         self.rejection.take()
     }
 
@@ -352,14 +353,14 @@ mod tests {
         for commit in [true, false] {
             let inputs = Inputs { now_ms: 5, wall_ms: 2_000, random: 1 };
             let mut state = TransactionsState::default();
-            let prepared = Transaction::new(7, 60_000, 1_000).prepared(commit, 0, NO_PRODUCER_ID, 1_500);
+            let prepared = Transaction::new(7, 60_000, 1_000).to_prepared(commit, 0, NO_PRODUCER_ID, 1_500);
             assert!(prepared.status.is_prepared() && prepared.partitions.is_empty());
             state.put(Arc::from("pay"), prepared);
             let mut coordinator =
                 TransactionCoordinator::activate(state, TransactionsConfig::default(), inputs);
             assert_eq!(coordinator.next_deadline_ms(), Some(5));
             assert_eq!(coordinator.on_time(inputs).batches.len(), 1);
-            assert!(coordinator.take_markers().is_empty(), "no partition needs a marker");
+            assert!(coordinator.take_marker_requests().is_empty(), "no partition needs a marker");
             let completed = coordinator.state().get("pay").expect("the transactional ID is retained").status;
             let expected =
                 if commit { TransactionStatus::CompleteCommit } else { TransactionStatus::CompleteAbort };

@@ -70,7 +70,7 @@ impl PendingMarkers {
     }
 
     /// Stops tracking a transaction that has all of its markers. Returns the waiting EndTxn request, if any.
-    pub(crate) fn finish(&mut self, id: &str) -> Option<RequestId> {
+    pub(crate) fn stop_tracking(&mut self, id: &str) -> Option<RequestId> {
         self.transactions.remove(id)?.waiter
     }
 }

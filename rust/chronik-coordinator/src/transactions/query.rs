@@ -22,7 +22,7 @@ pub(super) fn describe(state: &TransactionsState, transactional_id: String) -> T
         _ if described.transactional_id.is_empty() => described.error_code = ErrorCode::INVALID_REQUEST,
         None => described.error_code = ErrorCode::TRANSACTIONAL_ID_NOT_FOUND,
         Some(transaction) => {
-            (described.producer_id, described.producer_epoch) = transaction.producer();
+            (described.producer_id, described.producer_epoch) = transaction.producer_id_and_epoch();
             described.transaction_state = transaction.status.name().to_owned();
             described.transaction_timeout_ms = transaction.timeout_ms;
             described.transaction_start_time_ms = transaction.started_ms;

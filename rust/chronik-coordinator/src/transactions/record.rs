@@ -26,7 +26,7 @@ pub(crate) fn encode(transactional_id: &str, transaction: &Transaction) -> Coord
         next_producer_id: transaction.next_producer_id,
         producer_epoch: transaction.producer_epoch,
         transaction_timeout_ms: transaction.timeout_ms,
-        transaction_status: transaction.status.number(),
+        transaction_status: transaction.status.to_code(),
         // Kafka's tools expect null for the `Empty` status and only for that status.
         transaction_partitions: (transaction.status != TransactionStatus::Empty)
             .then(|| group_by_topic(&transaction.partitions)),
@@ -56,7 +56,7 @@ pub(crate) fn decode(record: &CoordinatorRecord) -> Result<(Arc<str>, Option<Tra
     let transactional_id = Arc::from(key.transactional_id);
     let Some(value) = &record.value else { return Ok((transactional_id, None)) };
     let value: TransactionLogValue = decode_versioned(value, "transaction log value", VALUE_VERSIONS_READ)?;
-    let status = TransactionStatus::from_number(value.transaction_status)
+    let status = TransactionStatus::from_code(value.transaction_status)
         .ok_or(DecodeError::unknown("transaction status", value.transaction_status as u8))?;
     let transaction = Transaction {
         producer_id: value.producer_id,
@@ -125,19 +125,19 @@ mod tests {
     use super::*;
     use chronik_wire::codec::DecodeErrorKind;
 
-    fn transaction() -> Transaction {
+    fn sample_transaction() -> Transaction {
         let added = [("b", 2), ("a", 1), ("a", 0)].map(|(topic, id)| (Arc::from(topic), PartitionIndex(id)));
-        Transaction::new(7, 60_000, 1_000).with_partitions(Partitions::from(added), 2, 1_500)
+        Transaction::new(7, 60_000, 1_000).with_added_partitions(Partitions::from(added), 2, 1_500)
     }
 
     #[test]
     fn records_round_trip() {
         for transaction in [
             Transaction::new(7, 60_000, 1_000),
-            transaction(),
-            transaction().aborted_by_fencing(1_600),
-            transaction().prepared(true, 2, 9, 1_600),
-            transaction().prepared(true, 2, 9, 1_600).completed(1_700),
+            sample_transaction(),
+            sample_transaction().aborted_by_fencing(1_600),
+            sample_transaction().to_prepared(true, 2, 9, 1_600),
+            sample_transaction().to_prepared(true, 2, 9, 1_600).to_completed(1_700),
         ] {
             let record = encode("pay", &transaction);
             assert_eq!(decode(&record), Ok((Arc::from("pay"), Some(transaction))));
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn layout_matches_kafka() {
-        let record = encode("pay", &transaction());
+        let record = encode("pay", &sample_transaction());
         assert_eq!(record.key[..], *b"\0\0\0\x03pay");
         let mut expected = Vec::new();
         expected.extend(1_i16.to_be_bytes());
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn unknown_key_unknown_status_and_truncated_value_are_rejected() {
-        let good = encode("pay", &transaction());
+        let good = encode("pay", &sample_transaction());
         let other_key = CoordinatorRecord { key: Bytes::from_static(b"\0\x09\0\x01x"), ..good.clone() };
         assert!(matches!(decode(&other_key).unwrap_err().kind, DecodeErrorKind::Unknown { .. }));
         let mut status = good.value.clone().expect("a value").to_vec();

@@ -180,6 +180,6 @@ pub(crate) fn fencing_error(version: i16, since: i16) -> ErrorCode {
 
 /// Builds a successful EndTxn response with the producer ID and epoch to use next.
 pub(super) fn end_success_reply(transaction: &Transaction) -> TransactionReply {
-    let (producer_id, producer_epoch) = transaction.producer();
+    let (producer_id, producer_epoch) = transaction.producer_id_and_epoch();
     TransactionReply::EndTxn(EndTxnResponse { producer_id, producer_epoch, ..Default::default() })
 }

@@ -23,7 +23,7 @@ const SNAPSHOT_VERSION: u8 = 1;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransactionsState {
     transactions: BTreeMap<Arc<str>, Arc<Transaction>>,
-    /// The sum of [`stored_bytes`] over all transactional IDs.
+    /// The sum of [`estimate_snapshot_bytes`] over all transactional IDs.
     bytes: usize,
 }
 
@@ -53,30 +53,30 @@ impl TransactionsState {
     }
 
     pub(crate) fn put(&mut self, transactional_id: Arc<str>, transaction: Transaction) {
-        self.bytes += stored_bytes(&transactional_id, &transaction.partitions);
-        self.bytes -= self.bytes_of(&transactional_id);
+        self.bytes += estimate_snapshot_bytes(&transactional_id, &transaction.partitions);
+        self.bytes -= self.snapshot_bytes_of(&transactional_id);
         self.transactions.insert(transactional_id, Arc::new(transaction));
     }
 
     pub(crate) fn remove(&mut self, transactional_id: &str) {
-        self.bytes -= self.bytes_of(transactional_id);
+        self.bytes -= self.snapshot_bytes_of(transactional_id);
         self.transactions.remove(transactional_id);
     }
 
     /// Returns the estimated size of a snapshot.
-    pub(crate) fn bytes(&self) -> usize {
+    pub(crate) fn snapshot_bytes(&self) -> usize {
         self.bytes
     }
 
     /// Returns the estimated size of one transactional ID, or 0 if it does not exist.
-    pub(crate) fn bytes_of(&self, transactional_id: &str) -> usize {
+    pub(crate) fn snapshot_bytes_of(&self, transactional_id: &str) -> usize {
         self.get(transactional_id)
-            .map_or(0, |transaction| stored_bytes(transactional_id, &transaction.partitions))
+            .map_or(0, |transaction| estimate_snapshot_bytes(transactional_id, &transaction.partitions))
     }
 }
 
 /// Estimates the size in a snapshot of a transactional ID with these partitions.
-pub(crate) fn stored_bytes(transactional_id: &str, partitions: &Partitions) -> usize {
+pub(crate) fn estimate_snapshot_bytes(transactional_id: &str, partitions: &Partitions) -> usize {
     const FIXED_BYTES: usize = 64;
     FIXED_BYTES + transactional_id.len() + partitions.iter().map(|(topic, _)| topic.len() + 8).sum::<usize>()
 }
@@ -111,8 +111,10 @@ impl CoordinatorState for TransactionsState {
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         let transactions: BTreeMap<Arc<str>, Arc<Transaction>> =
             codec::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
-        let bytes =
-            transactions.iter().map(|(id, transaction)| stored_bytes(id, &transaction.partitions)).sum();
+        let bytes = transactions
+            .iter()
+            .map(|(id, transaction)| estimate_snapshot_bytes(id, &transaction.partitions))
+            .sum();
         Ok(TransactionsState { transactions, bytes })
     }
 }
@@ -141,7 +143,8 @@ mod tests {
     fn state() -> TransactionsState {
         let mut state = TransactionsState::default();
         let added = [("b", 2), ("a", 1)].map(|(topic, id)| (Arc::from(topic), PartitionIndex(id)));
-        let open = Transaction::new(7, 60_000, 1_000).with_partitions(Partitions::from(added), 2, 1_500);
+        let open =
+            Transaction::new(7, 60_000, 1_000).with_added_partitions(Partitions::from(added), 2, 1_500);
         state.put(Arc::from("pay"), open);
         state.put(Arc::from("idle"), Transaction::new(8, 1_000, 500));
         state

@@ -70,7 +70,7 @@ impl TransactionStatus {
     }
 
     /// Returns Kafka's numeric code for the status.
-    pub fn number(self) -> i8 {
+    pub fn to_code(self) -> i8 {
         match self {
             TransactionStatus::Empty => 0,
             TransactionStatus::Ongoing => 1,
@@ -82,8 +82,8 @@ impl TransactionStatus {
     }
 
     /// Parses Kafka's numeric code.
-    pub fn from_number(number: i8) -> Option<TransactionStatus> {
-        TransactionStatus::ALL.into_iter().find(|status| status.number() == number)
+    pub fn from_code(number: i8) -> Option<TransactionStatus> {
+        TransactionStatus::ALL.into_iter().find(|status| status.to_code() == number)
     }
 
     /// Whether the outcome is decided and the markers are being written.
@@ -143,7 +143,7 @@ impl Transaction {
     }
 
     /// Returns the current producer ID and epoch.
-    pub fn producer(&self) -> (i64, i16) {
+    pub fn producer_id_and_epoch(&self) -> (i64, i16) {
         (self.producer_id, self.producer_epoch)
     }
 
@@ -167,7 +167,7 @@ impl Transaction {
         wall_ms: i64,
     ) -> Transaction {
         let last = if is_same_producer { self.producer_epoch } else { NO_EPOCH };
-        self.with_init(self.producer_id, self.producer_epoch + 1, last, timeout_ms, wall_ms)
+        self.reinitialized(self.producer_id, self.producer_epoch + 1, last, timeout_ms, wall_ms)
     }
 
     /// Returns the state after an InitProducerId that assigns a new producer ID because the epochs of the old
@@ -180,13 +180,13 @@ impl Transaction {
         wall_ms: i64,
     ) -> Transaction {
         let last = if is_same_producer { self.producer_epoch } else { NO_EPOCH };
-        self.with_init(producer_id, 0, last, timeout_ms, wall_ms)
+        self.reinitialized(producer_id, 0, last, timeout_ms, wall_ms)
     }
 
     /// Returns the state after a retried InitProducerId. The producer ID and epoch do not change.
     pub(crate) fn with_init_retried(&self, timeout_ms: i32, wall_ms: i64) -> Transaction {
         let previous = self.previous_producer_id;
-        let again = self.with_init(
+        let again = self.reinitialized(
             self.producer_id,
             self.producer_epoch,
             self.last_producer_epoch,
@@ -197,7 +197,7 @@ impl Transaction {
         Transaction { previous_producer_id: previous, ..again }
     }
 
-    fn with_init(
+    fn reinitialized(
         &self,
         producer_id: i64,
         producer_epoch: i16,
@@ -221,7 +221,7 @@ impl Transaction {
     }
 
     /// Returns the state with `added` in the transaction. Opens a new transaction if none is ongoing.
-    pub(crate) fn with_partitions(&self, added: Partitions, version: i16, wall_ms: i64) -> Transaction {
+    pub(crate) fn with_added_partitions(&self, added: Partitions, version: i16, wall_ms: i64) -> Transaction {
         let (mut partitions, started_ms) = match self.status {
             TransactionStatus::Ongoing => (self.partitions.clone(), self.started_ms),
             _ => (Partitions::new(), self.monotonic_timestamp(wall_ms)),
@@ -241,7 +241,7 @@ impl Transaction {
     /// Returns the `PrepareCommit` or `PrepareAbort` state. From transaction version 2 on, this bumps the
     /// epoch. `next_producer_id` is the ID to switch to on completion if the epochs are exhausted, and -1
     /// otherwise.
-    pub(crate) fn prepared(
+    pub(crate) fn to_prepared(
         &self,
         commit: bool,
         version: i16,
@@ -272,7 +272,7 @@ impl Transaction {
     /// transaction version, so that the producer notices the abort. The producer can recover with
     /// InitProducerId (KIP-588).
     pub(crate) fn aborted_by_timeout(&self, wall_ms: i64) -> Transaction {
-        self.prepared(false, TRANSACTION_VERSION_2, NO_PRODUCER_ID, wall_ms)
+        self.to_prepared(false, TRANSACTION_VERSION_2, NO_PRODUCER_ID, wall_ms)
     }
 
     /// Returns the `PrepareAbort` state when InitProducerId finds an open transaction. Unlike after a
@@ -283,7 +283,7 @@ impl Transaction {
 
     /// Returns the `CompleteCommit` or `CompleteAbort` state, after all markers are written. Switches to
     /// `next_producer_id` if it is set.
-    pub(crate) fn completed(&self, wall_ms: i64) -> Transaction {
+    pub(crate) fn to_completed(&self, wall_ms: i64) -> Transaction {
         let (producer_id, producer_epoch) = match self.next_producer_id {
             NO_PRODUCER_ID => (self.producer_id, self.producer_epoch),
             next => (next, 0),

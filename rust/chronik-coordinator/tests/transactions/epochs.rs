@@ -10,9 +10,9 @@ const LAST_EPOCH: i16 = i16::MAX - 1;
 
 /// Initializes the producer repeatedly until it has `LAST_EPOCH`.
 fn init_until_last_epoch(broker: &mut TestBroker) -> Producer {
-    let mut producer = broker.init();
+    let mut producer = broker.init_producer();
     while producer.1 < LAST_EPOCH {
-        producer = broker.init();
+        producer = broker.init_producer();
     }
     producer
 }
@@ -20,12 +20,12 @@ fn init_until_last_epoch(broker: &mut TestBroker) -> Producer {
 #[test]
 fn new_producer_fences_previous_producer() {
     let mut broker = TestBroker::new();
-    let first = broker.init();
+    let first = broker.init_producer();
     assert_eq!(first, (7_001, 0));
-    let second = broker.init();
+    let second = broker.init_producer();
     assert_eq!(second, (7_001, 1));
-    assert_eq!(broker.add(first), ErrorCode::PRODUCER_FENCED);
-    assert_eq!(broker.add(second), ErrorCode::NONE);
+    assert_eq!(broker.add_partition(first), ErrorCode::PRODUCER_FENCED);
+    assert_eq!(broker.add_partition(second), ErrorCode::NONE);
 }
 
 #[test]
@@ -34,7 +34,7 @@ fn fresh_producer_id_is_requested_only_when_needed() {
     let request_id = broker.send(init_request(ID, None));
     assert_eq!(broker.replies.remove(&request_id), Some(TransactionReply::ProducerIdNeeded));
     assert_eq!(broker.records, 0, "nothing has changed");
-    let first = broker.init();
+    let first = broker.init_producer();
     let TransactionRequest::InitProducerId { request, version, .. } = init_request(ID, None) else {
         unreachable!()
     };
@@ -45,7 +45,7 @@ fn fresh_producer_id_is_requested_only_when_needed() {
 #[test]
 fn epoch_bump_can_be_retried_even_after_failover() {
     let mut broker = TestBroker::new();
-    let first = broker.init();
+    let first = broker.init_producer();
     let second = producer_from(broker.call(init_request(ID, Some(first))));
     assert_eq!(second, Ok((first.0, 1)));
     for _ in 0..3 {
@@ -57,7 +57,7 @@ fn epoch_bump_can_be_retried_even_after_failover() {
         broker.fail_over();
     }
     // Once another producer has initialized, the first is fenced.
-    broker.init();
+    broker.init_producer();
     assert_eq!(producer_from(broker.call(init_request(ID, Some(first)))), Err(ErrorCode::PRODUCER_FENCED));
     assert_eq!(
         producer_from(broker.call(init_request(ID, Some((first.0, 1))))),
@@ -69,52 +69,52 @@ fn epoch_bump_can_be_retried_even_after_failover() {
 fn fenced_producer_end_txn_is_not_mistaken_for_a_retry() {
     for commit in [true, false] {
         let mut broker = TestBroker::new();
-        let first = broker.init();
-        let second = broker.init();
-        broker.add(second);
-        assert_eq!(error_code(broker.end(second, commit, END_TXN_V4)), ErrorCode::NONE);
+        let first = broker.init_producer();
+        let second = broker.init_producer();
+        broker.add_partition(second);
+        assert_eq!(error_code(broker.end_txn(second, commit, END_TXN_V4)), ErrorCode::NONE);
         // The first producer's epoch is one below the current one, so its request looks like the retry of an
         // EndTxn that bumped the epoch.
-        assert_eq!(producer_from(broker.end(first, commit, END_TXN_V5)), Err(ErrorCode::PRODUCER_FENCED));
+        assert_eq!(producer_from(broker.end_txn(first, commit, END_TXN_V5)), Err(ErrorCode::PRODUCER_FENCED));
     }
 }
 
 #[test]
 fn a_stale_producer_cannot_abort_the_transaction_of_its_successor() {
     let mut broker = TestBroker::new();
-    let first = broker.init();
-    let second = broker.init();
-    broker.add(second);
+    let first = broker.init_producer();
+    let second = broker.init_producer();
+    broker.add_partition(second);
     assert_eq!(producer_from(broker.call(init_request(ID, Some(first)))), Err(ErrorCode::PRODUCER_FENCED));
-    assert_eq!(broker.status(), Some(TransactionStatus::Ongoing));
+    assert_eq!(broker.transaction_status(), Some(TransactionStatus::Ongoing));
 }
 
 #[test]
 fn a_new_producer_aborts_the_open_transaction_first() {
     let mut broker = TestBroker::new();
-    let first = broker.init();
-    broker.add(first);
+    let first = broker.init_producer();
+    broker.add_partition(first);
     assert_eq!(producer_from(broker.call(init_request(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
-    assert_eq!(broker.status(), Some(TransactionStatus::PrepareAbort));
+    assert_eq!(broker.transaction_status(), Some(TransactionStatus::PrepareAbort));
     assert_eq!(producer_from(broker.call(init_request(ID, None))), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     let markers = broker.marker_requests.pop().expect("a marker request");
     assert!(broker.marker_requests.is_empty(), "a retry requests no further markers");
     assert_eq!((markers.producer_id, markers.producer_epoch, markers.commit), (first.0, 1, false));
     broker.report_markers(&markers, &markers.partitions);
-    assert_eq!(broker.status(), Some(TransactionStatus::CompleteAbort));
-    assert_eq!(broker.init(), (first.0, 2), "one bump for the abort and one for the new producer");
+    assert_eq!(broker.transaction_status(), Some(TransactionStatus::CompleteAbort));
+    assert_eq!(broker.init_producer(), (first.0, 2), "one bump for the abort and one for the new producer");
 }
 
 #[test]
 fn end_txn_bumps_epoch_since_version_5() {
     let mut broker = TestBroker::new();
-    let mut producer = broker.init();
+    let mut producer = broker.init_producer();
     for commit in [true, false, true] {
-        broker.add(producer);
-        let next = producer_from(broker.end(producer, commit, END_TXN_V5)).expect("ended");
+        broker.add_partition(producer);
+        let next = producer_from(broker.end_txn(producer, commit, END_TXN_V5)).expect("ended");
         assert_eq!(next, (producer.0, producer.1 + 1));
         assert_eq!(
-            broker.add(producer),
+            broker.add_partition(producer),
             ErrorCode::PRODUCER_FENCED,
             "a late request with the old epoch is fenced"
         );
@@ -126,9 +126,9 @@ fn end_txn_bumps_epoch_since_version_5() {
 fn marker_carries_bumped_epoch() {
     for (version, expected) in [(END_TXN_V4, (0, 0)), (END_TXN_V5, (1, 2))] {
         let mut broker = TestBroker::new();
-        let producer = broker.init();
-        broker.add(producer);
-        broker.send(end_request(ID, producer, true, version));
+        let producer = broker.init_producer();
+        broker.add_partition(producer);
+        broker.send(end_txn_request(ID, producer, true, version));
         let markers = &broker.marker_requests[0];
         assert_eq!((markers.producer_epoch, markers.transaction_version), expected);
     }
@@ -139,7 +139,7 @@ fn init_rotates_producer_id_when_epochs_are_exhausted() {
     let mut broker = TestBroker::new();
     let last = init_until_last_epoch(&mut broker);
     assert_eq!(last, (7_001, LAST_EPOCH));
-    assert_eq!(broker.init(), (7_002, 0));
+    assert_eq!(broker.init_producer(), (7_002, 0));
     // The same applies to a producer that bumps its own epoch (KIP-360), and it can retry the request.
     let last = init_until_last_epoch(&mut broker);
     let next = producer_from(broker.call(init_request(ID, Some(last))));
@@ -153,8 +153,8 @@ fn init_rotates_producer_id_when_epochs_are_exhausted() {
 fn producer_that_timed_out_in_last_epoch_gets_new_producer_id() {
     let mut broker = TestBroker::new();
     let last = init_until_last_epoch(&mut broker);
-    broker.add(last);
-    broker.advance(i64::from(TIMEOUT_MS));
+    broker.add_partition(last);
+    broker.advance_clock(i64::from(TIMEOUT_MS));
     broker.write_markers();
     assert_eq!(producer_from(broker.call(init_request(ID, Some(last)))), Ok((7_002, 0)));
 }
@@ -164,14 +164,21 @@ fn end_txn_rotates_producer_id_when_epochs_are_exhausted() {
     for commit in [true, false] {
         let mut broker = TestBroker::new();
         let last = init_until_last_epoch(&mut broker);
-        broker.add(last);
-        let next = producer_from(broker.end(last, commit, END_TXN_V5));
+        broker.add_partition(last);
+        let next = producer_from(broker.end_txn(last, commit, END_TXN_V5));
         assert_eq!(next, Ok((7_002, 0)));
-        assert_eq!(producer_from(broker.end(last, commit, END_TXN_V5)), next, "a retry gets the same reply");
-        assert_eq!(producer_from(broker.end(last, !commit, END_TXN_V5)), Err(ErrorCode::INVALID_TXN_STATE));
+        assert_eq!(
+            producer_from(broker.end_txn(last, commit, END_TXN_V5)),
+            next,
+            "a retry gets the same reply"
+        );
+        assert_eq!(
+            producer_from(broker.end_txn(last, !commit, END_TXN_V5)),
+            Err(ErrorCode::INVALID_TXN_STATE)
+        );
         broker.fail_over();
-        assert_eq!(producer_from(broker.end(last, commit, END_TXN_V5)), next, "also after a failover");
-        assert_eq!(broker.add((7_002, 0)), ErrorCode::NONE);
+        assert_eq!(producer_from(broker.end_txn(last, commit, END_TXN_V5)), next, "also after a failover");
+        assert_eq!(broker.add_partition((7_002, 0)), ErrorCode::NONE);
     }
 }
 
@@ -179,24 +186,24 @@ fn end_txn_rotates_producer_id_when_epochs_are_exhausted() {
 fn end_txn_before_version_5_keeps_last_epoch() {
     let mut broker = TestBroker::new();
     let last = init_until_last_epoch(&mut broker);
-    broker.add(last);
-    assert_eq!(error_code(broker.end(last, true, END_TXN_V4)), ErrorCode::NONE);
-    assert_eq!(broker.add(last), ErrorCode::NONE);
+    broker.add_partition(last);
+    assert_eq!(error_code(broker.end_txn(last, true, END_TXN_V4)), ErrorCode::NONE);
+    assert_eq!(broker.add_partition(last), ErrorCode::NONE);
 }
 
 #[test]
 fn producer_never_gets_epoch_reserved_for_fencing() {
     let mut broker = TestBroker::new();
     let last = init_until_last_epoch(&mut broker);
-    broker.add(last);
-    broker.advance(i64::from(TIMEOUT_MS));
+    broker.add_partition(last);
+    broker.advance_clock(i64::from(TIMEOUT_MS));
     assert_eq!(broker.marker_requests[0].producer_epoch, i16::MAX, "the marker uses the reserved epoch");
     broker.write_markers();
     // The producer's own abort succeeds and returns a new producer id. A retry returns the same id.
-    let next = producer_from(broker.end(last, false, END_TXN_V5));
+    let next = producer_from(broker.end_txn(last, false, END_TXN_V5));
     assert_eq!(next, Ok((7_002, 0)));
-    assert_eq!(producer_from(broker.end(last, false, END_TXN_V5)), next);
-    assert_eq!(broker.add((7_002, 0)), ErrorCode::NONE);
+    assert_eq!(producer_from(broker.end_txn(last, false, END_TXN_V5)), next);
+    assert_eq!(broker.add_partition((7_002, 0)), ErrorCode::NONE);
 }
 
 /// Checks that the scenario fails when its mutant is enabled.

@@ -11,21 +11,21 @@ use super::harness::*;
 /// older ones.
 fn broker_in_status(status: TransactionStatus, version: i16) -> (TestBroker, Producer) {
     let mut broker = TestBroker::new();
-    let mut producer = broker.init();
+    let mut producer = broker.init_producer();
     for _ in 0..3 {
-        producer = broker.init();
+        producer = broker.init_producer();
     }
     assert_eq!(producer, (7_001, 3));
     if status != TransactionStatus::Empty {
-        assert_eq!(broker.add(producer), ErrorCode::NONE);
+        assert_eq!(broker.add_partition(producer), ErrorCode::NONE);
     }
     let commit = matches!(status, TransactionStatus::PrepareCommit | TransactionStatus::CompleteCommit);
     if status.is_prepared() {
-        broker.send(end_request(ID, producer, commit, version));
+        broker.send(end_txn_request(ID, producer, commit, version));
     } else if !matches!(status, TransactionStatus::Empty | TransactionStatus::Ongoing) {
-        broker.end(producer, commit, version);
+        broker.end_txn(producer, commit, version);
     }
-    assert_eq!(broker.status(), Some(status));
+    assert_eq!(broker.transaction_status(), Some(status));
     (broker, producer)
 }
 
@@ -82,18 +82,26 @@ fn error_codes_match_kafka_for_every_status_and_request() {
             ("init", init_request(ID, None), row.init),
             ("init_current", init_request(ID, Some(producer)), row.init_current),
             ("init_stale", init_request(ID, Some(previous)), row.init_stale),
-            ("add", add_request(ID, producer, &[("t", 0)], 3), row.add),
-            ("add more", add_request(ID, producer, &[("t", 1), ("u", 0)], 3), row.add),
-            ("add by a broker", add_request(ID, producer, &[("t", 1)], 5), row.add),
+            ("add", add_partitions_request(ID, producer, &[("t", 0)], 3), row.add),
+            ("add more", add_partitions_request(ID, producer, &[("t", 1), ("u", 0)], 3), row.add),
+            ("add by a broker", add_partitions_request(ID, producer, &[("t", 1)], 5), row.add),
             ("offsets", add_offsets_request(ID, producer, 3), row.offsets),
-            ("verify", verify_request(ID, producer, &[("t", 0)]), row.verify),
-            ("verify_other", verify_request(ID, producer, &[("t", 9)]), row.verify_other),
-            ("commit", end_request(ID, producer, true, END_TXN_V4), row.commit),
-            ("abort", end_request(ID, producer, false, END_TXN_V4), row.abort),
-            ("commit_v5", end_request(ID, producer, true, END_TXN_V5), row.commit_v5),
-            ("abort_v5", end_request(ID, producer, false, END_TXN_V5), row.abort_v5),
-            ("commit_previous_epoch", end_request(ID, previous, true, END_TXN_V5), row.commit_previous_epoch),
-            ("abort_previous_epoch", end_request(ID, previous, false, END_TXN_V5), row.abort_previous_epoch),
+            ("verify", verify_partitions_request(ID, producer, &[("t", 0)]), row.verify),
+            ("verify_other", verify_partitions_request(ID, producer, &[("t", 9)]), row.verify_other),
+            ("commit", end_txn_request(ID, producer, true, END_TXN_V4), row.commit),
+            ("abort", end_txn_request(ID, producer, false, END_TXN_V4), row.abort),
+            ("commit_v5", end_txn_request(ID, producer, true, END_TXN_V5), row.commit_v5),
+            ("abort_v5", end_txn_request(ID, producer, false, END_TXN_V5), row.abort_v5),
+            (
+                "commit_previous_epoch",
+                end_txn_request(ID, previous, true, END_TXN_V5),
+                row.commit_previous_epoch,
+            ),
+            (
+                "abort_previous_epoch",
+                end_txn_request(ID, previous, false, END_TXN_V5),
+                row.abort_previous_epoch,
+            ),
         ];
         for (name, request, expected) in cases {
             let (mut broker, _) = broker_in_status(row.status, END_TXN_V4);
@@ -127,7 +135,7 @@ fn end_txn_retry_after_epoch_bump_is_recognized() {
             (current, false, abort),
         ] {
             let (mut broker, _) = broker_in_status(status, END_TXN_V5);
-            let reply = broker.call(end_request(ID, producer, committed, END_TXN_V5));
+            let reply = broker.call(end_txn_request(ID, producer, committed, END_TXN_V5));
             assert_eq!(error_code(reply), ErrorCode(expected), "{producer:?} {committed} while {status:?}");
         }
     }
@@ -140,18 +148,18 @@ fn wrong_producer_id_or_epoch_is_rejected_in_every_status() {
         let stale = (7_001, 2);
         let ahead = (7_001, 4);
         for (request, expected) in [
-            (add_request(ID, wrong_id, &[("t", 0)], 3), 49),
-            (verify_request(ID, wrong_id, &[("t", 0)]), 49),
+            (add_partitions_request(ID, wrong_id, &[("t", 0)], 3), 49),
+            (verify_partitions_request(ID, wrong_id, &[("t", 0)]), 49),
             (add_offsets_request(ID, wrong_id, 3), 49),
-            (end_request(ID, wrong_id, true, END_TXN_V4), 49),
-            (end_request(ID, wrong_id, true, END_TXN_V5), 49),
-            (add_request(ID, stale, &[("t", 0)], 3), 90),
-            (add_request(ID, ahead, &[("t", 0)], 3), 90),
-            (verify_request(ID, stale, &[("t", 0)]), 90),
+            (end_txn_request(ID, wrong_id, true, END_TXN_V4), 49),
+            (end_txn_request(ID, wrong_id, true, END_TXN_V5), 49),
+            (add_partitions_request(ID, stale, &[("t", 0)], 3), 90),
+            (add_partitions_request(ID, ahead, &[("t", 0)], 3), 90),
+            (verify_partitions_request(ID, stale, &[("t", 0)]), 90),
             (add_offsets_request(ID, stale, 3), 90),
-            (end_request(ID, stale, true, END_TXN_V4), 90),
-            (end_request(ID, ahead, false, END_TXN_V4), 90),
-            (end_request(ID, ahead, false, END_TXN_V5), 90),
+            (end_txn_request(ID, stale, true, END_TXN_V4), 90),
+            (end_txn_request(ID, ahead, false, END_TXN_V4), 90),
+            (end_txn_request(ID, ahead, false, END_TXN_V5), 90),
         ] {
             let (mut broker, _) = broker_in_status(row.status, END_TXN_V4);
             let text = format!("{request:?} while {:?}", row.status);
@@ -165,11 +173,11 @@ fn unknown_transactional_id_returns_invalid_producer_id_mapping() {
     let mut broker = TestBroker::new();
     let producer = (7_001, 0);
     for request in [
-        add_request(ID, producer, &[("t", 0)], 3),
-        verify_request(ID, producer, &[("t", 0)]),
+        add_partitions_request(ID, producer, &[("t", 0)], 3),
+        verify_partitions_request(ID, producer, &[("t", 0)]),
         add_offsets_request(ID, producer, 3),
-        end_request(ID, producer, true, END_TXN_V4),
-        end_request(ID, producer, true, END_TXN_V5),
+        end_txn_request(ID, producer, true, END_TXN_V4),
+        end_txn_request(ID, producer, true, END_TXN_V5),
     ] {
         assert_eq!(error_code(broker.call(request)), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     }
@@ -180,16 +188,16 @@ fn unknown_transactional_id_returns_invalid_producer_id_mapping() {
 #[test]
 fn malformed_requests_are_rejected() {
     let mut broker = TestBroker::new();
-    let producer = broker.init();
+    let producer = broker.init_producer();
     for request in [
         init_request("", None),
         init_request(ID, Some((-1, 3))),
         init_request(ID, Some((7_001, -1))),
-        add_request("", producer, &[("t", 0)], 3),
-        verify_request("", producer, &[("t", 0)]),
+        add_partitions_request("", producer, &[("t", 0)], 3),
+        verify_partitions_request("", producer, &[("t", 0)]),
         add_offsets_request("", producer, 3),
-        end_request("", producer, true, END_TXN_V4),
-        end_request("", producer, true, END_TXN_V5),
+        end_txn_request("", producer, true, END_TXN_V4),
+        end_txn_request("", producer, true, END_TXN_V5),
     ] {
         assert_eq!(error_code(broker.call(request)), ErrorCode::INVALID_REQUEST);
     }
@@ -217,8 +225,11 @@ fn old_versions_get_invalid_producer_epoch_instead_of_producer_fenced() {
         assert_eq!(error_code(broker.call(init_request_with_version(ID, Some(stale), version))), expected);
     }
     for (version, expected) in [(0, old), (1, old), (2, new), (3, new)] {
-        assert_eq!(error_code(broker.call(add_request(ID, stale, &[("t", 0)], version))), expected);
+        assert_eq!(
+            error_code(broker.call(add_partitions_request(ID, stale, &[("t", 0)], version))),
+            expected
+        );
         assert_eq!(error_code(broker.call(add_offsets_request(ID, stale, version))), expected);
-        assert_eq!(error_code(broker.call(end_request(ID, stale, true, version))), expected);
+        assert_eq!(error_code(broker.call(end_txn_request(ID, stale, true, version))), expected);
     }
 }

@@ -47,12 +47,16 @@ pub(crate) struct TestBroker {
 
 impl TestBroker {
     pub(crate) fn new() -> TestBroker {
-        TestBroker::with(TransactionsState::default(), TransactionsConfig::default(), 1_000_000)
+        TestBroker::from_state(TransactionsState::default(), TransactionsConfig::default(), 1_000_000)
     }
 
-    pub(crate) fn with(state: TransactionsState, config: TransactionsConfig, now_ms: i64) -> TestBroker {
-        let mut machine = TransactionCoordinator::activate(state.clone(), config, inputs(now_ms));
-        let marker_requests = machine.take_markers();
+    pub(crate) fn from_state(
+        state: TransactionsState,
+        config: TransactionsConfig,
+        now_ms: i64,
+    ) -> TestBroker {
+        let mut machine = TransactionCoordinator::activate(state.clone(), config, inputs_at(now_ms));
+        let marker_requests = machine.take_marker_requests();
         TestBroker {
             machine,
             follower: state,
@@ -68,7 +72,7 @@ impl TestBroker {
 
     /// Replaces the coordinator with a new one that starts from the follower's state.
     pub(crate) fn fail_over(&mut self) {
-        let next = TestBroker::with(self.follower.clone(), self.config, self.now_ms);
+        let next = TestBroker::from_state(self.follower.clone(), self.config, self.now_ms);
         let (request_id, fresh) = (self.last_request_id, self.fresh_producer_id);
         *self = TestBroker { last_request_id: request_id, fresh_producer_id: fresh, ..next };
     }
@@ -88,7 +92,7 @@ impl TestBroker {
             self.machine.state().snapshot(),
             "the follower's state must equal the coordinator's"
         );
-        self.marker_requests.extend(self.machine.take_markers());
+        self.marker_requests.extend(self.machine.take_marker_requests());
         for (request_id, reply) in output.replies {
             assert!(request_id.0 <= self.last_request_id, "reply to an unknown request");
             assert_eq!(self.replies.insert(request_id, reply), None, "duplicate reply");
@@ -97,7 +101,7 @@ impl TestBroker {
 
     /// Sends a request. Its reply, when there is one, is stored in `replies`.
     pub(crate) fn send(&mut self, request: TransactionRequest) -> RequestId {
-        self.send_with_inputs(request, inputs(self.now_ms))
+        self.send_with_inputs(request, inputs_at(self.now_ms))
     }
 
     pub(crate) fn send_with_inputs(&mut self, request: TransactionRequest, inputs: Inputs) -> RequestId {
@@ -118,13 +122,13 @@ impl TestBroker {
                 self.write_markers();
             }
             match self.replies.remove(&request_id).expect("a reply") {
-                TransactionReply::ProducerIdNeeded => request = self.with_fresh_id(request),
+                TransactionReply::ProducerIdNeeded => request = self.with_fresh_producer_id(request),
                 reply => return reply,
             }
         }
     }
 
-    fn with_fresh_id(&mut self, request: TransactionRequest) -> TransactionRequest {
+    fn with_fresh_producer_id(&mut self, request: TransactionRequest) -> TransactionRequest {
         self.fresh_producer_id += 1;
         let fresh = Some(self.fresh_producer_id);
         match request {
@@ -161,36 +165,36 @@ impl TestBroker {
     }
 
     /// Advances the clock and runs the timers that are due.
-    pub(crate) fn advance(&mut self, ms: i64) {
+    pub(crate) fn advance_clock(&mut self, ms: i64) {
         self.now_ms += ms;
         while self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= self.now_ms) {
-            let output = self.machine.on_time(inputs(self.now_ms));
+            let output = self.machine.on_time(inputs_at(self.now_ms));
             self.apply_output(output);
         }
     }
 
-    pub(crate) fn status(&self) -> Option<TransactionStatus> {
+    pub(crate) fn transaction_status(&self) -> Option<TransactionStatus> {
         self.follower.get(ID).map(|transaction| transaction.status())
     }
 
     /// Initializes a new producer for `ID` and returns its producer id and epoch.
-    pub(crate) fn init(&mut self) -> Producer {
+    pub(crate) fn init_producer(&mut self) -> Producer {
         producer_from(self.call(init_request(ID, None))).expect("a producer id")
     }
 
     /// Adds partition 0 of topic `t` to the transaction.
-    pub(crate) fn add(&mut self, producer: Producer) -> ErrorCode {
-        error_code(self.call(add_request(ID, producer, &[("t", 0)], 3)))
+    pub(crate) fn add_partition(&mut self, producer: Producer) -> ErrorCode {
+        error_code(self.call(add_partitions_request(ID, producer, &[("t", 0)], 3)))
     }
 
     /// Sends EndTxn, writes the markers that it waits for, and returns its reply.
-    pub(crate) fn end(&mut self, producer: Producer, commit: bool, version: i16) -> TransactionReply {
-        self.call(end_request(ID, producer, commit, version))
+    pub(crate) fn end_txn(&mut self, producer: Producer, commit: bool, version: i16) -> TransactionReply {
+        self.call(end_txn_request(ID, producer, commit, version))
     }
 }
 
 /// Builds the coordinator's inputs for the broker time `now_ms`. The wall clock is ten seconds ahead.
-pub(crate) fn inputs(now_ms: i64) -> Inputs {
+pub(crate) fn inputs_at(now_ms: i64) -> Inputs {
     Inputs { now_ms, wall_ms: now_ms + 10_000, random: 0 }
 }
 
@@ -216,14 +220,14 @@ pub(crate) fn init_request_with_version(
     }
 }
 
-fn topics(partitions: &[(&str, i32)]) -> Vec<AddPartitionsToTxnTopic> {
+fn to_request_topics(partitions: &[(&str, i32)]) -> Vec<AddPartitionsToTxnTopic> {
     partitions
         .iter()
         .map(|(name, id)| AddPartitionsToTxnTopic { name: (*name).to_owned(), partitions: vec![*id] })
         .collect()
 }
 
-pub(crate) fn add_request(
+pub(crate) fn add_partitions_request(
     id: &str,
     producer: Producer,
     partitions: &[(&str, i32)],
@@ -235,14 +239,18 @@ pub(crate) fn add_request(
             producer_id: producer.0,
             producer_epoch: producer.1,
             verify_only: false,
-            topics: topics(partitions),
+            topics: to_request_topics(partitions),
         },
         version,
     }
 }
 
-pub(crate) fn verify_request(id: &str, producer: Producer, partitions: &[(&str, i32)]) -> TransactionRequest {
-    match add_request(id, producer, partitions, 5) {
+pub(crate) fn verify_partitions_request(
+    id: &str,
+    producer: Producer,
+    partitions: &[(&str, i32)],
+) -> TransactionRequest {
+    match add_partitions_request(id, producer, partitions, 5) {
         TransactionRequest::AddPartitions { transaction, version } => TransactionRequest::AddPartitions {
             transaction: AddPartitionsToTxnTransaction { verify_only: true, ..transaction },
             version,
@@ -264,7 +272,12 @@ pub(crate) fn add_offsets_request(id: &str, producer: Producer, version: i16) ->
     }
 }
 
-pub(crate) fn end_request(id: &str, producer: Producer, commit: bool, version: i16) -> TransactionRequest {
+pub(crate) fn end_txn_request(
+    id: &str,
+    producer: Producer,
+    commit: bool,
+    version: i16,
+) -> TransactionRequest {
     TransactionRequest::EndTxn {
         request: EndTxnRequest {
             transactional_id: id.to_owned(),

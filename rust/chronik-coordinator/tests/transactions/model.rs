@@ -88,7 +88,7 @@ impl Partition {
 
     /// Returns the outcome of the transaction of each data entry: `Some(true)` if committed, `Some(false)` if
     /// aborted, `None` if still open.
-    fn outcomes(&self) -> Vec<(TransactionUid, Option<bool>)> {
+    fn transaction_outcomes(&self) -> Vec<(TransactionUid, Option<bool>)> {
         let entries = self.log.iter().enumerate();
         let data = entries.filter_map(|(index, entry)| match entry {
             Entry::Data { producer, uid } => Some((index, *producer, *uid)),
@@ -164,7 +164,11 @@ impl Simulation {
         let now_ms = 1_000_000;
         let config = TransactionsConfig::default();
         Simulation {
-            machine: TransactionCoordinator::activate(TransactionsState::default(), config, inputs(now_ms)),
+            machine: TransactionCoordinator::activate(
+                TransactionsState::default(),
+                config,
+                inputs_at(now_ms),
+            ),
             leader_epoch: 1,
             committed: TransactionsState::default(),
             log: Vec::new(),
@@ -192,7 +196,7 @@ impl Simulation {
         let (kind, random) = (choice % 16, usize::from(choice / 16));
         match kind {
             0..=6 if !self.clients.is_empty() => self.step_client(random % self.clients.len(), random / 7),
-            7..=9 => self.commit(random % (self.log.len() + 1)),
+            7..=9 => self.commit_log_batches(random % (self.log.len() + 1)),
             10 | 11 if !self.marker_writes.is_empty() => {
                 let write = self.marker_writes.remove(random % self.marker_writes.len());
                 self.write_marker(write);
@@ -201,7 +205,7 @@ impl Simulation {
                 let report = self.reports.remove(random % self.reports.len());
                 self.report_marker(&report);
             }
-            13 => self.advance(random as i64 * 5),
+            13 => self.advance_clock(random as i64 * 5),
             14 if random.is_multiple_of(3) => self.fail_over(random),
             15 if self.clients.len() < CLIENTS_MAX => self.clients.push(Client {
                 id: IDS[random % IDS.len()],
@@ -227,13 +231,13 @@ impl Simulation {
             assert!(self.replied.insert(request_id), "duplicate reply");
             self.pending_replies.push((required_batches, request_id, reply));
         }
-        let marker_requests = self.machine.take_markers();
+        let marker_requests = self.machine.take_marker_requests();
         self.pending_marker_requests
             .extend(marker_requests.into_iter().map(|marker_request| (required_batches, marker_request)));
         self.release_committed();
     }
 
-    fn commit(&mut self, batches: usize) {
+    fn commit_log_batches(&mut self, batches: usize) {
         for batch in self.log.drain(..batches) {
             for record in &batch.records {
                 self.committed.apply(record, Offset(0), 0, None).expect("a valid record");
@@ -262,14 +266,14 @@ impl Simulation {
         }
         while let Some(index) = self.pending_replies.iter().position(|pending| pending.0 <= committed) {
             let (_, request_id, reply) = self.pending_replies.remove(index);
-            self.deliver(request_id, reply);
+            self.deliver_reply(request_id, reply);
         }
     }
 
     fn fail_over(&mut self, random: usize) {
         let kept = random % (self.log.len() + 1);
         self.pending_replies.clear();
-        self.commit(kept);
+        self.commit_log_batches(kept);
         self.log.clear();
         self.pending_marker_requests.clear();
         // Markers that were already requested may still be written, but their reports are lost with the old
@@ -283,14 +287,15 @@ impl Simulation {
         }
         self.leader_epoch += 1;
         let config = TransactionsConfig::default();
-        self.machine = TransactionCoordinator::activate(self.committed.clone(), config, inputs(self.now_ms));
+        self.machine =
+            TransactionCoordinator::activate(self.committed.clone(), config, inputs_at(self.now_ms));
         self.apply_output(Output::default());
     }
 
-    fn advance(&mut self, ms: i64) {
+    fn advance_clock(&mut self, ms: i64) {
         self.now_ms += ms;
         if self.machine.next_deadline_ms().is_some_and(|deadline_ms| deadline_ms <= self.now_ms) {
-            let output = self.machine.on_time(inputs(self.now_ms));
+            let output = self.machine.on_time(inputs_at(self.now_ms));
             self.coverage.timeouts += output.batches.len();
             self.apply_output(output);
         }
@@ -319,7 +324,7 @@ impl Simulation {
             producer_epoch: write.marker_request.producer_epoch,
             partitions: vec![("t".to_owned(), chronik_wire::types::PartitionIndex(write.partition))],
         };
-        let output = self.machine.handle(request_id, request, inputs(self.now_ms));
+        let output = self.machine.handle(request_id, request, inputs_at(self.now_ms));
         self.apply_output(output);
     }
 
@@ -329,7 +334,7 @@ impl Simulation {
         let includes_partition = |state: &TransactionsState| {
             state.get(id).is_some_and(|transaction| {
                 transaction.status() == TransactionStatus::Ongoing
-                    && transaction.producer() == producer
+                    && transaction.producer_id_and_epoch() == producer
                     && transaction.partitions().any(|(_, index)| index.0 == partition)
             })
         };
@@ -354,7 +359,7 @@ impl Simulation {
         self.clients[client].replaced = self.owners.get(id).is_some_and(|owner| *owner != client);
         self.clients[client].in_flight = Some(request_id);
         self.requests.insert(request_id, (client, request.clone()));
-        let output = self.machine.handle(request_id, request, inputs(self.now_ms));
+        let output = self.machine.handle(request_id, request, inputs_at(self.now_ms));
         self.apply_output(output);
     }
 
@@ -379,7 +384,7 @@ impl Simulation {
             }
             Stage::Adding { producer, partition, .. } => {
                 let version = if uses_epoch_bump { 5 } else { 3 };
-                self.send(client, add_request(id, producer, &[("t", partition)], version));
+                self.send(client, add_partitions_request(id, producer, &[("t", partition)], version));
             }
             Stage::Open { producer, uid, added } => match random % 5 {
                 0 => {
@@ -401,12 +406,12 @@ impl Simulation {
                 }
             },
             Stage::Ending { producer, commit, .. } => {
-                self.send(client, end_request(id, producer, commit, end_version))
+                self.send(client, end_txn_request(id, producer, commit, end_version))
             }
         }
     }
 
-    fn deliver(&mut self, request_id: RequestId, reply: TransactionReply) {
+    fn deliver_reply(&mut self, request_id: RequestId, reply: TransactionReply) {
         let Some((client, request)) = self.requests.remove(&request_id) else { return };
         self.clients[client].in_flight = None;
         if reply == TransactionReply::ProducerIdNeeded {
@@ -445,7 +450,7 @@ impl Simulation {
                 Stage::Open { producer, uid, added }
             }
             (Stage::Ending { producer, uid, commit }, ErrorCode::NONE) => {
-                self.acknowledge(uid, commit);
+                self.on_end_txn_acknowledged(uid, commit);
                 let next =
                     if self.clients[client].uses_epoch_bump { producer_from(reply) } else { Ok(producer) };
                 Stage::Ready(next.expect("no error"))
@@ -464,7 +469,7 @@ impl Simulation {
     }
 
     /// Records an acknowledged EndTxn, and asserts that its outcome is already visible in every partition.
-    fn acknowledge(&mut self, uid: TransactionUid, commit: bool) {
+    fn on_end_txn_acknowledged(&mut self, uid: TransactionUid, commit: bool) {
         if commit {
             self.coverage.commits += 1;
         } else {
@@ -472,7 +477,9 @@ impl Simulation {
         }
         self.acknowledged.insert(uid, commit);
         for partition in &self.partitions {
-            for (_, outcome) in partition.outcomes().into_iter().filter(|(written, _)| *written == uid) {
+            for (_, outcome) in
+                partition.transaction_outcomes().into_iter().filter(|(written, _)| *written == uid)
+            {
                 assert_eq!(
                     outcome,
                     Some(commit),
@@ -485,14 +492,14 @@ impl Simulation {
     /// Runs until all pending work is done and all open transactions have timed out.
     fn drain(&mut self) {
         for _ in 0..8 {
-            self.commit(self.log.len());
+            self.commit_log_batches(self.log.len());
             while let Some(write) = self.marker_writes.pop() {
                 self.write_marker(write);
             }
             while let Some(report) = self.reports.pop() {
                 self.report_marker(&report);
             }
-            self.advance(i64::from(TIMEOUT_MS));
+            self.advance_clock(i64::from(TIMEOUT_MS));
         }
         for (id, transaction) in self.committed.iter() {
             let status = transaction.status();
@@ -504,7 +511,7 @@ impl Simulation {
     fn check_outcomes(&self) {
         let mut outcomes: BTreeMap<TransactionUid, bool> = BTreeMap::new();
         for partition in &self.partitions {
-            for (uid, outcome) in partition.outcomes() {
+            for (uid, outcome) in partition.transaction_outcomes() {
                 let commit = outcome.unwrap_or_else(|| panic!("transaction {uid} hangs"));
                 assert_eq!(
                     *outcomes.entry(uid).or_insert(commit),

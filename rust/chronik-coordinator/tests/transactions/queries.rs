@@ -17,18 +17,18 @@ fn describe(broker: &mut TestBroker, id: &str) -> Described {
 #[test]
 fn a_transaction_is_described() {
     let mut broker = TestBroker::new();
-    let producer = broker.init();
+    let producer = broker.init_producer();
     let empty = describe(&mut broker, ID);
     assert_eq!((empty.transaction_state.as_str(), empty.transaction_start_time_ms), ("Empty", -1));
-    broker.advance(1_000);
-    broker.call(add_request(ID, producer, &[("u", 2), ("t", 1), ("t", 0)], 3));
+    broker.advance_clock(1_000);
+    broker.call(add_partitions_request(ID, producer, &[("u", 2), ("t", 1), ("t", 0)], 3));
     let described = describe(&mut broker, ID);
     let expected = Described {
         error_code: ErrorCode::NONE,
         transactional_id: ID.to_owned(),
         transaction_state: "Ongoing".to_owned(),
         transaction_timeout_ms: TIMEOUT_MS,
-        transaction_start_time_ms: inputs(broker.now_ms).wall_ms,
+        transaction_start_time_ms: inputs_at(broker.now_ms).wall_ms,
         producer_id: producer.0,
         producer_epoch: producer.1,
         topics: vec![
@@ -60,10 +60,10 @@ fn transactions_are_listed_by_state_producer_duration_and_pattern() {
     let mut broker = TestBroker::new();
     let idle = producer_from(broker.call(init_request("idle", None))).expect("idle");
     let old = producer_from(broker.call(init_request("old", None))).expect("old");
-    broker.call(add_request("old", old, &[("t", 0)], 3));
-    broker.advance(5_000);
+    broker.call(add_partitions_request("old", old, &[("t", 0)], 3));
+    broker.advance_clock(5_000);
     let young = producer_from(broker.call(init_request("young", None))).expect("young");
-    broker.call(add_request("young", young, &[("t", 0)], 3));
+    broker.call(add_partitions_request("young", young, &[("t", 0)], 3));
 
     let all = ListTransactionsRequest { duration_filter: -1, ..Default::default() };
     let mut check = |request: &ListTransactionsRequest, expected: &[&str]| {

@@ -63,23 +63,23 @@ impl OffsetBounds {
     }
 
     /// Returns the highest high watermark that was proved before `time_ns`.
-    pub(super) fn hw_before(&self, time_ns: u64) -> Option<Proof> {
-        max_proof(self.acknowledged.before(time_ns), self.seen_hw.before(time_ns))
+    pub(super) fn hw_proved_before(&self, time_ns: u64) -> Option<Proof> {
+        max_proof(self.acknowledged.max_before(time_ns), self.seen_hw.max_before(time_ns))
     }
 
     /// Returns the highest high watermark or LSO, depending on `isolation`, that was proved before `time_ns`.
-    pub(super) fn end_before(&self, isolation: Isolation, time_ns: u64) -> Option<Proof> {
+    pub(super) fn end_proved_before(&self, isolation: Isolation, time_ns: u64) -> Option<Proof> {
         match isolation {
-            Isolation::ReadUncommitted => self.hw_before(time_ns),
+            Isolation::ReadUncommitted => self.hw_proved_before(time_ns),
             Isolation::ReadCommitted => {
-                max_proof(self.acknowledged_lso.before(time_ns), self.seen_lso.before(time_ns))
+                max_proof(self.acknowledged_lso.max_before(time_ns), self.seen_lso.max_before(time_ns))
             }
         }
     }
 
     /// Returns the highest log start offset that any client saw, or 0 if none was seen.
     pub(super) fn log_start_max(&self) -> i64 {
-        self.seen_log_start.last().map_or(0, |proof| proof.number)
+        self.seen_log_start.overall_max().map_or(0, |proof| proof.number)
     }
 
     /// Returns the interval during which each transaction may have been open in this partition, with a lower
@@ -101,7 +101,7 @@ impl OffsetBounds {
             };
             let known_offset =
                 args.values.first().and_then(|text| values.find(text)).map(|value| values.get(value).offset);
-            let lower_bound = self.hw_before(event.invoked_ns).map_or(0, |proof| proof.number);
+            let lower_bound = self.hw_proved_before(event.invoked_ns).map_or(0, |proof| proof.number);
             let first_offset = known_offset.filter(|offset| *offset >= 0).unwrap_or(lower_bound);
             let state = transactions.get(transaction);
             let span = spans.entry(transaction).or_insert(OpenTransactionSpan {

@@ -114,7 +114,9 @@ fn collect_pauses(history: &IndexedHistory<'_>) -> Pauses {
 }
 
 fn check_latency(findings: &mut Findings<'_, '_>, id: EventId, event: &Event, pauses: &Pauses) {
-    let (Some(bound_ms), Some(returned_ns)) = (event.operation.bound_ms(), event.returned_ns) else { return };
+    let (Some(bound_ms), Some(returned_ns)) = (event.operation.latency_bound_ms(), event.returned_ns) else {
+        return;
+    };
     let elapsed_ns = returned_ns.saturating_sub(event.invoked_ns);
     let bound_ns = bound_ms.saturating_mul(1_000_000).saturating_add(LATE_TOLERANCE_NS);
     if event.status == Status::Info || elapsed_ns <= bound_ns {
@@ -183,8 +185,10 @@ fn check_out_of_range_error(
     offset: i64,
 ) {
     let Some(returned_ns) = event.returned_ns else { return };
-    let Some(end) = bounds.hw_before(event.invoked_ns).filter(|end| end.number >= offset) else { return };
-    let Some(start) = bounds.readable.after(returned_ns).filter(|start| start.number <= offset) else {
+    let Some(end) = bounds.hw_proved_before(event.invoked_ns).filter(|end| end.number >= offset) else {
+        return;
+    };
+    let Some(start) = bounds.readable.min_after(returned_ns).filter(|start| start.number <= offset) else {
         return;
     };
     findings.report(Rule::WrongCode, &partition.key, &[end.event, id, start.event], || Explanation {

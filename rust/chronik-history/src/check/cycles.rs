@@ -157,7 +157,7 @@ impl Graph {
         Self { spans, adjacency }
     }
 
-    fn targets(&self, vertex: usize) -> &[usize] {
+    fn successors(&self, vertex: usize) -> &[usize] {
         self.adjacency.get(vertex).map_or(&[], Vec::as_slice)
     }
 
@@ -197,7 +197,7 @@ impl Graph {
                     seen += 1;
                     stack.push(vertex);
                 }
-                if let Some(&target) = self.targets(vertex).get(next_edge) {
+                if let Some(&target) = self.successors(vertex).get(next_edge) {
                     path.push((vertex, next_edge + 1));
                     if order[target] == UNSEEN {
                         path.push((target, 0));
@@ -229,7 +229,7 @@ impl Graph {
         let mut came_from: BTreeMap<usize, usize> = BTreeMap::new();
         let mut queue = std::collections::VecDeque::from([start]);
         while let Some(vertex) = queue.pop_front() {
-            for &target in self.targets(vertex) {
+            for &target in self.successors(vertex) {
                 if target == start {
                     let mut cycle = vec![vertex];
                     let mut at = vertex;

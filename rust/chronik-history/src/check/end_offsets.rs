@@ -110,7 +110,7 @@ impl ResponseChecker<'_, '_, '_> {
             Isolation::ReadUncommitted => ("HW", &self.bounds.acknowledged, &self.bounds.seen_hw),
             Isolation::ReadCommitted => ("LSO", &self.bounds.acknowledged_lso, &self.bounds.seen_lso),
         };
-        if let Some(proof) = acknowledged.before(invoked_ns).filter(|proof| proof.number > end) {
+        if let Some(proof) = acknowledged.max_before(invoked_ns).filter(|proof| proof.number > end) {
             let number = proof.number;
             self.findings.report(Rule::StaleRead, &self.partition.key, &[proof.event, self.id], || {
                 Explanation {
@@ -120,14 +120,14 @@ impl ResponseChecker<'_, '_, '_> {
                     expected: format!("{name} {number} or more, or a retriable error"),
                 }
             });
-        } else if let Some(proof) = seen.before(invoked_ns).filter(|proof| proof.number > end) {
+        } else if let Some(proof) = seen.max_before(invoked_ns).filter(|proof| proof.number > end) {
             self.report_regression(name, end, proof);
         }
     }
 
     /// Checks that the reported log start offset is not lower than one that a client saw before the request.
     fn check_log_start(&mut self, log_start: i64, invoked_ns: u64) {
-        let seen = self.bounds.seen_log_start.before(invoked_ns);
+        let seen = self.bounds.seen_log_start.max_before(invoked_ns);
         if let Some(proof) = seen.filter(|proof| proof.number > log_start) {
             self.report_regression("log start", log_start, proof);
         }
@@ -148,7 +148,7 @@ impl ResponseChecker<'_, '_, '_> {
     /// Checks that no record was known to exist at or above the offset of a fetch that returned nothing.
     fn check_empty_fetch(&mut self, fetch: &SuccessfulFetch<'_>) {
         let (from, isolation) = (fetch.args.offset, fetch.args.isolation);
-        let Some(proof) = self.bounds.end_before(isolation, fetch.event.invoked_ns) else { return };
+        let Some(proof) = self.bounds.end_proved_before(isolation, fetch.event.invoked_ns) else { return };
         // An empty response is correct if all records up to the proved end have been deleted.
         let all_deleted = fetch.result.log_start.is_some_and(|log_start| log_start >= proof.number);
         if proof.number <= from || all_deleted {
@@ -167,7 +167,7 @@ impl ResponseChecker<'_, '_, '_> {
     /// arrived.
     fn check_end_excludes_unsent_records(&mut self, end: i64, returned_ns: u64) {
         let Some(later_send) =
-            self.send_times.after(returned_ns).filter(|later_send| later_send.number < end)
+            self.send_times.min_after(returned_ns).filter(|later_send| later_send.number < end)
         else {
             return;
         };

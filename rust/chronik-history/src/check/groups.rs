@@ -134,7 +134,8 @@ fn check_generations(
         if matches!(event.operation, Operation::Join(_)) {
             continue;
         }
-        let Some(newer) = newest.before(event.invoked_ns).filter(|newer| newer.number > *generation) else {
+        let Some(newer) = newest.max_before(event.invoked_ns).filter(|newer| newer.number > *generation)
+        else {
             continue;
         };
         findings.report(Rule::Fencing, &partition.key, &[newer.event, *id], || Explanation {
@@ -190,7 +191,7 @@ fn check_offset_fetches(
         if returned_ns >= deleted_ns {
             continue;
         }
-        let replaced_by = effective.before(invoked_ns);
+        let replaced_by = effective.max_before(invoked_ns);
         let same_offset = by_offset.get(&offset).map_or(&[][..], Vec::as_slice);
         let count = same_offset.partition_point(|(commit, _)| commit.invoked_ns <= returned_ns);
         let latest = count.checked_sub(1).and_then(|index| same_offset.get(index));

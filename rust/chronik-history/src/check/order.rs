@@ -40,7 +40,7 @@ fn check_real_time_order(
     for (offset, slot) in values.in_order.iter().filter(|(_, slot)| !slot.has_conflict) {
         let value = values.get(slot.value);
         let Some(proof) =
-            bounds.acknowledged.before(value.first_sent_ns).filter(|proof| proof.number > *offset)
+            bounds.acknowledged.max_before(value.first_sent_ns).filter(|proof| proof.number > *offset)
         else {
             continue;
         };

@@ -36,13 +36,13 @@ impl MaxRegister {
     }
 
     /// Returns the proof with the largest number among those strictly before `time_ns`.
-    pub(super) fn before(&self, time_ns: u64) -> Option<Proof> {
+    pub(super) fn max_before(&self, time_ns: u64) -> Option<Proof> {
         let count = self.steps.partition_point(|proof| proof.at_ns < time_ns);
         self.steps.get(count.checked_sub(1)?).copied()
     }
 
     /// Returns the proof with the largest number overall.
-    pub(super) fn last(&self) -> Option<Proof> {
+    pub(super) fn overall_max(&self) -> Option<Proof> {
         self.steps.last().copied()
     }
 
@@ -75,7 +75,7 @@ impl MinAfterRegister {
     }
 
     /// Returns the proof with the smallest number among those strictly after `time_ns`.
-    pub(super) fn after(&self, time_ns: u64) -> Option<Proof> {
+    pub(super) fn min_after(&self, time_ns: u64) -> Option<Proof> {
         self.steps.get(self.steps.partition_point(|proof| proof.at_ns <= time_ns)).copied()
     }
 }
@@ -91,19 +91,19 @@ mod tests {
     #[test]
     fn test_max_register_uses_only_strictly_earlier_proofs() {
         let register = MaxRegister::new(vec![proof(30, 5), proof(10, 7), proof(20, 9), proof(20, 8)]);
-        assert_eq!(register.before(10), None);
-        assert_eq!(register.before(11).map(|proof| proof.number), Some(7));
-        assert_eq!(register.before(20).map(|proof| proof.number), Some(7));
-        assert_eq!(register.before(21).map(|proof| proof.number), Some(9));
-        assert_eq!(register.before(99).map(|proof| proof.number), Some(9));
+        assert_eq!(register.max_before(10), None);
+        assert_eq!(register.max_before(11).map(|proof| proof.number), Some(7));
+        assert_eq!(register.max_before(20).map(|proof| proof.number), Some(7));
+        assert_eq!(register.max_before(21).map(|proof| proof.number), Some(9));
+        assert_eq!(register.max_before(99).map(|proof| proof.number), Some(9));
     }
 
     #[test]
     fn test_min_after_register_uses_only_strictly_later_proofs() {
         let register = MinAfterRegister::new(vec![proof(30, 5), proof(10, 1), proof(20, 9), proof(20, 3)]);
-        assert_eq!(register.after(9).map(|proof| proof.number), Some(1));
-        assert_eq!(register.after(10).map(|proof| proof.number), Some(3));
-        assert_eq!(register.after(20).map(|proof| proof.number), Some(5));
-        assert_eq!(register.after(30), None);
+        assert_eq!(register.min_after(9).map(|proof| proof.number), Some(1));
+        assert_eq!(register.min_after(10).map(|proof| proof.number), Some(3));
+        assert_eq!(register.min_after(20).map(|proof| proof.number), Some(5));
+        assert_eq!(register.min_after(30), None);
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::findings::{Explanation, Findings};
 use super::gaps::GapContext;
 use super::indexed_history::{EventId, IndexedHistory, PartitionEvents};
-use super::values::{Values, report_garbage};
+use super::values::{Values, report_never_sent_value};
 use crate::operation::{Call, DumpResult, Isolation, Operation, Record};
 use crate::report::Rule;
 
@@ -116,7 +116,7 @@ fn compare_dump_with_clients(
         ));
         position = record.offset.saturating_add(1);
         if values.find(&record.value).is_none() {
-            report_garbage(findings, gaps.partition, id, record);
+            report_never_sent_value(findings, gaps.partition, id, record);
         }
         let Some(slot) = values.slot_at(record.offset).filter(|slot| !slot.has_conflict) else { continue };
         let client_value = values.get(slot.value).text;

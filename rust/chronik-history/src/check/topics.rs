@@ -34,7 +34,7 @@ struct MetadataListing<'a> {
 }
 
 impl MetadataListing<'_> {
-    fn was_requested(&self, topic: &str) -> bool {
+    fn was_topic_requested(&self, topic: &str) -> bool {
         self.requested.as_ref().is_none_or(|requested| requested.contains(topic))
     }
 
@@ -111,7 +111,7 @@ fn topic_lifetimes<'a>(
         let acknowledged = event.is_ok().then(|| (history.returned_ns(*delete), *delete));
         let missed = listings.iter().filter(|listing| {
             listing.invoked_ns > lifetime.exists_since_ns
-                && listing.was_requested(topic)
+                && listing.was_topic_requested(topic)
                 && !listing.lists_topic(topic)
         });
         // A topic that is missing before its deletion was requested is an anomaly, not a proof of the
@@ -144,7 +144,7 @@ fn check_topic_listing(
     let deleted_ns = history.deleted.get(topic).map_or(u64::MAX, |delete| history.event(*delete).invoked_ns);
     let must_be_listed = lifetime.exists_since_ns < listing.invoked_ns
         && listing.returned_ns < deleted_ns
-        && listing.was_requested(topic);
+        && listing.was_topic_requested(topic);
     if must_be_listed && !is_listed {
         findings.report(Rule::MetaRegress, &empty_key(), &[lifetime.exists_proved_by, listing.id], || {
             Explanation {

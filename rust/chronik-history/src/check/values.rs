@@ -222,14 +222,14 @@ impl<'a> Values<'a> {
         }
         for (index, text) in args.values.iter().enumerate() {
             if let Some(value) = self.find(text) {
-                self.record_offset(findings, partition, value, base.saturating_add(index as i64), id);
+                self.assign_value_offset(findings, partition, value, base.saturating_add(index as i64), id);
             }
         }
     }
 
     /// Records that the event `by` reported the value at `offset`. Reports an anomaly if the offset already
     /// has another value, or if the value already has another offset.
-    fn record_offset(
+    fn assign_value_offset(
         &mut self,
         findings: &mut Findings<'_, 'a>,
         partition: &PartitionEvents,
@@ -284,10 +284,10 @@ impl<'a> Values<'a> {
     ) {
         self.max_offset_read = self.max_offset_read.max(record.offset);
         let Some(id) = self.find(&record.value) else {
-            report_garbage(findings, partition, fetch.id, record);
+            report_never_sent_value(findings, partition, fetch.id, record);
             return;
         };
-        self.record_offset(findings, partition, id, record.offset, fetch.id);
+        self.assign_value_offset(findings, partition, id, record.offset, fetch.id);
         let value = self.get_mut(id);
         let is_first_read = value.first_read.is_none();
         value.first_read.get_or_insert(fetch.id);
@@ -315,7 +315,7 @@ impl<'a> Values<'a> {
 }
 
 /// Reports a record whose value no client sent to the partition.
-pub(super) fn report_garbage(
+pub(super) fn report_never_sent_value(
     findings: &mut Findings<'_, '_>,
     partition: &PartitionEvents,
     by: EventId,
@@ -341,7 +341,7 @@ fn report_failed_send_was_stored(
 ) {
     let error = history.event(value.send).error;
     if error == 0 {
-        report_garbage(findings, partition, fetch.id, record);
+        report_never_sent_value(findings, partition, fetch.id, record);
         return;
     }
     findings.report(Rule::WrongCode, &partition.key, &[value.send, fetch.id], || Explanation {

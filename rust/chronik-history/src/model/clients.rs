@@ -87,10 +87,10 @@ impl Client {
         let mut kind = std::mem::replace(&mut self.kind, ClientKind::Operator);
         match &mut kind {
             ClientKind::PlainProducer => {
-                self.send(world, None, None);
+                self.produce(world, None, None);
             }
             ClientKind::IdempotentProducer { id, sequences } => {
-                self.send(world, Some((*id, sequences)), None);
+                self.produce(world, Some((*id, sequences)), None);
             }
             ClientKind::TransactionalProducer { id, sequences, open } => {
                 self.step_transaction(world, id, sequences, open)
@@ -115,7 +115,7 @@ impl Client {
         }
     }
 
-    fn send(
+    fn produce(
         &mut self,
         world: &mut World,
         producer: Option<(i64, &mut Vec<i32>)>,
@@ -182,7 +182,7 @@ impl Client {
                 self.end_transaction(world, transaction, commit, status);
                 *open = None;
             }
-            Some(transaction) => self.send(world, Some((producer_id, sequences)), Some(transaction)),
+            Some(transaction) => self.produce(world, Some((producer_id, sequences)), Some(transaction)),
         }
     }
 

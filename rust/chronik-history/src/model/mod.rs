@@ -99,7 +99,7 @@ impl World {
             transactions: Vec::new(),
             history: History::default(),
         };
-        let mut create = Event::invoked(
+        let mut create = Event::new_pending(
             0,
             "admin",
             "",
@@ -151,7 +151,7 @@ impl World {
             self.now_ns.saturating_sub(self.random.below(JITTER_NS_MAX)).max(client.busy_until_ns + 1);
         let returned_ns = (self.now_ns + self.random.below(JITTER_NS_MAX)).max(invoked_ns);
         let has_returned = status != Status::Info || self.random.chance(50);
-        let mut event = Event::invoked(invoked_ns, client.name.clone(), key.clone(), operation);
+        let mut event = Event::new_pending(invoked_ns, client.name.clone(), key.clone(), operation);
         event.node = Some(self.random.below(NODES) as i32 + 1);
         event.role = Some(if self.random.chance(33) { Role::Leader } else { Role::Follower });
         event.returned_ns = has_returned.then_some(returned_ns);

@@ -42,7 +42,7 @@ pub(super) fn append_history_events(
     let shows_operations = !kinds.contains("request");
     let mut lines = phase_and_fault_lines(&converter, &shown, shows_operations && !kinds.contains("fault"));
     if shows_operations && !kinds.contains("leader") {
-        lines.extend(leader_lines(&converter, &shown));
+        lines.extend(infer_leadership_lines(&converter, &shown));
     }
     let changes_left_out = lines.len().saturating_sub(TIMELINE_CHANGES_MAX);
     lines.truncate(TIMELINE_CHANGES_MAX);
@@ -50,7 +50,7 @@ pub(super) fn append_history_events(
     let report = check(history);
     let cited = cited_events(history, &report.anomalies);
     lines.extend(report.anomalies.iter().map(|found| anomaly_line(&converter, found, &cited)));
-    let anomalies_left_out = report.total() - report.anomalies.len() as u64;
+    let anomalies_left_out = report.total_violations() - report.anomalies.len() as u64;
 
     let mut operations_left_out = 0;
     if shows_operations {
@@ -89,7 +89,7 @@ fn phase_and_fault_lines<'a>(
 
 /// Infers leadership periods from `acks=all` writes: the node that acknowledged a write was the leader. The
 /// writes are ordered by invocation time, because the response of a former leader may arrive late.
-fn leader_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
+fn infer_leadership_lines<'a>(converter: &TimelineConverter<'a>, events: &[&'a Event]) -> Vec<Line<'a>> {
     let mut writes = BTreeMap::new();
     for &event in events {
         if let (Operation::Send(call), Some(node)) = (&event.operation, event.node)

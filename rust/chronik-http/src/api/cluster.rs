@@ -12,7 +12,7 @@ use crate::response::HttpError;
 
 pub(super) fn describe(context: &RequestContext<'_>) -> Value {
     let all: Vec<_> =
-        context.visible_topics().flat_map(|topic| partitions::for_topic(context, topic)).collect();
+        context.visible_topics().flat_map(|topic| partitions::statuses_for_topic(context, topic)).collect();
     let live = context.live_nodes();
     let nodes = context.image.brokers.values().map(|broker| {
         json!({

@@ -62,7 +62,7 @@ async fn list_matching_groups(
     let coordinators = context
         .image
         .topic(OFFSETS_TOPIC)
-        .map(|topic| partitions::for_topic(context, topic))
+        .map(|topic| partitions::statuses_for_topic(context, topic))
         .unwrap_or_default();
     let leaders: BTreeSet<_> = coordinators.iter().map(|partition| partition.leader).collect();
     let mut cause = leaders.contains(&None).then(|| {

@@ -65,12 +65,12 @@ impl<'a> LogReader<'a> {
 
     /// Returns the range from the log start offset to the high watermark.
     pub(super) async fn offset_range(&self) -> Result<Range<i64>, HttpError> {
-        Ok(self.offset_at(EARLIEST).await?..self.offset_at(LATEST).await?)
+        Ok(self.offset_for_timestamp(EARLIEST).await?..self.offset_for_timestamp(LATEST).await?)
     }
 
     /// Returns the first offset whose timestamp is at least `timestamp`, or a negative value if there is
     /// none. [`EARLIEST`] and [`LATEST`] select the log start offset and the high watermark.
-    pub(super) async fn offset_at(&self, timestamp: i64) -> Result<i64, HttpError> {
+    pub(super) async fn offset_for_timestamp(&self, timestamp: i64) -> Result<i64, HttpError> {
         let mut results =
             list_offsets(self.context, self.leader, self.topic, &[self.partition], timestamp).await?;
         let result = results.remove(&self.partition).unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR));

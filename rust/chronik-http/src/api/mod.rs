@@ -39,7 +39,7 @@ pub(crate) async fn handle_request(
         }
         "/api/schema" => {
             let _guard = record_read_lock.lock().await;
-            records::find_schema(context, request).await
+            records::find_avro_schema(context, request).await
         }
         path => Err(Status::NOT_FOUND.with_message(format!("unknown path {path}; the web UI is at /"))),
     }

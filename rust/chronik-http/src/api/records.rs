@@ -23,9 +23,9 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
     let offsets = reader.offset_range().await?;
     let requested_offset = match (request.number_param("offset")?, request.number_param("timestamp")?) {
         (Some(offset), _) => offset,
-        (None, Some(timestamp)) => {
-            Some(reader.offset_at(timestamp).await?).filter(|found| *found >= 0).unwrap_or(offsets.end)
-        }
+        (None, Some(timestamp)) => Some(reader.offset_for_timestamp(timestamp).await?)
+            .filter(|found| *found >= 0)
+            .unwrap_or(offsets.end),
         (None, None) => offsets.end - limits::RECORDS_MAX as i64,
     };
     let first = requested_offset.min(offsets.end).max(offsets.start);
@@ -75,7 +75,10 @@ fn truncate(bytes: &[u8], count: usize) -> &[u8] {
 }
 
 /// Finds the Avro schema with the requested schema registry `id` in the `_schemas` topic.
-pub(super) async fn find_schema(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+pub(super) async fn find_avro_schema(
+    context: &RequestContext<'_>,
+    request: &Request,
+) -> Result<Value, HttpError> {
     let id = request.number_param("id")?.unwrap_or_default();
     let reader = LogReader::new(context, SCHEMAS_TOPIC, 0)?;
     let mut found = None;

@@ -20,8 +20,11 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
         .visible_topics()
         .filter(|topic| name_filter(&topic.name) && (with_internal || !is_internal(topic)))
         .collect();
-    let shown: Vec<_> =
-        request.paginate(&all)?.iter().map(|topic| (topic, partitions::for_topic(context, topic))).collect();
+    let shown: Vec<_> = request
+        .paginate(&all)?
+        .iter()
+        .map(|topic| (topic, partitions::statuses_for_topic(context, topic)))
+        .collect();
     let leader = |partition: &partitions::PartitionStatus<'_>| Some((partition.leader?, partition.key));
     let leaders = shown.iter().flat_map(|(_, partitions)| partitions).filter_map(leader);
     let replicas =
@@ -50,7 +53,7 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
 
 pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
     let topic = context.authorized_topic(&request.required_param("name")?)?;
-    let all = partitions::for_topic(context, topic);
+    let all = partitions::statuses_for_topic(context, topic);
     let shown = request.paginate(&all)?;
     let replica_keys = shown
         .iter()

@@ -66,7 +66,7 @@ const CERTIFICATE_EXPIRY: Metric = (
 
 pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     out.add_with_labels(BUILD, &[("version", env!("CARGO_PKG_VERSION"))], &1);
-    out.add(LEVEL, node.state().membership.level().0);
+    out.add(LEVEL, node.state().membership.active_level().0);
     out.add(MAX_LEVEL, node.state().config.max_level.0);
     out.add(READY, u8::from(health::not_ready_reason(node.state()).is_none()));
     out.add(RECOVERING, u8::from(node.state().membership.is_recovering_from_rollback()));
@@ -80,14 +80,14 @@ pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
     let counters = &node.state().counters;
     for api in ApiKey::ALL {
         let durations = counters.request_timings.durations(*api);
-        let count: u64 = durations.buckets().sum();
+        let count: u64 = durations.bucket_counts().sum();
         // Omit the APIs that have received no requests, which is most of them.
         if count > 0 {
             out.add_with_labels(REQUESTS, &[("request", api.name())], &count);
             out.add_histogram(DURATIONS, &[("request", api.name())], durations);
         }
     }
-    for ((api, error), count) in counters.request_timings.errors() {
+    for ((api, error), count) in counters.request_timings.error_counts() {
         out.add_with_labels(
             ERRORS,
             &[("request", api), ("error", error.name().unwrap_or(&error.to_string()))],
@@ -95,5 +95,5 @@ pub(super) fn write(out: &mut Exposition, node: &dyn LocalNode) {
         );
     }
     out.add_histogram(GATE_WAITS, &[], &counters.gate_timings);
-    out.add_histogram(SYNCS, &[], node.sync_timings());
+    out.add_histogram(SYNCS, &[], node.disk_sync_histogram());
 }

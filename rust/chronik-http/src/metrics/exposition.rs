@@ -43,7 +43,7 @@ impl Exposition {
         let bounds =
             Histogram::BOUNDS_US.iter().map(|us| seconds(*us).to_string()).chain(["+Inf".to_owned()]);
         let mut count = 0;
-        for (bound, bucket_count) in bounds.zip(histogram.buckets()) {
+        for (bound, bucket_count) in bounds.zip(histogram.bucket_counts()) {
             count += bucket_count;
             self.write_sample(metric, "histogram", "_bucket", &[labels, &[("le", &bound)]].concat(), &count);
         }
@@ -79,7 +79,7 @@ impl Exposition {
         let _ = writeln!(lines, "}} {value}");
     }
 
-    pub(super) fn finish(self) -> String {
+    pub(super) fn into_text(self) -> String {
         self.metrics.into_values().collect()
     }
 }

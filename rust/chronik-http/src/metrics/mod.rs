@@ -37,5 +37,5 @@ pub(crate) async fn scrape(
         // scrape time out.
         let _ = timeout(limits::LAG_TIMEOUT, groups::write(&mut out, &context)).await;
     }
-    Ok(Response::ok("text/plain; version=0.0.4", out.finish()))
+    Ok(Response::ok("text/plain; version=0.0.4", out.into_text()))
 }

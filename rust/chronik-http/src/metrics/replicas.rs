@@ -66,17 +66,18 @@ const BACKGROUND_TASKS_DONE: Metric =
     ("chronik_work_done_ratio", "Completed fraction of the running background tasks; 1 if there are none.");
 
 pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
-    write_leaders(out, context);
-    let tasks =
-        match run_on_shard(context.node, async |broker| (broker.inventory().await, broker.progress().await))
-            .await
-        {
-            Some((inventory, tasks)) => {
-                write_inventory(out, context, &inventory);
-                tasks
-            }
-            None => context.state().background_tasks.progress(context.node_id(), &context.image),
-        };
+    write_leadership_metrics(out, context);
+    let tasks = match run_on_shard(context.node, async |broker| {
+        (broker.inventory().await, broker.background_task_progress().await)
+    })
+    .await
+    {
+        Some((inventory, tasks)) => {
+            write_inventory_metrics(out, context, &inventory);
+            tasks
+        }
+        None => context.state().background_tasks.progress(context.node_id(), &context.image),
+    };
     for kind in BackgroundTaskKind::ALL {
         let (count, done, total) = kind.summarize(&tasks);
         out.add_with_labels(BACKGROUND_TASKS, &[("kind", kind.name())], &count);
@@ -88,9 +89,9 @@ pub(super) async fn write(out: &mut Exposition, context: &RequestContext<'_>) {
     }
 }
 
-fn write_leaders(out: &mut Exposition, context: &RequestContext<'_>) {
+fn write_leadership_metrics(out: &mut Exposition, context: &RequestContext<'_>) {
     let all: Vec<_> =
-        context.image.topics().flat_map(|topic| partitions::for_topic(context, topic)).collect();
+        context.image.topics().flat_map(|topic| partitions::statuses_for_topic(context, topic)).collect();
     let led = || all.iter().filter(|partition| partition.leader == Some(context.node_id()));
     out.add(LEADERS, led().count());
     out.add(UNDER_REPLICATED, led().filter(|partition| partition.is_under_replicated()).count());
@@ -108,7 +109,7 @@ fn write_leaders(out: &mut Exposition, context: &RequestContext<'_>) {
     }
 }
 
-fn write_inventory(out: &mut Exposition, context: &RequestContext<'_>, inventory: &Inventory) {
+fn write_inventory_metrics(out: &mut Exposition, context: &RequestContext<'_>, inventory: &Inventory) {
     let Inventory { replicas, volume, .. } = inventory;
     out.add(REPLICAS, replicas.len());
     out.add(STOPPED, replicas.iter().filter(|replica| replica.is_stopped).count());

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::batch::{
-    BatchHeader, BatchView, RecordParts, Retained, retain, visit_records, without_records,
+    BatchHeader, BatchView, RecordParts, Retained, retain_records, visit_records, without_records,
 };
 use chronik_wire::types::Offset;
 
@@ -85,7 +85,7 @@ impl BatchFilter<'_> {
 
     fn filter_records(&self, batch: &BatchView) -> Option<FilteredBatch> {
         let (mut first_removable, mut yield_counter) = (None, YieldCounter::default());
-        let retained = retain(batch, |record| {
+        let retained = retain_records(batch, |record| {
             yield_counter.count_record();
             let keep = self.should_keep(&record);
             if keep && record.is_tombstone {

@@ -58,7 +58,7 @@ impl IncomingPrefix {
     }
 
     /// Returns the position of the next chunk to request, or `None` if the prefix is complete.
-    pub(crate) fn next_position(&self) -> Option<PrefixPosition> {
+    pub(crate) fn next_chunk_position(&self) -> Option<PrefixPosition> {
         let file = self.manifest.files.get(self.file_index)?;
         let (up_to, tombstones_below) = self.manifest.id();
         Some(PrefixPosition { up_to, tombstones_below, file: file.number, position: self.position })
@@ -72,11 +72,12 @@ impl IncomingPrefix {
 
     /// Returns the received prefix, or `None` if it is incomplete.
     pub(crate) fn into_prefix(self) -> Option<Prefix> {
-        let is_complete = self.next_position().is_none() && self.files.len() == self.manifest.files.len();
+        let is_complete =
+            self.next_chunk_position().is_none() && self.files.len() == self.manifest.files.len();
         is_complete.then_some(Prefix { manifest: self.manifest, files: self.files })
     }
 
-    /// Appends the chunk that starts at [`next_position`](Self::next_position). Returns false if the chunk or
+    /// Appends the chunk that starts at [`next_chunk_position`](Self::next_chunk_position). Returns false if the chunk or
     /// the completed file does not match the manifest; the file is then fetched again from its start.
     pub(crate) fn write_chunk(
         &mut self,
@@ -92,7 +93,7 @@ impl IncomingPrefix {
         };
         let remaining = metadata.size_bytes.saturating_sub(self.position);
         if bytes.is_empty() || bytes.len() as u64 > remaining {
-            return Ok(self.restart_file(&**disk, dir, &name));
+            return Ok(self.restart_file_transfer(&**disk, dir, &name));
         }
         let (file, crc) = match &mut self.open_file {
             Some(open_file) => open_file,
@@ -115,7 +116,7 @@ impl IncomingPrefix {
                 (self.file_index, self.position, self.open_file) = (self.file_index + 1, 0, None);
                 Ok(true)
             }
-            _ => Ok(self.restart_file(&**disk, dir, &name)),
+            _ => Ok(self.restart_file_transfer(&**disk, dir, &name)),
         }
     }
 
@@ -144,7 +145,7 @@ impl IncomingPrefix {
         }
     }
 
-    fn restart_file(&mut self, disk: &dyn Disk, dir: &str, name: &str) -> bool {
+    fn restart_file_transfer(&mut self, disk: &dyn Disk, dir: &str, name: &str) -> bool {
         if self.open_file.take().is_some() {
             // If the removal fails, the error surfaces when the file is created again.
             let _ = disk.remove(dir, name);

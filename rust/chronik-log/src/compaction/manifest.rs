@@ -100,7 +100,7 @@ impl Manifest {
     pub(crate) fn encode(&self) -> Bytes {
         let bytes =
             FIXED_BYTES + self.files.len() * FILE_METADATA_BYTES + self.terms.len() * TermStart::BYTES;
-        let mut out = checksummed::begin(MAGIC, bytes);
+        let mut out = checksummed::begin_blob(MAGIC, bytes);
         out.put_u32(VERSION);
         out.put_i64(self.up_to.0);
         out.put_i64(self.tombstones_below.0);
@@ -116,12 +116,12 @@ impl Manifest {
             out.put_i64(file.base_offset.0);
             out.put_u64(file.size_bytes);
         }
-        checksummed::finish(&mut out);
+        checksummed::fill_in_crc(&mut out);
         out.freeze()
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Manifest, DecodeError> {
-        let mut reader = checksummed::open("manifest", MAGIC, bytes)?;
+        let mut reader = checksummed::verify_and_open("manifest", MAGIC, bytes)?;
         let version = reader.read_u32()?;
         if version != VERSION {
             return Err(DecodeError::unknown("manifest version", version));

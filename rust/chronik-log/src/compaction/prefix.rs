@@ -61,7 +61,7 @@ impl Prefix {
     }
 
     /// Returns a check for the first file that is not yet verified, or `None` if there is no such file.
-    pub(crate) fn begin_next_check(&self) -> Option<PrefixCheck> {
+    pub(crate) fn begin_next_file_check(&self) -> Option<PrefixCheck> {
         let file_index = self.files.iter().position(|file| file.segment.unverified)?;
         Some(PrefixCheck {
             id: self.segment_id_at(file_index),

@@ -74,7 +74,7 @@ impl History {
                     let last = history.end;
                     history.records.push((last, None, None, true));
                     let builder = BatchBuilder::new().producer(producer, 0, -1).base_offset(last);
-                    history.push(EntryKind::Batch, builder.end_transaction(0, marker, 0).build().unwrap());
+                    history.push(EntryKind::Batch, builder.end_txn_marker(0, marker, 0).build().unwrap());
                     if !commits {
                         history.aborted.push(AbortedRecords { producer_id: producer, first, last });
                     }
@@ -140,13 +140,13 @@ fn config(segment_bytes: u64, tail_bytes: usize) -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes, index_interval_bytes: 200, tail_bytes, ..LogConfig::default() })
 }
 
-fn open(disk: &MemDisk, config: &Arc<LogConfig>) -> PartitionLog {
+fn open_log(disk: &MemDisk, config: &Arc<LogConfig>) -> PartitionLog {
     PartitionLog::open(Arc::new(disk.clone()), "p", Arc::clone(config)).unwrap()
 }
 
 /// Appends and commits the first `until` entries of `history`, and saves a snapshot at the end of every
 /// segment.
-fn fill(log: &mut PartitionLog, history: &History, until: usize) {
+fn append_history(log: &mut PartitionLog, history: &History, until: usize) {
     for entry in &history.entries[..until] {
         if entry.index > log.last_index() {
             log.append(std::slice::from_ref(entry)).unwrap();
@@ -154,7 +154,7 @@ fn fill(log: &mut PartitionLog, history: &History, until: usize) {
             log.set_hard_state(hard, true).unwrap();
         }
         if let Some(boundary) = log.next_snapshot_boundary(entry.index.prev()) {
-            log.save_snapshot(&snapshot_at(log, boundary)).unwrap();
+            log.queue_snapshot(&snapshot_at(log, boundary)).unwrap();
             log.run_snapshot_jobs().unwrap();
         }
     }
@@ -189,7 +189,7 @@ fn compact(log: &mut PartitionLog, history: &History, plan: CompactionPlan) -> R
 }
 
 /// Returns all batches from the log start, using reads of `max_bytes`.
-fn read_all(log: &PartitionLog, max_bytes: usize) -> Vec<Bytes> {
+fn read_all_batches(log: &PartitionLog, max_bytes: usize) -> Vec<Bytes> {
     let mut batches = Vec::new();
     let mut from = log.log_start();
     while from < log.log_end() {
@@ -214,8 +214,10 @@ fn check_against_model(log: &PartitionLog, history: &History, plan: Option<Compa
     let (up_to, tombstones_below) =
         plan.map_or((Offset::ZERO, Offset::ZERO), |plan| (plan.up_to, plan.tombstones_below));
     let first = log.log_start();
-    let read: Vec<Record> =
-        decode_records(&read_all(log, 700)).into_iter().filter(|record| record.offset >= first).collect();
+    let read: Vec<Record> = decode_records(&read_all_batches(log, 700))
+        .into_iter()
+        .filter(|record| record.offset >= first)
+        .collect();
     let offsets: Vec<Offset> = read.iter().map(|record| record.offset).collect();
     let expected: Vec<Offset> = history
         .retained_offsets(up_to, tombstones_below, first)
@@ -281,7 +283,7 @@ fn build_plans(history: &History, percentages: &[(usize, usize)]) -> Vec<Compact
             .batch_ends
             .iter()
             .copied()
-            .filter(|end| *end >= previous_up_to && is_stable(history, *end))
+            .filter(|end| *end >= previous_up_to && has_no_open_transaction_at(history, *end))
             .collect();
         let Some(up_to) = candidates.get(end_percent * candidates.len() / 100).copied() else { continue };
         let tombstones_below = if *expiry_percent < 50 { previous_tombstones_below } else { previous_up_to };
@@ -291,7 +293,7 @@ fn build_plans(history: &History, percentages: &[(usize, usize)]) -> Vec<Compact
 }
 
 /// Whether no transaction is open at the batch end `end`.
-fn is_stable(history: &History, end: Offset) -> bool {
+fn has_no_open_transaction_at(history: &History, end: Offset) -> bool {
     let marker_at =
         |offset: Offset| history.records.iter().any(|(known, key, ..)| *known == offset && key.is_none());
     !marker_at(end)
@@ -309,9 +311,9 @@ proptest! {
         let history = History::from_batches(&batches);
         let plans = build_plans(&history, &percentages);
         let (disks, configs) = ([MemDisk::new(), MemDisk::new()], [config(600, 0), config(2_500, 1_000)]);
-        let mut logs = [open(&disks[0], &configs[0]), open(&disks[1], &configs[1])];
+        let mut logs = [open_log(&disks[0], &configs[0]), open_log(&disks[1], &configs[1])];
         for log in &mut logs {
-            fill(log, &history, history.entries.len());
+            append_history(log, &history, history.entries.len());
             check_against_model(log, &history, None);
         }
         // The first replica runs every plan and crashes after every second one. The other runs only the last
@@ -320,13 +322,13 @@ proptest! {
             compact(&mut logs[0], &history, *plan).unwrap();
             if number % 2 == 1 {
                 disks[0].crash(UnsyncedPolicy::Torn { seed: number as u64 });
-                logs[0] = open(&disks[0], &configs[0]);
+                logs[0] = open_log(&disks[0], &configs[0]);
             }
             check_against_model(&logs[0], &history, Some(*plan));
         }
         if let Some(last) = plans.last() {
             compact(&mut logs[1], &history, *last).unwrap();
-            prop_assert_eq!(read_all(&logs[0], 700), read_all(&logs[1], 5_000));
+            prop_assert_eq!(read_all_batches(&logs[0], 700), read_all_batches(&logs[1], 5_000));
             if log_start < 30 {
                 let to = history.batch_ends[log_start * history.batch_ends.len() / 60];
                 for log in &mut logs {
@@ -335,11 +337,11 @@ proptest! {
 log.run_snapshot_jobs().unwrap();
                     check_against_model(log, &history, Some(*last));
                 }
-                prop_assert_eq!(read_all(&logs[0], 700), read_all(&logs[1], 5_000));
+                prop_assert_eq!(read_all_batches(&logs[0], 700), read_all_batches(&logs[1], 5_000));
                 for (log, (disk, config)) in logs.iter_mut().zip(disks.iter().zip(&configs)) {
                     log.sync_now().unwrap();
-                    disk.kill();
-                    *log = open(disk, config);
+                    disk.simulate_process_kill();
+                    *log = open_log(disk, config);
                     prop_assert_eq!(log.log_start(), to);
                     check_against_model(log, &history, Some(*last));
                 }
@@ -360,8 +362,9 @@ fn sample_history() -> History {
 }
 
 fn two_plans(history: &History) -> [CompactionPlan; 2] {
-    let end =
-        |at: usize| *history.batch_ends[..at].iter().rev().find(|end| is_stable(history, **end)).unwrap();
+    let end = |at: usize| {
+        *history.batch_ends[..at].iter().rev().find(|end| has_no_open_transaction_at(history, **end)).unwrap()
+    };
     let first = CompactionPlan { up_to: end(25), tombstones_below: Offset::ZERO, file_bytes: 900 };
     [first, CompactionPlan { up_to: end(50), tombstones_below: first.up_to, file_bytes: 900 }]
 }
@@ -377,15 +380,15 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
         for policy in [UnsyncedPolicy::Drop, UnsyncedPolicy::Torn { seed: cut }, UnsyncedPolicy::Keep] {
             let disk = MemDisk::new();
             let config = config(600, 0);
-            let mut log = open(&disk, &config);
-            fill(&mut log, &history, history.entries.len());
+            let mut log = open_log(&disk, &config);
+            append_history(&mut log, &history, history.entries.len());
             compact(&mut log, &history, first).unwrap();
             disk.cut_power_after(cut);
             let done = compact(&mut log, &history, second);
             was_interrupted |= disk.is_power_cut();
             drop(log);
             disk.crash(policy);
-            let mut log = open(&disk, &config);
+            let mut log = open_log(&disk, &config);
             if log.compacted_prefix_info().unwrap().up_to == second.up_to {
                 new += 1;
                 check_against_model(&log, &history, Some(second));
@@ -408,8 +411,8 @@ fn a_power_cut_at_any_step_leaves_the_old_prefix_or_the_new_one() {
 /// Returns a log in which a second compaction is installed, but the rename of its manifest is not yet synced.
 fn log_with_unsynced_prefix(disk: &MemDisk, history: &History) -> PartitionLog {
     let [first, second] = two_plans(history);
-    let mut log = open(disk, &config(600, 0));
-    fill(&mut log, history, history.entries.len());
+    let mut log = open_log(disk, &config(600, 0));
+    append_history(&mut log, history, history.entries.len());
     compact(&mut log, history, first).unwrap();
     let mut job = log.begin_compaction(second, history.aborted.iter().copied()).unwrap().unwrap();
     let CompactionProgress::Done(done) = job.step(u64::MAX).unwrap() else {
@@ -430,7 +433,7 @@ fn no_segment_is_dropped_before_the_new_prefix_is_durable() {
     log.set_hard_state(HardState { vote: 2, ..log.hard_state() }, true).unwrap();
     log.sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
-    let log = open(&disk, &config(600, 0));
+    let log = open_log(&disk, &config(600, 0));
     assert_eq!(log.log_start(), Offset::ZERO);
     check_against_model(&log, &history, Some(first));
 }
@@ -441,12 +444,12 @@ fn prefix_replacement_is_completed_after_a_process_kill() {
     let [_, second] = two_plans(&history);
     let disk = MemDisk::new();
     let first_index = log_with_unsynced_prefix(&disk, &history).first_index();
-    disk.kill();
-    let mut log = open(&disk, &config(600, 0));
+    disk.simulate_process_kill();
+    let mut log = open_log(&disk, &config(600, 0));
     log.run_snapshot_jobs().unwrap();
     assert!(log.first_index() > first_index, "compacted segments must be dropped");
     disk.crash(UnsyncedPolicy::Drop);
-    check_against_model(&open(&disk, &config(600, 0)), &history, Some(second));
+    check_against_model(&open_log(&disk, &config(600, 0)), &history, Some(second));
 }
 
 #[test]
@@ -454,8 +457,8 @@ fn full_disk_fails_the_compaction_but_leaves_the_log_intact() {
     let history = sample_history();
     let [first, _] = two_plans(&history);
     let disk = MemDisk::new();
-    let mut log = open(&disk, &config(600, 0));
-    fill(&mut log, &history, history.entries.len());
+    let mut log = open_log(&disk, &config(600, 0));
+    append_history(&mut log, &history, history.entries.len());
     for free_bytes in (0..2_000).step_by(100) {
         let used = disk.used_bytes();
         disk.set_quota(Some(used + free_bytes));
@@ -478,8 +481,8 @@ fn unbounded_step_finishes_a_job_that_has_already_begun() {
     let history = sample_history();
     let [plan, _] = two_plans(&history);
     let disk = MemDisk::new();
-    let mut log = open(&disk, &config(700, 0));
-    fill(&mut log, &history, history.entries.len());
+    let mut log = open_log(&disk, &config(700, 0));
+    append_history(&mut log, &history, history.entries.len());
     let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
     assert!(matches!(job.step(1).unwrap(), CompactionProgress::Working));
     assert!(matches!(job.step(u64::MAX).unwrap(), CompactionProgress::Done(_)));
@@ -490,8 +493,8 @@ fn descriptor_exhaustion_fails_the_compaction_but_leaves_the_log_intact() {
     let history = sample_history();
     let [plan, _] = two_plans(&history);
     let disk = MemDisk::new();
-    let mut log = open(&disk, &config(700, 0));
-    fill(&mut log, &history, history.entries.len());
+    let mut log = open_log(&disk, &config(700, 0));
+    append_history(&mut log, &history, history.entries.len());
     let mut job = log.begin_compaction(plan, history.aborted.iter().copied()).unwrap().unwrap();
     disk.limit_open_files(Some(0));
     let result = job.step(u64::MAX);
@@ -518,8 +521,8 @@ fn corruption_is_reported_and_never_copied() {
     for seed in 0..60 {
         let disk = MemDisk::new();
         let config = config(600, 0);
-        let mut log = open(&disk, &config);
-        fill(&mut log, &history, history.entries.len());
+        let mut log = open_log(&disk, &config);
+        append_history(&mut log, &history, history.entries.len());
         compact(&mut log, &history, first).unwrap();
         let flipped = disk.flip_random_bit(seed, &FileScope::everywhere()).unwrap();
         match compact(&mut log, &history, second) {
@@ -537,9 +540,14 @@ fn failed_sync_fails_the_job_but_leaves_the_log_intact() {
     let history = sample_history();
     let [first, _] = two_plans(&history);
     let disk = MemDisk::new();
-    let mut log = open(&disk, &config(600, 0));
-    fill(&mut log, &history, history.entries.len());
-    disk.inject(FaultPlan { fault: DiskFault::Sync, scope: FileScope::everywhere(), skip: 0, times: 1 });
+    let mut log = open_log(&disk, &config(600, 0));
+    append_history(&mut log, &history, history.entries.len());
+    disk.inject_fault(FaultPlan {
+        fault: DiskFault::Sync,
+        scope: FileScope::everywhere(),
+        skip: 0,
+        times: 1,
+    });
     assert!(compact(&mut log, &history, first).is_err(), "the sync error must reach the caller");
     check_against_model(&log, &history, None);
 }
@@ -565,8 +573,8 @@ fn open_skips_indexed_prefix_files_and_a_background_job_verifies_them() {
     let [first, second] = two_plans(&history);
     let disk = MemDisk::new();
     let config = config(600, 0);
-    let mut log = open(&disk, &config);
-    fill(&mut log, &history, history.entries.len());
+    let mut log = open_log(&disk, &config);
+    append_history(&mut log, &history, history.entries.len());
     for plan in [first, second] {
         compact(&mut log, &history, plan).unwrap();
         assert!(prefix_file_names(&disk, ".log").len() > 1);
@@ -576,7 +584,7 @@ fn open_skips_indexed_prefix_files_and_a_background_job_verifies_them() {
             "old index files must be removed"
         );
     }
-    let mut log = open(&disk, &config);
+    let mut log = open_log(&disk, &config);
     check_against_model(&log, &history, Some(second));
     run_segment_jobs(&mut log).unwrap();
     assert!(log.begin_segment_job().is_none());
@@ -588,7 +596,7 @@ fn open_skips_indexed_prefix_files_and_a_background_job_verifies_them() {
         matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })),
         "a recheck must find the corruption"
     );
-    let mut log = open(&disk, &config);
+    let mut log = open_log(&disk, &config);
     assert!(
         matches!(run_segment_jobs(&mut log), Err(LogError::Corrupt { .. })),
         "the check after opening must find the corruption"
@@ -608,8 +616,8 @@ fn missing_or_corrupt_index_file_of_a_prefix_file_is_rebuilt() {
     let [first, _] = two_plans(&history);
     let disk = MemDisk::new();
     let config = config(600, 0);
-    let mut log = open(&disk, &config);
-    fill(&mut log, &history, history.entries.len());
+    let mut log = open_log(&disk, &config);
+    append_history(&mut log, &history, history.entries.len());
     compact(&mut log, &history, first).unwrap();
     let contents = || {
         let read = |name: &String| {
@@ -622,29 +630,29 @@ fn missing_or_corrupt_index_file_of_a_prefix_file_is_rebuilt() {
     disk.remove("p", &prefix_file_names(&disk, ".index")[0]).unwrap();
     assert!(disk.flip_bit("p", &prefix_file_names(&disk, ".index")[0], 90, 1));
     assert_ne!(contents(), written);
-    check_against_model(&open(&disk, &config), &history, Some(first));
+    check_against_model(&open_log(&disk, &config), &history, Some(first));
     assert_eq!(contents(), written);
 }
 
 /// Transfers the prefix of `from` to `to` and installs its snapshot. Flips a bit in chunk number
 /// `corrupt_chunk`, if given.
-fn transfer(
+fn transfer_prefix_and_snapshot(
     from: &PartitionLog,
     to: &mut PartitionLog,
     corrupt_chunk: Option<usize>,
 ) -> Result<(), LogError> {
-    let snapshot = from.snapshot()?.unwrap();
+    let snapshot = from.snapshot_before_first_entry()?.unwrap();
     assert!(!snapshot.prefix.is_empty());
-    let mut next_position = to.receive_prefix(&snapshot.prefix)?;
+    let mut next_position = to.begin_receiving_compacted_prefix(&snapshot.prefix)?;
     let mut chunk_count = 0;
     while let Some(position) = next_position {
-        let mut chunk = from.read_prefix_chunk(position)?.unwrap();
+        let mut chunk = from.read_compacted_chunk(position)?.unwrap();
         if corrupt_chunk == Some(chunk_count) {
             let mut bad = chunk.to_vec();
             bad[60] ^= 1;
             chunk = Bytes::from(bad);
         }
-        next_position = to.receive_prefix_chunk(position, chunk)?;
+        next_position = to.receive_compacted_chunk(position, chunk)?;
         chunk_count += 1;
     }
     to.install_snapshot(&Snapshot::decode(&snapshot.encode()).unwrap())
@@ -656,24 +664,24 @@ fn lagging_replica_receives_the_prefix_and_returns_the_same_bytes() {
     let [first, second] = two_plans(&history);
     let (sender_disk, receiver_disk) = (MemDisk::new(), MemDisk::new());
     let config = config(600, 0);
-    let mut sender = open(&sender_disk, &config);
-    fill(&mut sender, &history, history.entries.len());
-    let mut receiver = open(&receiver_disk, &config);
-    fill(&mut receiver, &history, 5);
+    let mut sender = open_log(&sender_disk, &config);
+    append_history(&mut sender, &history, history.entries.len());
+    let mut receiver = open_log(&receiver_disk, &config);
+    append_history(&mut receiver, &history, 5);
     for (plan, corrupt_chunk) in [(first, Some(1)), (second, None)] {
         compact(&mut sender, &history, plan).unwrap();
-        transfer(&sender, &mut receiver, corrupt_chunk).unwrap();
+        transfer_prefix_and_snapshot(&sender, &mut receiver, corrupt_chunk).unwrap();
         assert_eq!(receiver.first_index(), sender.first_index());
         assert_eq!(receiver.compacted_prefix_info().map(|info| info.up_to), Some(plan.up_to));
-        fill(&mut receiver, &history, history.entries.len());
+        append_history(&mut receiver, &history, history.entries.len());
         check_against_model(&receiver, &history, Some(plan));
-        assert_eq!(read_all(&receiver, 700), read_all(&sender, 700));
-        receiver_disk.kill();
-        receiver = open(&receiver_disk, &config);
+        assert_eq!(read_all_batches(&receiver, 700), read_all_batches(&sender, 700));
+        receiver_disk.simulate_process_kill();
+        receiver = open_log(&receiver_disk, &config);
         check_against_model(&receiver, &history, Some(plan));
         // Reset the receiver to an empty log for the next round.
         receiver.destroy().unwrap();
-        receiver = open(&receiver_disk, &config);
+        receiver = open_log(&receiver_disk, &config);
     }
 }
 
@@ -683,26 +691,26 @@ fn prefix_transfer_can_be_repeated_after_a_crash() {
     let [first, _] = two_plans(&history);
     let config = config(600, 0);
     let sender_disk = MemDisk::new();
-    let mut sender = open(&sender_disk, &config);
-    fill(&mut sender, &history, history.entries.len());
+    let mut sender = open_log(&sender_disk, &config);
+    append_history(&mut sender, &history, history.entries.len());
     compact(&mut sender, &history, first).unwrap();
     for cut in 0.. {
         let disk = MemDisk::new();
-        let mut receiver = open(&disk, &config);
-        fill(&mut receiver, &history, 8);
+        let mut receiver = open_log(&disk, &config);
+        append_history(&mut receiver, &history, 8);
         disk.cut_power_after(cut);
-        let installed = transfer(&sender, &mut receiver, None);
+        let installed = transfer_prefix_and_snapshot(&sender, &mut receiver, None);
         let was_interrupted = disk.is_power_cut();
         drop(receiver);
         disk.crash(if cut % 2 == 0 { UnsyncedPolicy::Drop } else { UnsyncedPolicy::Torn { seed: cut } });
-        let mut receiver = open(&disk, &config);
+        let mut receiver = open_log(&disk, &config);
         if receiver.first_index() != sender.first_index() {
             assert!(installed.is_err(), "cut {cut}");
             assert_eq!(receiver.last_index(), Index(8), "the old log must be intact");
             receiver.read(Offset::ZERO, receiver.log_end(), 10_000, true).unwrap();
-            transfer(&sender, &mut receiver, None).unwrap();
+            transfer_prefix_and_snapshot(&sender, &mut receiver, None).unwrap();
         }
-        fill(&mut receiver, &history, history.entries.len());
+        append_history(&mut receiver, &history, history.entries.len());
         check_against_model(&receiver, &history, Some(first));
         if !was_interrupted {
             break;
@@ -715,8 +723,8 @@ fn outdated_compaction_result_is_discarded() {
     let history = sample_history();
     let [first, second] = two_plans(&history);
     let disk = MemDisk::new();
-    let mut log = open(&disk, &config(600, 0));
-    fill(&mut log, &history, history.entries.len());
+    let mut log = open_log(&disk, &config(600, 0));
+    append_history(&mut log, &history, history.entries.len());
     let mut late = log.begin_compaction(first, history.aborted.iter().copied()).unwrap().unwrap();
     let done = loop {
         if let CompactionProgress::Done(done) = late.step(1_000).unwrap() {
@@ -727,31 +735,31 @@ fn outdated_compaction_result_is_discarded() {
     assert!(!log.finish_compaction(done).unwrap());
     check_against_model(&log, &history, Some(second));
     assert!(log.begin_compaction(first, []).unwrap().is_none(), "the later plan covers the earlier one");
-    disk.kill();
-    check_against_model(&open(&disk, &config(600, 0)), &history, Some(second));
+    disk.simulate_process_kill();
+    check_against_model(&open_log(&disk, &config(600, 0)), &history, Some(second));
 }
 
 #[test]
 fn compaction_candidate_respects_dirty_ratio_lags_and_limit() {
     let history = sample_history();
     let disk = MemDisk::new();
-    let mut log = open(&disk, &config(600, 0));
-    fill(&mut log, &history, history.entries.len());
+    let mut log = open_log(&disk, &config(600, 0));
+    append_history(&mut log, &history, history.entries.len());
     let rules = CompactionRules::default();
     let now_ms = 1_000 + history.end.0;
-    let full_end = log.compaction_candidate(now_ms, &rules, history.end).unwrap();
+    let full_end = log.due_compaction_end(now_ms, &rules, history.end).unwrap();
     let active = log.segments().last().unwrap().base_offset;
     assert_eq!(full_end, active, "all but the active segment");
     let half = Offset(full_end.0 / 2);
-    assert!(log.compaction_candidate(now_ms, &rules, half).unwrap() <= half, "not beyond the limit");
+    assert!(log.due_compaction_end(now_ms, &rules, half).unwrap() <= half, "not beyond the limit");
     let lag = CompactionRules { min_lag_ms: 40, ..rules };
-    let old = log.compaction_candidate(now_ms, &lag, history.end).unwrap();
+    let old = log.due_compaction_end(now_ms, &lag, history.end).unwrap();
     assert!(
         old < full_end && old.0 > now_ms - 1_000 - 40 - 40,
         "only what is old enough: {old} of {full_end}"
     );
     let never = CompactionRules { min_lag_ms: u64::MAX, ..rules };
-    assert_eq!(log.compaction_candidate(now_ms, &never, history.end), None);
+    assert_eq!(log.due_compaction_end(now_ms, &never, history.end), None);
 
     compact(
         &mut log,
@@ -760,9 +768,9 @@ fn compaction_candidate_respects_dirty_ratio_lags_and_limit() {
     )
     .unwrap();
     let strict = CompactionRules { min_dirty_millionths: 900_000, ..rules };
-    assert_eq!(log.compaction_candidate(now_ms, &strict, history.end), None, "the dirty ratio is too low");
+    assert_eq!(log.due_compaction_end(now_ms, &strict, history.end), None, "the dirty ratio is too low");
     let overdue = CompactionRules { max_lag_ms: Some(1), ..strict };
-    assert_eq!(log.compaction_candidate(now_ms, &overdue, history.end), Some(full_end));
+    assert_eq!(log.due_compaction_end(now_ms, &overdue, history.end), Some(full_end));
     log.roll_older_than(now_ms, 1);
     assert_eq!(
         log.next_snapshot_boundary(log.last_index()),

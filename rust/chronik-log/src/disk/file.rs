@@ -20,7 +20,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::directory_syncs::DirectorySyncer;
 use super::non_blocking::{self, ColdBytes};
-use super::open_files::{Descriptor, with_descriptor};
+use super::open_files::{Descriptor, retry_if_out_of_descriptors};
 use super::removal::{BackgroundRemover, is_pending_removal};
 use super::reserve::DiskReserve;
 use super::{Disk, DiskError, DiskFile, LinkState, sharing};
@@ -57,14 +57,14 @@ impl FileDisk {
 
     /// Whether the file system supports directory syncs. If it does not, they are skipped, and a machine
     /// crash may lose new files.
-    pub fn syncs_directories(&self) -> bool {
+    pub fn supports_directory_sync(&self) -> bool {
         self.directory_syncer.is_supported()
     }
 
     fn open_path(&self, options: &OpenOptions, path: PathBuf) -> Result<Arc<dyn DiskFile>, DiskError> {
         let descriptor = Descriptor::open(path.clone(), options)
             .map_err(|source| DiskError::from_io("open", &path, source))?;
-        let file = descriptor.file().map_err(|source| DiskError::from_io("open", &path, source))?;
+        let file = descriptor.get_or_reopen().map_err(|source| DiskError::from_io("open", &path, source))?;
         let length = file.metadata().map_err(|source| DiskError::from_io("inspect", &path, source))?.len();
         Ok(Arc::new(OsFile::new(descriptor, length)))
     }
@@ -146,8 +146,8 @@ impl Disk for FileDisk {
         Ok(())
     }
 
-    fn finish_removals(&self) {
-        self.remover.finish();
+    fn wait_for_removals(&self) {
+        self.remover.wait_for_removals();
     }
 
     fn close(&self) {
@@ -159,8 +159,8 @@ impl Disk for FileDisk {
         Ok(Some(stat.f_bavail.saturating_mul(stat.f_frsize)))
     }
 
-    fn reserve(&self, bytes: u64) -> Result<(), DiskError> {
-        self.reserve.fill(bytes)
+    fn grow_reserve(&self, bytes: u64) -> Result<(), DiskError> {
+        self.reserve.grow_to(bytes)
     }
 
     fn reserved_bytes(&self) -> u64 {
@@ -204,7 +204,7 @@ impl OsFile {
     fn begin_in_place_change(&self, truncates: bool) -> Result<MutexGuard<'_, ()>, DiskError> {
         self.check_writable()?;
         let guard = self.in_place_change_lock.lock();
-        let file = self.descriptor.file().map_err(|source| self.io_error("open", source))?;
+        let file = self.descriptor.get_or_reopen().map_err(|source| self.io_error("open", source))?;
         if self.has_other_links(&file)? || (truncates && sharing::is_open_elsewhere(&file) == Some(true)) {
             sharing::replace_by_copy(&self.descriptor, &file)?;
         }
@@ -214,7 +214,7 @@ impl OsFile {
     /// Whether the file currently has another hard link. Fails if it was deleted.
     fn has_other_links(&self, file: &File) -> Result<bool, DiskError> {
         let path = self.descriptor.path();
-        match sharing::link_state(file, path).map_err(|source| self.io_error("inspect", source))? {
+        match sharing::hard_link_state(file, path).map_err(|source| self.io_error("inspect", source))? {
             LinkState::Deleted => Err(DiskError::NotFound { file: path.display().to_string() }),
             LinkState::Shared => Ok(true),
             LinkState::Exclusive => Ok(false),
@@ -252,7 +252,7 @@ impl OsFile {
             return None;
         }
         let mut buffer = vec![0; at_most.max(at_least).min(remaining)];
-        let read = read_cached(file, &mut buffer, position)?;
+        let read = read_from_page_cache(file, &mut buffer, position)?;
         if read >= at_least {
             buffer.truncate(read);
             return Some(Ok(Bytes::from(buffer)));
@@ -320,7 +320,7 @@ impl DiskFile for OsFile {
     fn write_best_effort_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
         self.check_writable()?;
         let _guard = self.in_place_change_lock.lock();
-        let file = self.descriptor.file().map_err(|source| self.io_error("open", source))?;
+        let file = self.descriptor.get_or_reopen().map_err(|source| self.io_error("open", source))?;
         if self.has_other_links(&file)? {
             return Ok(false);
         }
@@ -329,27 +329,29 @@ impl DiskFile for OsFile {
     }
 
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {
-        let file = self.descriptor.file().map_err(|source| self.io_error("open", source))?;
+        let file = self.descriptor.get_or_reopen().map_err(|source| self.io_error("open", source))?;
         if let Some(read) = self.try_read_non_blocking(&file, position, at_least, at_most) {
             return read;
         }
         read_file(&file, self.descriptor.path(), self.len(), position, at_least..=at_most)
     }
 
-    fn link_state(&self) -> LinkState {
+    fn hard_link_state(&self) -> LinkState {
         let mut exclusive_at = self.exclusive_at.lock();
         let now = Instant::now();
         if exclusive_at.is_some_and(|at| now - at < Duration::from_millis(LINK_CHECK_INTERVAL_MS)) {
             return LinkState::Exclusive;
         }
         // Ignore errors here, because the write that follows reports them.
-        let links =
-            self.descriptor.file().and_then(|file| sharing::link_state(&file, self.descriptor.path()));
+        let links = self
+            .descriptor
+            .get_or_reopen()
+            .and_then(|file| sharing::hard_link_state(&file, self.descriptor.path()));
         *exclusive_at = matches!(links, Ok(LinkState::Exclusive)).then_some(now);
         links.unwrap_or(LinkState::Exclusive)
     }
 
-    fn unshare(&self) -> Result<(), DiskError> {
+    fn copy_if_shared(&self) -> Result<(), DiskError> {
         self.begin_in_place_change(true).map(drop)
     }
 
@@ -373,7 +375,7 @@ impl DiskFile for OsFile {
 /// Reads only bytes that are in the page cache and returns their number, or `None` if the non-blocking read
 /// is unsupported or fails.
 #[cfg(target_os = "linux")]
-fn read_cached(file: &File, buffer: &mut [u8], position: u64) -> Option<usize> {
+fn read_from_page_cache(file: &File, buffer: &mut [u8], position: u64) -> Option<usize> {
     let mut slices = [io::IoSliceMut::new(buffer)];
     match rustix::io::preadv2(file, &mut slices, position, rustix::io::ReadWriteFlags::NOWAIT) {
         Ok(read) => Some(read),
@@ -383,7 +385,7 @@ fn read_cached(file: &File, buffer: &mut [u8], position: u64) -> Option<usize> {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn read_cached(_: &File, _: &mut [u8], _: u64) -> Option<usize> {
+fn read_from_page_cache(_: &File, _: &mut [u8], _: u64) -> Option<usize> {
     None
 }
 
@@ -396,7 +398,7 @@ pub(super) fn list_directories(root: &Path) -> Result<Vec<String>, DiskError> {
 
 /// Returns the sorted names of a directory's entries, or an empty list if the directory does not exist.
 pub(super) fn list_names(path: &Path) -> Result<Vec<String>, DiskError> {
-    let entries = match with_descriptor(|| fs::read_dir(path)) {
+    let entries = match retry_if_out_of_descriptors(|| fs::read_dir(path)) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         Err(source) => return Err(DiskError::from_io("list", path, source)),

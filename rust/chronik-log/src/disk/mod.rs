@@ -57,7 +57,7 @@ pub enum LinkState {
 /// file.
 ///
 /// Overwriting and truncating never change the content seen through other hard links. Appending does, so a
-/// caller that appends checks [`link_state`](DiskFile::link_state) first.
+/// caller that appends checks [`hard_link_state`](DiskFile::hard_link_state) first.
 pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Returns the current length in bytes.
     fn len(&self) -> u64;
@@ -89,13 +89,13 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
 
     /// Returns the file's hard link state. The result may be up to a second old, which makes the call cheap
     /// enough for every append.
-    fn link_state(&self) -> LinkState {
+    fn hard_link_state(&self) -> LinkState {
         LinkState::Exclusive
     }
 
     /// Switches to a private copy if the file has other hard links or readers, so that a following truncation
     /// needs no free space.
-    fn unshare(&self) -> Result<(), DiskError> {
+    fn copy_if_shared(&self) -> Result<(), DiskError> {
         Ok(())
     }
 
@@ -150,7 +150,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError>;
 
     /// Waits until the space of all removed files is freed, which may happen in the background.
-    fn finish_removals(&self) {}
+    fn wait_for_removals(&self) {}
 
     /// Closes the descriptors that the disk holds for its own use. Call it when no log uses the disk any
     /// more.
@@ -161,7 +161,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Grows the disk reserve to the given total size. The reserve is space that other programs on the volume
     /// cannot use up.
-    fn reserve(&self, _bytes: u64) -> Result<(), DiskError> {
+    fn grow_reserve(&self, _bytes: u64) -> Result<(), DiskError> {
         Ok(())
     }
 

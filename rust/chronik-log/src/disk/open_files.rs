@@ -51,7 +51,7 @@ pub(super) fn open_directory(path: &Path) -> io::Result<File> {
 }
 
 /// Runs an operation that needs a descriptor. If none is available, evicts an idle log file and retries.
-pub(super) fn with_descriptor<T>(mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+pub(super) fn retry_if_out_of_descriptors<T>(mut operation: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     for _ in 0..EVICTIONS_PER_OPEN_MAX {
         match operation() {
             Err(error) if is_out_of_descriptors(&error) && OPEN_FILES.evict_one() => {}
@@ -96,7 +96,7 @@ impl Descriptor {
             replacements: AtomicUsize::new(0),
             syncing: Mutex::default(),
         });
-        inner.open(options)?;
+        inner.get_or_open(options)?;
         Ok(Descriptor(inner))
     }
 
@@ -105,13 +105,13 @@ impl Descriptor {
     }
 
     /// Returns the open file, reopening it if it was evicted. It is not evicted while the caller holds it.
-    pub(super) fn file(&self) -> io::Result<Arc<File>> {
-        self.0.open(OpenOptions::new().read(true).write(true))
+    pub(super) fn get_or_reopen(&self) -> io::Result<Arc<File>> {
+        self.0.get_or_open(OpenOptions::new().read(true).write(true))
     }
 
     /// Runs `write` on the file and marks the file as unsynced.
     pub(super) fn write<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
-        let file = self.file()?;
+        let file = self.get_or_reopen()?;
         let written = write(&file);
         // Set the flag after the write, because a sync that began earlier does not cover it. The file cannot
         // be evicted in between, because it is in use.
@@ -121,16 +121,16 @@ impl Descriptor {
 
     /// Runs `write` on the file, for a change that need not be synced before an eviction.
     pub(super) fn write_best_effort<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
-        let file = self.file()?;
+        let file = self.get_or_reopen()?;
         let written = write(&file);
         self.0.was_synced.store(false, Ordering::Release);
         Ok(written)
     }
 
     /// Switches to `copy`, which is synced and has taken over the file's name. The caller must hold the
-    /// [file](Self::file), so that it is not evicted.
-    pub(super) fn replace(&self, copy: File) {
-        if let Some((_, file)) = &mut *lock(&self.0.file) {
+    /// [file](Self::get_or_reopen), so that it is not evicted.
+    pub(super) fn replace_file(&self, copy: File) {
+        if let Some((_, file)) = &mut *lock_ignoring_poison(&self.0.file) {
             *file = Arc::new(copy);
         }
         self.0.replacements.fetch_add(1, Ordering::AcqRel);
@@ -150,12 +150,12 @@ impl Descriptor {
     }
 
     fn sync_current(&self) -> io::Result<()> {
-        let file = lock(&self.0.file).as_ref().map(|(_, file)| Arc::clone(file));
+        let file = lock_ignoring_poison(&self.0.file).as_ref().map(|(_, file)| Arc::clone(file));
         match file {
             Some(file) => self.0.sync(&file),
             // The evicted file has no unsynced writes, because eviction syncs them.
             None if self.0.was_synced.load(Ordering::Acquire) => Ok(()),
-            None => self.0.sync(&*self.file()?),
+            None => self.0.sync(&*self.get_or_reopen()?),
         }
     }
 
@@ -169,7 +169,8 @@ pub(super) struct RemainingHandles(Vec<Weak<DescriptorState>>);
 
 impl RemainingHandles {
     pub(super) fn for_path(path: &Path) -> RemainingHandles {
-        let files: Vec<Weak<DescriptorState>> = lock(&OPEN_FILES.open).files.values().cloned().collect();
+        let files: Vec<Weak<DescriptorState>> =
+            lock_ignoring_poison(&OPEN_FILES.open).files.values().cloned().collect();
         // Upgrade outside the lock: dropping the last reference to a file takes the lock to remove it from
         // the table.
         RemainingHandles(
@@ -183,9 +184,9 @@ impl RemainingHandles {
 }
 
 impl DescriptorState {
-    fn open(self: &Arc<DescriptorState>, options: &OpenOptions) -> io::Result<Arc<File>> {
+    fn get_or_open(self: &Arc<DescriptorState>, options: &OpenOptions) -> io::Result<Arc<File>> {
         self.recently_used.store(true, Ordering::Relaxed);
-        let mut file = lock(&self.file);
+        let mut file = lock_ignoring_poison(&self.file);
         if let Some((_, file)) = &*file {
             return Ok(Arc::clone(file));
         }
@@ -196,7 +197,7 @@ impl DescriptorState {
     }
 
     fn sync(&self, file: &File) -> io::Result<()> {
-        let _guard = lock(&self.syncing);
+        let _guard = lock_ignoring_poison(&self.syncing);
         if self.sync_failed.load(Ordering::Acquire) {
             return Err(io::Error::other("an earlier sync of this file failed"));
         }
@@ -227,7 +228,7 @@ impl DescriptorState {
 
 impl Drop for DescriptorState {
     fn drop(&mut self) {
-        if let Some((slot, _)) = lock(&self.file).take() {
+        if let Some((slot, _)) = lock_ignoring_poison(&self.file).take() {
             OPEN_FILES.remove(slot);
         }
     }
@@ -235,14 +236,14 @@ impl Drop for DescriptorState {
 
 impl OpenFiles {
     fn open(&self, options: &OpenOptions, path: &Path) -> io::Result<File> {
-        if lock(&self.open).files.len() >= self.max.load(Ordering::Relaxed) {
+        if lock_ignoring_poison(&self.open).files.len() >= self.max.load(Ordering::Relaxed) {
             self.evict_one();
         }
-        with_descriptor(|| options.open(path))
+        retry_if_out_of_descriptors(|| options.open(path))
     }
 
     fn add(&self, file: Weak<DescriptorState>) -> u64 {
-        let mut open = lock(&self.open);
+        let mut open = lock_ignoring_poison(&self.open);
         open.last_slot += 1;
         let slot = open.last_slot;
         open.files.insert(slot, file);
@@ -250,14 +251,14 @@ impl OpenFiles {
     }
 
     fn remove(&self, slot: u64) {
-        lock(&self.open).files.remove(&slot);
+        lock_ignoring_poison(&self.open).files.remove(&slot);
     }
 
     /// Closes a file that was not used since the scan last examined it, preferring one that needs no sync.
     /// Returns false if no file could be closed.
     fn evict_one(&self) -> bool {
         let next = || {
-            let mut open = lock(&self.open);
+            let mut open = lock_ignoring_poison(&self.open);
             let after_hand = (Bound::Excluded(open.clock_hand), Bound::Unbounded);
             let (slot, file) =
                 open.files.range(after_hand).next().or_else(|| open.files.first_key_value())?;
@@ -285,7 +286,7 @@ impl OpenFiles {
 /// Locks `mutex`, ignoring poisoning. This module uses the standard library's mutex because the child of a
 /// `fork` inherits these locks, and `parking_lot` could hand one to a waiting thread that exists only in the
 /// parent.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -324,7 +325,7 @@ mod tests {
         let open = OpenFileTable { files: (1..).zip(files).collect(), last_slot: 2, clock_hand: 0 };
         let both = OpenFiles { max: AtomicUsize::new(2), open: Mutex::new(open) };
         assert!(both.evict_one());
-        assert!(lock(&read.0.file).is_none() && !written.sync_has_failed());
+        assert!(lock_ignoring_poison(&read.0.file).is_none() && !written.sync_has_failed());
         assert!(!both.evict_one() && written.sync_has_failed(), "the written file must be tried next");
     }
 

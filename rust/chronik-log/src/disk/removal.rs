@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use super::DiskError;
-use super::open_files::{RemainingHandles, with_descriptor};
+use super::open_files::{RemainingHandles, retry_if_out_of_descriptors};
 use super::sharing::is_open_elsewhere;
 
 /// A file, or a set of directories, up to this size is removed on the calling thread.
@@ -82,7 +82,7 @@ impl BackgroundRemover {
             // may still have the new name.
             if !is_small && fs::rename(path, &removed_path).is_ok() {
                 renamed.push(removed_path.into());
-            } else if let Err(source) = with_descriptor(|| fs::remove_dir_all(path))
+            } else if let Err(source) = retry_if_out_of_descriptors(|| fs::remove_dir_all(path))
                 && source.kind() != io::ErrorKind::NotFound
             {
                 failure.get_or_insert(DiskError::from_io("remove directory", path, source));
@@ -97,7 +97,7 @@ impl BackgroundRemover {
     }
 
     /// Waits until all queued removals are complete.
-    pub(super) fn finish(&self) {
+    pub(super) fn wait_for_removals(&self) {
         let thread = self.thread.lock().take();
         if let Some((sender, thread)) = thread {
             drop(sender);
@@ -129,7 +129,7 @@ impl BackgroundRemover {
 }
 
 impl PendingRemoval {
-    fn free_space(self) {
+    fn reclaim_space(self) {
         match self {
             PendingRemoval::File(file, handles) => {
                 let since = Instant::now();
@@ -192,6 +192,6 @@ fn run_remover(queue: Receiver<PendingRemoval>, queued_files: &AtomicUsize) {
         if matches!(removed, PendingRemoval::File(..)) {
             queued_files.fetch_sub(1, Ordering::Relaxed);
         }
-        removed.free_space();
+        removed.reclaim_space();
     }
 }

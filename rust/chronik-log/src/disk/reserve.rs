@@ -10,7 +10,7 @@ use super::DiskError;
 
 const FILE_NAME: &str = "space.reserved";
 
-/// The reserve file of a data directory. It is created by the first [`fill`](Self::fill).
+/// The reserve file of a data directory. It is created by the first [`grow_to`](Self::grow_to).
 #[derive(Debug)]
 pub(super) struct DiskReserve {
     path: PathBuf,
@@ -28,12 +28,12 @@ impl DiskReserve {
     }
 
     /// Grows the reserve to `bytes`.
-    pub(super) fn fill(&self, bytes: u64) -> Result<(), DiskError> {
+    pub(super) fn grow_to(&self, bytes: u64) -> Result<(), DiskError> {
         if fs::metadata(&self.path).is_ok_and(|file| file.nlink() > 1) {
             fs::remove_file(&self.path).map_err(|source| DiskError::from_io("remove", &self.path, source))?;
         }
         let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&self.path);
-        let filled = file.and_then(|file| allocate(&file, bytes).or_else(|_| write_up_to(&file, bytes)));
+        let filled = file.and_then(|file| allocate(&file, bytes).or_else(|_| grow_by_writing(&file, bytes)));
         filled.map_err(|source| DiskError::from_io("reserve space in", &self.path, source))
     }
 
@@ -57,7 +57,7 @@ fn allocate(_: &File, _: u64) -> io::Result<()> {
 
 /// Grows the file to `bytes` by writing to it. This is the fallback where `fallocate` is unavailable, as on
 /// some network file systems.
-fn write_up_to(mut file: &File, bytes: u64) -> io::Result<()> {
+fn grow_by_writing(mut file: &File, bytes: u64) -> io::Result<()> {
     let length = file.seek(SeekFrom::End(0))?;
     io::copy(&mut io::repeat(1).take(bytes.saturating_sub(length)), &mut file).map(drop)
 }
@@ -76,10 +76,10 @@ mod tests {
         let reserve = DiskReserve::in_dir(folder.path());
         let allocated = || fs::metadata(&reserve.path).unwrap().blocks() * 512;
         assert!(!reserve.release(MIB));
-        reserve.fill(2 * MIB).unwrap();
+        reserve.grow_to(2 * MIB).unwrap();
         assert!(allocated() >= 2 * MIB, "the file must not be sparse");
         assert!(reserve.release(MIB) && reserve.bytes() == MIB && allocated() < 2 * MIB);
-        write_up_to(&OpenOptions::new().write(true).open(&reserve.path).unwrap(), 3 * MIB).unwrap();
+        grow_by_writing(&OpenOptions::new().write(true).open(&reserve.path).unwrap(), 3 * MIB).unwrap();
         assert_eq!(reserve.bytes(), 3 * MIB);
         assert!(reserve.release(9 * MIB) && !reserve.release(1));
     }
@@ -88,10 +88,10 @@ mod tests {
     fn a_file_with_another_link_is_replaced_and_never_truncated() {
         let folder = tempfile::tempdir().unwrap();
         let (reserve, link) = (DiskReserve::in_dir(folder.path()), folder.path().join("link"));
-        reserve.fill(2 * MIB).unwrap();
+        reserve.grow_to(2 * MIB).unwrap();
         fs::hard_link(&reserve.path, &link).unwrap();
         assert!(!reserve.release(MIB) && reserve.bytes() == 0);
-        reserve.fill(2 * MIB).unwrap();
+        reserve.grow_to(2 * MIB).unwrap();
         assert!(reserve.release(MIB));
         assert_eq!((reserve.bytes(), fs::metadata(&link).unwrap().len()), (MIB, 2 * MIB));
     }

@@ -7,12 +7,12 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::error::is_directory_sync_unsupported;
-use super::open_files::{Descriptor, open_directory, with_descriptor};
+use super::open_files::{Descriptor, open_directory, retry_if_out_of_descriptors};
 use super::{DiskError, LinkState};
 use crate::snapshot::TEMPORARY_SUFFIX;
 
 /// Returns the hard link state of `file`, which was opened as `path`.
-pub(super) fn link_state(file: &File, path: &Path) -> io::Result<LinkState> {
+pub(super) fn hard_link_state(file: &File, path: &Path) -> io::Result<LinkState> {
     let open = file.metadata()?;
     if open.nlink() == 1 {
         return Ok(LinkState::Exclusive);
@@ -74,7 +74,7 @@ pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<
     let parent = path.parent().unwrap_or(path);
     let directory = open_directory(parent).map_err(to_disk_error)?;
     let copy = write_copy(shared, &temporary).and_then(|copy| fs::rename(&temporary, path).map(|()| copy));
-    descriptor.replace(copy.inspect_err(|_| drop(fs::remove_file(&temporary))).map_err(to_disk_error)?);
+    descriptor.replace_file(copy.inspect_err(|_| drop(fs::remove_file(&temporary))).map_err(to_disk_error)?);
     match directory
         .sync_all()
         .map_err(|source| DiskError::from_sync_failure("sync directory", parent, source))
@@ -87,7 +87,7 @@ pub(super) fn replace_by_copy(descriptor: &Descriptor, shared: &File) -> Result<
 fn write_copy(mut original: &File, path: &Path) -> io::Result<File> {
     // A file left by an interrupted copy may itself have other links, so do not overwrite it.
     let _ = fs::remove_file(path);
-    let mut copy = with_descriptor(|| {
+    let mut copy = retry_if_out_of_descriptors(|| {
         OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path)
     })?;
     original.rewind()?;

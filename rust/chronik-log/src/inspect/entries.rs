@@ -51,7 +51,8 @@ impl StoredEntries {
         let mut position = SEGMENT_HEADER_BYTES as u64;
         if file.has_index
             && from > Offset::ZERO
-            && let Some((summary, points, index)) = index_file::load(disk, dir, file.index_name(), file.id)?
+            && let Some((summary, points, index)) =
+                index_file::load(disk, dir, file.index_file_name(), file.id)?
             && summary.matches_start_of_file(&*opened)?
         {
             position = Segment::from_summary(&summary, SparseIndex::backed_by_file(points, index))

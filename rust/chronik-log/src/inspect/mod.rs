@@ -2,8 +2,8 @@
 //! truncated or removed. Corruption is reported and skipped.
 //!
 //! [`LogFiles::open`] reads the state file and the end of the newest segment, regardless of the log's size.
-//! [`LogFiles::segment`] describes one segment from its index file or from its first and last entries.
-//! [`LogFiles::entries`] reads a whole segment.
+//! [`LogFiles::describe_segment`] describes one segment from its index file or from its first and last entries.
+//! [`LogFiles::open_segment_entries`] reads a whole segment.
 //!
 //! A node may be writing at the same time. A partly written entry then counts as the end of the log, and a
 //! file that the node has removed yields `None`.
@@ -57,7 +57,7 @@ struct EntryFile {
 }
 
 impl EntryFile {
-    fn index_name(&self) -> String {
+    fn index_file_name(&self) -> String {
         index_file::file_name(self.id.generation, self.id.first_index)
     }
 }
@@ -140,7 +140,7 @@ impl LogFiles {
     }
 
     /// Returns the Raft indexes of the stored snapshots, in ascending order.
-    pub fn snapshots(&self) -> &[Index] {
+    pub fn snapshot_indexes(&self) -> &[Index] {
         &self.snapshots
     }
 
@@ -173,7 +173,7 @@ impl LogFiles {
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn segment(&self, file_index: usize) -> Result<Option<StoredSegment>, LogError> {
+    pub fn describe_segment(&self, file_index: usize) -> Result<Option<StoredSegment>, LogError> {
         none_if_not_found(segment::describe(
             &self.disk,
             &self.dir,
@@ -187,7 +187,11 @@ impl LogFiles {
     ///
     /// # Errors
     /// If the disk fails.
-    pub fn entries(&self, file_index: usize, from: Offset) -> Result<Option<StoredEntries>, LogError> {
+    pub fn open_segment_entries(
+        &self,
+        file_index: usize,
+        from: Offset,
+    ) -> Result<Option<StoredEntries>, LogError> {
         none_if_not_found(StoredEntries::open(
             &self.disk,
             &self.dir,

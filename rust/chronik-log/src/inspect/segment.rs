@@ -90,7 +90,7 @@ pub(super) fn describe(
             Some(_) => segment.index = IndexCheck::MatchesStart,
             None => {
                 segment.index = IndexCheck::Mismatch;
-                let path = format!("{dir}/{}", file.index_name());
+                let path = format!("{dir}/{}", file.index_file_name());
                 let reason = "index file does not describe its segment";
                 segment.corruptions.push(LogError::corrupt(path, 0, reason));
             }
@@ -118,7 +118,7 @@ fn load_matching_summary(
     file: &EntryFile,
     opened: &dyn DiskFile,
 ) -> Result<Option<SegmentSummary>, LogError> {
-    let Some((summary, ..)) = index_file::load(disk, dir, file.index_name(), file.id)? else {
+    let Some((summary, ..)) = index_file::load(disk, dir, file.index_file_name(), file.id)? else {
         return Ok(None);
     };
     Ok(if summary.matches_start_of_file(opened)? { Some(summary) } else { None })

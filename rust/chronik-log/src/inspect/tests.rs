@@ -43,7 +43,7 @@ fn inspect(disk: &MemDisk) -> LogFiles {
 fn read_entries(files: &LogFiles, from: i64) -> (Vec<Entry>, Vec<LogError>) {
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
     for at in 0..files.segment_count() {
-        for found in files.entries(at, Offset(from)).unwrap().unwrap() {
+        for found in files.open_segment_entries(at, Offset(from)).unwrap().unwrap() {
             match found {
                 Ok(found) => entries.push(found.entry),
                 Err(error) => errors.push(error),
@@ -71,7 +71,7 @@ fn inspection_matches_the_open_log_and_changes_nothing() {
     assert_eq!((files.last_term(), files.hard_state().unwrap().term), (Some(Term(3)), Term(4)));
     assert_eq!(files.segment_count(), log.segments().len());
     for (at, expected) in log.segments().iter().enumerate() {
-        let found = files.segment(at).unwrap().unwrap();
+        let found = files.describe_segment(at).unwrap().unwrap();
         assert_eq!(
             (found.first_index, found.last_entry),
             (expected.first_index, Some((expected.last_index, Term(3))))
@@ -102,7 +102,7 @@ fn segments_are_described_the_same_without_index_files() {
     );
     let describe = || {
         let files = inspect(&disk);
-        let all = (0..files.segment_count()).map(|at| files.segment(at).unwrap().unwrap());
+        let all = (0..files.segment_count()).map(|at| files.describe_segment(at).unwrap().unwrap());
         all.map(|found| {
             let times = (found.first_timestamp_ms, found.max_timestamp_ms);
             (found.base_offset, found.end_offset, found.last_entry, times)
@@ -121,9 +121,9 @@ fn corrupt_entry_is_reported_and_the_other_entries_are_read() {
     let disk = MemDisk::new();
     let log = write_log(&disk, 30);
     let files = inspect(&disk);
-    let name = files.segment(1).unwrap().unwrap().name;
+    let name = files.describe_segment(1).unwrap().unwrap().name;
     let all = read_entries(&files, 0).0;
-    let stored = files.entries(1, Offset::ZERO).unwrap().unwrap().nth(1).unwrap().unwrap();
+    let stored = files.open_segment_entries(1, Offset::ZERO).unwrap().unwrap().nth(1).unwrap().unwrap();
     drop(log);
     // Flip a bit in the entry's magic, in a header field and in the payload.
     for byte in [0, 20, 100] {
@@ -148,7 +148,7 @@ fn corrupt_index_file_is_reported() {
     write_log(&disk, 30);
     let index = disk.list(DIR).unwrap().into_iter().find(|name| name.ends_with(".index")).unwrap();
     assert!(disk.flip_bit(DIR, &index, 50, 1));
-    let segment = inspect(&disk).segment(0).unwrap().unwrap();
+    let segment = inspect(&disk).describe_segment(0).unwrap().unwrap();
     assert_eq!(segment.index, IndexCheck::Mismatch);
     assert_eq!(
         segment.corruptions.iter().map(error_location).collect::<Vec<_>>(),
@@ -164,7 +164,7 @@ fn torn_tail_is_corruption_only_if_it_was_synced() {
     log.append(&[batch_entry(32, 3, 60, 2, &[7; 400])]).unwrap();
     let files = inspect(&disk);
     assert_eq!(files.log_end(), Offset(62));
-    let newest = files.segment(files.segment_count() - 1).unwrap().unwrap();
+    let newest = files.describe_segment(files.segment_count() - 1).unwrap().unwrap();
     assert_eq!(newest.index, IndexCheck::MatchesStart);
     let name = disk.list(DIR).unwrap().into_iter().rfind(|name| name.ends_with(".log")).unwrap();
     for missing in [1, 300, 500] {
@@ -194,7 +194,7 @@ fn torn_tail_is_corruption_only_if_it_was_synced() {
 fn single_segment_file_can_be_inspected_by_name() {
     let disk = MemDisk::new();
     write_log(&disk, 30);
-    let name = inspect(&disk).segment(1).unwrap().unwrap().name;
+    let name = inspect(&disk).describe_segment(1).unwrap().unwrap().name;
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
     let files = LogFiles::open_file(&disk, DIR, &name).unwrap().unwrap();
     let entries = read_entries(&files, 0).0;

@@ -30,14 +30,14 @@ impl PartitionLog {
             first.index <= last.next(),
             "entry {} leaves a gap after {last} of {}",
             first.index,
-            self.dir()
+            self.dir_name()
         );
         let commit = self.hard_state().commit.max(self.first_index().prev());
         assert!(
             first.index > commit,
             "entry {} replaces committed ones of {}, up to {commit}",
             first.index,
-            self.dir()
+            self.dir_name()
         );
 
         let headers = self.build_headers(entries)?;
@@ -45,7 +45,7 @@ impl PartitionLog {
             self.truncate_from(first.index)?;
         }
         self.ensure_created()?;
-        self.segments.check_links(&mut self.dir)?;
+        self.segments.handle_linked_or_deleted_file(&mut self.dir)?;
         let end_before = self.last_index();
         let written = self.write_entries(&headers, entries);
         if written.as_ref().is_err_and(LogError::is_transient) && self.last_index() > end_before {
@@ -68,7 +68,7 @@ impl PartitionLog {
                 entry.index == index,
                 "got entry {} but expected entry {index} in {}",
                 entry.index,
-                self.dir()
+                self.dir_name()
             );
             assert!(entry.term >= term, "entry {index} of term {} follows term {term}", entry.term);
             // Without fsync, every earlier entry counts as persisted. Recovery then reports invalid bytes

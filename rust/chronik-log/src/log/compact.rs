@@ -19,12 +19,7 @@ impl PartitionLog {
     /// Returns the offset up to which the log should be compacted now, if compaction is due. The offset is at
     /// most `limit`, and it is the end of a closed segment that has a snapshot, so that a replica can start
     /// after it.
-    pub fn compaction_candidate(
-        &self,
-        now_ms: i64,
-        rules: &CompactionRules,
-        limit: Offset,
-    ) -> Option<Offset> {
+    pub fn due_compaction_end(&self, now_ms: i64, rules: &CompactionRules, limit: Offset) -> Option<Offset> {
         let (clean_end, clean_bytes) = self
             .compacted_prefix_info()
             .map_or((Offset::ZERO, 0), |compacted| (compacted.up_to, compacted.size_bytes));
@@ -76,11 +71,11 @@ impl PartitionLog {
         if self.compacted.covers(plan.up_to, plan.tombstones_below) || plan.up_to <= self.log_start() {
             return Ok(None);
         }
-        let compacted_to = self.compacted.end();
+        let compacted_to = self.compacted.end_offset();
         assert!(
             plan.up_to >= compacted_to && plan.up_to <= self.log_end(),
             "{} cannot be compacted up to {}: the compacted prefix ends at {compacted_to}, the log at {}",
-            self.dir(),
+            self.dir_name(),
             plan.up_to,
             self.log_end()
         );
@@ -90,11 +85,11 @@ impl PartitionLog {
             |segment: &Segment| segment.end_offset > compacted_to && segment.base_offset < plan.up_to;
         // A manifest holds a limited number of terms. Dropping the oldest only makes their leader epochs
         // unknown.
-        let mut terms = self.terms.starts_below(plan.up_to);
+        let mut terms = self.terms.term_starts_below_offset(plan.up_to);
         terms.drain(..terms.len().saturating_sub(MANIFEST_TERMS_MAX));
         Ok(Some(CompactionJob::new(CompactionInput {
             disk: Arc::clone(self.dir.disk()),
-            dir: self.dir().into(),
+            dir: self.dir_name().into(),
             generation: self.segments.generation(),
             plan,
             log_start: self.log_start(),
@@ -116,10 +111,10 @@ impl PartitionLog {
         let CompactionDone { generation, manifest, files } = done;
         let prefix = Prefix { manifest, files };
         if generation != self.segments.generation() || is_outdated(&prefix, self.compacted.prefix()) {
-            self.compacted.discard(&prefix, &self.dir);
+            self.compacted.discard_unused_prefix(&prefix, &self.dir);
             return Ok(false);
         }
-        let old = self.compacted.replace(prefix, &mut self.dir)?;
+        let old = self.compacted.replace_prefix(prefix, &mut self.dir)?;
         self.leftovers.add(old);
         self.drop_segments_below_log_start()?;
         Ok(true)

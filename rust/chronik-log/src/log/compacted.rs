@@ -55,7 +55,7 @@ impl CompactedState {
     }
 
     /// Returns the end offset of the compacted prefix, or zero if there is none.
-    pub(super) fn end(&self) -> Offset {
+    pub(super) fn end_offset(&self) -> Offset {
         self.prefix.as_ref().map_or(Offset::ZERO, |prefix| prefix.manifest.up_to)
     }
 
@@ -73,18 +73,22 @@ impl CompactedState {
 
     /// Removes the index files of the prefix.
     pub(super) fn remove_index_files(&self, dir: &mut LogDir) -> Result<(), LogError> {
-        self.names().iter().try_for_each(|name| dir.remove_if_exists(&index_file_name(name)))
+        self.data_file_names().iter().try_for_each(|name| dir.remove_if_exists(&index_file_name(name)))
     }
 
     /// Returns the names of the current prefix's data files.
-    fn names(&self) -> Vec<String> {
+    fn data_file_names(&self) -> Vec<String> {
         self.prefix.as_deref().map(Prefix::file_names).unwrap_or_default()
     }
 
     /// Replaces the current prefix with the one that a compaction job wrote. Returns the files that can be
     /// removed once the directory is synced.
-    pub(super) fn replace(&mut self, prefix: Prefix, dir: &mut LogDir) -> Result<Vec<String>, LogError> {
-        let old = self.names_not_in(&prefix);
+    pub(super) fn replace_prefix(
+        &mut self,
+        prefix: Prefix,
+        dir: &mut LogDir,
+    ) -> Result<Vec<String>, LogError> {
+        let old = self.file_names_not_in(&prefix);
         if is_injected(Mutant::OldFilesDeletedEarly) {
             remove_files(&old, dir)?;
         }
@@ -95,8 +99,8 @@ impl CompactedState {
     }
 
     /// Removes the files of a job's unused result, except those that it shares with the current prefix.
-    pub(super) fn discard(&self, prefix: &Prefix, dir: &LogDir) {
-        let current = self.names();
+    pub(super) fn discard_unused_prefix(&self, prefix: &Prefix, dir: &LogDir) {
+        let current = self.data_file_names();
         let own = prefix.file_names().into_iter().filter(|name| !current.contains(name));
         for name in
             own.flat_map(|name| [index_file_name(&name), name]).chain([job_manifest_name(&prefix.manifest)])
@@ -107,9 +111,9 @@ impl CompactedState {
     }
 
     /// Returns the names of the current prefix's files that `next` does not use.
-    fn names_not_in(&self, next: &Prefix) -> Vec<String> {
+    fn file_names_not_in(&self, next: &Prefix) -> Vec<String> {
         let kept = next.file_names();
-        self.names().into_iter().filter(|name| !kept.contains(name)).collect()
+        self.data_file_names().into_iter().filter(|name| !kept.contains(name)).collect()
     }
 
     /// Whether a file of the prefix is entirely below `log_start`.
@@ -179,7 +183,7 @@ impl CompactedState {
 
     /// Returns the position of the next chunk to request, or `None` if no chunk is missing.
     pub(super) fn next_chunk_position(&self) -> Option<PrefixPosition> {
-        self.incoming.as_ref().and_then(|incoming| incoming.next_position())
+        self.incoming.as_ref().and_then(|incoming| incoming.next_chunk_position())
     }
 
     /// Writes a received chunk, or ignores it if `position` is not the expected one. An error aborts the
@@ -192,7 +196,7 @@ impl CompactedState {
         dir: &mut LogDir,
     ) -> Result<(), LogError> {
         let Some(incoming) =
-            self.incoming.as_mut().filter(|incoming| incoming.next_position() == Some(position))
+            self.incoming.as_mut().filter(|incoming| incoming.next_chunk_position() == Some(position))
         else {
             return Ok(());
         };
@@ -227,7 +231,7 @@ impl CompactedState {
         for name in prefix.file_names() {
             dir.rename(&format!("{name}{TEMPORARY_SUFFIX}"), &name)?;
         }
-        let old = self.names_not_in(&prefix);
+        let old = self.file_names_not_in(&prefix);
         publish_manifest(dir)?;
         self.prefix = Some(Box::new(prefix));
         remove_files(&old, dir)

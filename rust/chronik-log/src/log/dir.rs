@@ -94,7 +94,7 @@ impl LogDir {
     }
 
     /// Builds a sync batch from `files` and, if it needs a sync, the directory. Clears `needs_sync`.
-    pub(super) fn take_sync(&mut self, files: Vec<Arc<dyn DiskFile>>, done: SyncDone) -> SyncBatch {
+    pub(super) fn take_sync_batch(&mut self, files: Vec<Arc<dyn DiskFile>>, done: SyncDone) -> SyncBatch {
         SyncBatch {
             disk: Arc::clone(&self.disk),
             dir: self.name.clone(),

@@ -21,7 +21,10 @@ impl PartitionLog {
     ///
     /// # Errors
     /// [`LogError::Corrupt`] if the manifest is invalid.
-    pub fn receive_prefix(&mut self, manifest: &Bytes) -> Result<Option<PrefixPosition>, LogError> {
+    pub fn begin_receiving_compacted_prefix(
+        &mut self,
+        manifest: &Bytes,
+    ) -> Result<Option<PrefixPosition>, LogError> {
         self.dir.check_writable()?;
         let manifest = compacted::decode_manifest(manifest, &self.dir)?;
         if self.compacted.covers(manifest.up_to, manifest.tombstones_below) {
@@ -39,8 +42,8 @@ impl PartitionLog {
     /// one. Returns the position of the next chunk to request, or `None` if no chunk is missing.
     ///
     /// An error aborts the transfer. After [`LogError::DiskFull`], it can be restarted with
-    /// [`receive_prefix`](Self::receive_prefix).
-    pub fn receive_prefix_chunk(
+    /// [`begin_receiving_compacted_prefix`](Self::begin_receiving_compacted_prefix).
+    pub fn receive_compacted_chunk(
         &mut self,
         position: PrefixPosition,
         bytes: Bytes,
@@ -55,17 +58,17 @@ impl PartitionLog {
     ///
     /// # Panics
     /// If the snapshot is below the commit index, or its compacted prefix has not been
-    /// [received](Self::receive_prefix).
+    /// [received](Self::begin_receiving_compacted_prefix).
     pub fn install_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
         self.dir.check_writable()?;
         let (index, commit) = (snapshot.index, self.hard_state().commit);
         assert!(
             index >= commit && index > Index::ZERO,
             "snapshot at {index} of {} is below commit {commit}",
-            self.dir()
+            self.dir_name()
         );
         self.ensure_created()?;
-        install_prefix(&mut self.compacted, &mut self.dir, &snapshot.prefix)?;
+        install_compacted_prefix(&mut self.compacted, &mut self.dir, &snapshot.prefix)?;
         self.compacted.abort_incoming(&self.dir);
         let snapshot = &Snapshot { prefix: Bytes::new(), ..snapshot.clone() };
         if !self.snapshots.is_stored(index) {
@@ -98,7 +101,7 @@ impl PartitionLog {
 /// Durably installs the compacted prefix that a snapshot refers to, unless the log already has it. This
 /// precedes the installation of the snapshot, so a crash in between leaves the old log with a newer compacted
 /// prefix.
-fn install_prefix(
+fn install_compacted_prefix(
     compacted: &mut CompactedState,
     dir: &mut LogDir,
     manifest: &Bytes,

@@ -15,23 +15,23 @@ use crate::{
 const DIR: &str = "p";
 const LAST: u64 = 20;
 
-fn config() -> Arc<LogConfig> {
+fn small_segment_config() -> Arc<LogConfig> {
     Arc::new(LogConfig { segment_bytes: 700, ..LogConfig::default() })
 }
 
-fn create(disk: &MemDisk) -> PartitionLog {
-    let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config()).unwrap();
+fn create_log(disk: &MemDisk) -> PartitionLog {
+    let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, small_segment_config()).unwrap();
     log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index::ZERO }, true).unwrap();
     log.sync_now().unwrap();
     log
 }
 
 fn reopen(disk: &MemDisk) -> Result<PartitionLog, LogError> {
-    PartitionLog::open_existing(Arc::new(disk.clone()), DIR, config())
+    PartitionLog::open_existing(Arc::new(disk.clone()), DIR, small_segment_config())
 }
 
 /// Appends and syncs an entry with one record, whose offset is `index - 1`.
-fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError> {
+fn append_and_sync(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError> {
     log.append(&[batch_entry(index, term, index as i64 - 1, 1, &[7; 60])])?;
     log.sync_now()
 }
@@ -40,8 +40,8 @@ fn append(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError>
 /// segment.
 fn disk_with_compacted_log() -> MemDisk {
     let disk = MemDisk::new();
-    let mut log = create(&disk);
-    (1..=LAST).for_each(|index| append(&mut log, index, 1).unwrap());
+    let mut log = create_log(&disk);
+    (1..=LAST).for_each(|index| append_and_sync(&mut log, index, 1).unwrap());
     log.set_hard_state(HardState { commit: Index(LAST), ..log.hard_state() }, true).unwrap();
     while let Some(index) = log.next_snapshot_boundary(Index::ZERO) {
         let snapshot = Snapshot {
@@ -53,7 +53,7 @@ fn disk_with_compacted_log() -> MemDisk {
             state_machine: Bytes::new(),
             prefix: Bytes::new(),
         };
-        log.save_snapshot(&snapshot).unwrap();
+        log.queue_snapshot(&snapshot).unwrap();
         log.run_snapshot_jobs().unwrap();
     }
     let up_to = log.segments()[1].end_offset;
@@ -101,8 +101,8 @@ fn open_fails_and_deletes_nothing_when_a_required_file_is_missing() {
 fn the_last_segment_is_required_as_soon_as_its_first_entry_is_synced() {
     for last in 1..=8 {
         let disk = MemDisk::new();
-        let mut log = create(&disk);
-        (1..=last).for_each(|index| append(&mut log, index, 1).unwrap());
+        let mut log = create_log(&disk);
+        (1..=last).for_each(|index| append_and_sync(&mut log, index, 1).unwrap());
         disk.crash(UnsyncedPolicy::Drop);
         let newest = data_files(&disk).into_iter().rfind(|name| name.ends_with(".log")).unwrap();
         disk.remove(DIR, &newest).unwrap();
@@ -113,12 +113,12 @@ fn the_last_segment_is_required_as_soon_as_its_first_entry_is_synced() {
 #[test]
 fn power_failure_during_roll_or_truncation_is_not_reported_as_corruption() {
     let write = |log: &mut PartitionLog| {
-        (1..=8).try_for_each(|index| append(log, index, 1))?;
-        (2..=8).try_for_each(|index| append(log, index, 2))
+        (1..=8).try_for_each(|index| append_and_sync(log, index, 1))?;
+        (2..=8).try_for_each(|index| append_and_sync(log, index, 2))
     };
     for (changes, seed) in (0..100).flat_map(|changes| (0..6).map(move |seed| (changes, seed))) {
         let disk = MemDisk::new();
-        let mut log = create(&disk);
+        let mut log = create_log(&disk);
         disk.cut_power_after(changes);
         assert!(
             write(&mut log).is_ok() || changes < 99,
@@ -132,11 +132,11 @@ fn power_failure_during_roll_or_truncation_is_not_reported_as_corruption() {
 #[test]
 fn sync_finishing_after_truncation_does_not_record_a_removed_segment() {
     let disk = MemDisk::new();
-    let mut log = create(&disk);
+    let mut log = create_log(&disk);
     let entries: Vec<_> = (1..=8).map(|index| batch_entry(index, 1, index as i64 - 1, 1, &[7; 60])).collect();
     log.append(&entries).unwrap();
-    let in_flight = log.take_sync().unwrap();
-    append(&mut log, 2, 2).unwrap();
+    let in_flight = log.take_sync_batch().unwrap();
+    append_and_sync(&mut log, 2, 2).unwrap();
     in_flight.sync().unwrap();
     disk.crash(UnsyncedPolicy::Keep);
     assert_eq!(reopen(&disk).unwrap().last_index(), Index(2));
@@ -149,7 +149,12 @@ fn compacted_files_are_removed_only_after_the_removal_of_their_manifest_is_synce
     log.set_log_start(log.segments()[0].base_offset).unwrap();
     let mut expected = data_files(&disk);
     expected.retain(|name| name != "compacted");
-    disk.inject(FaultPlan { fault: DiskFault::SyncDir, scope: FileScope::everywhere(), skip: 0, times: 1 });
+    disk.inject_fault(FaultPlan {
+        fault: DiskFault::SyncDir,
+        scope: FileScope::everywhere(),
+        skip: 0,
+        times: 1,
+    });
     assert!(log.drop_segments_below_log_start().is_err());
     assert_eq!(data_files(&disk), expected);
 }
@@ -162,7 +167,7 @@ fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
         let disk = disk_with_compacted_log();
         disk.remove(DIR, name).unwrap();
         let salvage = Salvage::plan(&(Arc::new(disk.clone()) as Arc<dyn Disk>), DIR).unwrap();
-        let kept = salvage.offsets();
+        let kept = salvage.kept_offsets();
         salvage.apply().unwrap();
         disk.crash(UnsyncedPolicy::Drop);
         let mut log = reopen(&disk).unwrap();
@@ -171,7 +176,7 @@ fn a_salvaged_log_opens_with_the_newest_run_of_entries() {
         assert_eq!(kept.start == Offset::ZERO, name == newest || name == "state", "without {name}");
         assert!(!log.read(kept.start, kept.end, usize::MAX, true).unwrap().batches.is_empty());
         let next = log.last_index().next();
-        append(&mut log, next.0, 1).unwrap();
+        append_and_sync(&mut log, next.0, 1).unwrap();
     }
 }
 

@@ -116,7 +116,7 @@ impl PartitionLog {
             hard.commit <= last,
             "commit {} is past the last index {last} of {}",
             hard.commit,
-            self.dir()
+            self.dir_name()
         );
         let state = LogState { hard, ..self.state.get() };
         if must_sync {
@@ -138,23 +138,23 @@ impl PartitionLog {
 
     /// Returns everything that must be synced, or `None` if the log needs no sync. Later writes belong to the
     /// next batch. Several batches may be in flight.
-    pub fn take_sync(&mut self) -> Option<SyncBatch> {
+    pub fn take_sync_batch(&mut self) -> Option<SyncBatch> {
         if !self.needs_sync() {
             return None;
         }
-        let mut files = self.segments.take_sync();
-        files.extend(self.state.take_sync());
-        let done = SyncDone { through: self.last_index(), truncations: self.segments.truncations() };
+        let mut files = self.segments.take_files_to_sync();
+        files.extend(self.state.take_file_to_sync());
+        let done = SyncDone { through: self.last_index(), truncations: self.segments.truncation_count() };
         let newest = self.segments.all().last();
         let last_segment =
             newest.and_then(|segment| self.state.prepare_last_segment_update(segment.first_index));
-        Some(SyncBatch { last_segment, ..self.dir.take_sync(files, done) })
+        Some(SyncBatch { last_segment, ..self.dir.take_sync_batch(files, done) })
     }
 
     /// Records a completed sync, unless the log was truncated after the batch was taken. Later writes store
     /// the synced index on disk, where recovery relies on it.
     pub fn on_synced(&mut self, done: SyncDone) {
-        if done.truncations == self.segments.truncations() {
+        if done.truncations == self.segments.truncation_count() {
             self.state.advance_synced_through(done.through);
         }
     }
@@ -166,7 +166,7 @@ impl PartitionLog {
 
     /// Syncs on the calling thread. An error poisons the log.
     pub fn sync_now(&mut self) -> Result<(), LogError> {
-        if let Some(batch) = self.take_sync() {
+        if let Some(batch) = self.take_sync_batch() {
             let done = batch.sync().inspect_err(|_| self.dir.poison())?;
             self.on_synced(done);
         }
@@ -205,12 +205,12 @@ impl PartitionLog {
     }
 
     /// Returns the size of the in-memory cache of recent entries.
-    pub fn tail_bytes(&self) -> usize {
+    pub fn tail_cache_bytes(&self) -> usize {
         self.tail.bytes()
     }
 
     /// Empties the cache of recent entries, which are then read from the segments.
-    pub fn clear_tail(&mut self) {
+    pub fn clear_tail_cache(&mut self) {
         self.tail.clear();
     }
 
@@ -220,7 +220,7 @@ impl PartitionLog {
     }
 
     /// Returns the name of the partition's directory.
-    pub fn dir(&self) -> &str {
+    pub fn dir_name(&self) -> &str {
         self.dir.name()
     }
 

@@ -24,7 +24,7 @@ use crate::{Index, Term};
 impl PartitionLog {
     /// Returns the term of the entry at `index`, which may also be the index directly before the first entry.
     pub fn term(&self, index: Index) -> Result<Term, LogError> {
-        self.check_index(index, self.first_index().prev())?;
+        self.check_index_in_range(index, self.first_index().prev())?;
         Ok(self.terms.term_at(index))
     }
 
@@ -34,8 +34,8 @@ impl PartitionLog {
         if low >= high {
             return Ok(Vec::new());
         }
-        self.check_index(low, self.first_index())?;
-        self.check_index(high.prev(), self.first_index())?;
+        self.check_index_in_range(low, self.first_index())?;
+        self.check_index_in_range(high.prev(), self.first_index())?;
         let mut found = Vec::new();
         let mut budget = ByteBudget::new(max_bytes);
         let first_cached_index = self.first_cached_index();
@@ -73,10 +73,10 @@ impl PartitionLog {
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<ReadResult, LogError> {
-        self.check_offset(from)?;
+        self.check_offset_in_range(from)?;
         let mut collector = BatchCollector::new(from, max_bytes, at_least_one);
         let up_to = up_to.min(self.log_end());
-        let compacted_end = self.compacted.end();
+        let compacted_end = self.compacted.end_offset();
         if from < up_to.min(compacted_end)
             && let Some(prefix) = self.compacted.prefix()
             && !kafka_read::read_batches(prefix, from, up_to, compacted_end, &mut collector, &self.dir)?
@@ -106,7 +106,7 @@ impl PartitionLog {
     /// Returns the log end offset after the entry at `index`. For the applied index, this is the high
     /// watermark.
     pub fn offset_after_index(&self, index: Index) -> Result<Offset, LogError> {
-        self.check_index(index, self.first_index().prev())?;
+        self.check_index_in_range(index, self.first_index().prev())?;
         if index == self.last_index() {
             return Ok(self.log_end());
         }
@@ -129,9 +129,9 @@ impl PartitionLog {
     /// [`LogError::OutOfRange`] if `offset` is outside `log_start..log_end` or exists only in the compacted
     /// prefix.
     pub fn index_of_offset(&self, offset: Offset) -> Result<Index, LogError> {
-        self.check_offset(offset)?;
+        self.check_offset_in_range(offset)?;
         if offset < self.segments.first_offset() {
-            return Err(self.out_of_range(offset));
+            return Err(self.out_of_range_error(offset));
         }
         if self.tail.first_offset().is_some_and(|first| offset >= first)
             && let Some(entry) = self.tail.iter_from_offset(offset).next()
@@ -142,7 +142,7 @@ impl PartitionLog {
         let position =
             self.segments.segment(ordinal).map_or(0, |segment| segment.position_before_offset(offset));
         let header = self.find_header(ordinal, position, |header| header.next_offset() > offset)?;
-        header.map(|header| header.index).ok_or_else(|| self.out_of_range(offset))
+        header.map(|header| header.index).ok_or_else(|| self.out_of_range_error(offset))
     }
 
     /// Returns the first batch that ends after both `from` and the log start offset, ends at or below
@@ -160,7 +160,7 @@ impl PartitionLog {
         {
             return Ok(Some(batch));
         }
-        let from = from.max(self.compacted.end());
+        let from = from.max(self.compacted.end_offset());
         let ordinal =
             self.segments.ordinal_of_timestamp(timestamp_ms).max(self.segments.ordinal_of_offset(from));
         kafka_read::find_batch_by_timestamp(&self.segments, ordinal, timestamp_ms, from, up_to, &self.dir)
@@ -174,7 +174,7 @@ impl PartitionLog {
             Some(prefix) => kafka_read::max_timestamp(prefix, log_start, up_to, &self.dir)?,
             None => NO_TIMESTAMP,
         };
-        let from = log_start.max(self.compacted.end());
+        let from = log_start.max(self.compacted.end_offset());
         let largest = in_prefix.max(kafka_read::max_timestamp(&self.segments, from, up_to, &self.dir)?);
         if largest == NO_TIMESTAMP {
             Ok(None)
@@ -193,13 +193,13 @@ impl PartitionLog {
 
     /// Returns the snapshot directly before the first entry, which is sent to followers that need earlier
     /// entries. Returns `None` only if the log begins at index 1, in which case no follower needs one.
-    pub fn snapshot(&self) -> Result<Option<Snapshot>, LogError> {
+    pub fn snapshot_before_first_entry(&self) -> Result<Option<Snapshot>, LogError> {
         let before = self.first_index().prev();
         if before == Index::ZERO {
             return Ok(None);
         }
         let stored = snapshots::load(before, &self.dir)?;
-        Ok(Some(Snapshot { prefix: self.prefix_manifest(), ..stored }))
+        Ok(Some(Snapshot { prefix: self.compacted_prefix_manifest(), ..stored }))
     }
 
     /// Returns the newest stored snapshot. A restarted replica loads it and then applies the entries after
@@ -215,13 +215,13 @@ impl PartitionLog {
 
     /// Returns the encoded manifest of the compacted prefix, for a replica that must fetch it. The result is
     /// empty if there is no prefix.
-    pub fn prefix_manifest(&self) -> Bytes {
+    pub fn compacted_prefix_manifest(&self) -> Bytes {
         self.compacted.prefix().map_or_else(Bytes::new, |prefix| prefix.manifest.encode())
     }
 
     /// Reads one chunk of the compacted prefix at `position`, for another replica. Returns `None` if the
     /// prefix has been replaced or has no such position.
-    pub fn read_prefix_chunk(&self, position: PrefixPosition) -> Result<Option<Bytes>, LogError> {
+    pub fn read_compacted_chunk(&self, position: PrefixPosition) -> Result<Option<Bytes>, LogError> {
         self.compacted.read_chunk(position, &self.dir)
     }
 
@@ -248,7 +248,7 @@ impl PartitionLog {
     }
 
     /// Checks that `index` is within `lowest..=last_index`.
-    fn check_index(&self, index: Index, lowest: Index) -> Result<(), LogError> {
+    fn check_index_in_range(&self, index: Index, lowest: Index) -> Result<(), LogError> {
         if index < lowest {
             return Err(LogError::Compacted { index, first_index: self.first_index() });
         }
@@ -258,14 +258,14 @@ impl PartitionLog {
         Ok(())
     }
 
-    fn check_offset(&self, offset: Offset) -> Result<(), LogError> {
+    fn check_offset_in_range(&self, offset: Offset) -> Result<(), LogError> {
         if offset < self.log_start() || offset > self.log_end() {
-            return Err(self.out_of_range(offset));
+            return Err(self.out_of_range_error(offset));
         }
         Ok(())
     }
 
-    fn out_of_range(&self, offset: Offset) -> LogError {
+    fn out_of_range_error(&self, offset: Offset) -> LogError {
         LogError::OutOfRange { offset, log_start: self.log_start(), log_end: self.log_end() }
     }
 }

@@ -146,14 +146,14 @@ fn recover(
     // A log that was never written needs no sync, because `ReplicaRegistry::add` has synced its directory.
     let is_new = state_file.file().is_none_or(|file| must_exist && file.is_empty() && !has_data);
     let mut recovery = Recovery::new(disk, dir, config, state)?;
-    recovery.load_prefix(&names)?;
-    recovery.check_start()?;
-    recovery.list_segments(&names);
+    recovery.load_compacted_prefix(&names)?;
+    recovery.check_no_gap_at_log_start()?;
+    recovery.select_current_segments(&names);
     recovery.known_synced = recovery.known_synced.max(last_segment.required_index(state.generation));
-    if let Some(invalid) = recovery.scan()? {
+    if let Some(invalid) = recovery.scan_segments()? {
         recovery.truncate_if_torn(invalid)?;
     }
-    recovery.check_complete()?;
+    recovery.check_reaches_synced_index()?;
     if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
         // Sync the state before removing the segments that it excludes, because it may exist only in the page
         // cache.
@@ -162,7 +162,7 @@ fn recover(
     }
     recovery.remove_leftovers(&names)?;
     let snapshots = recovery.load_snapshots(&names.snapshots)?;
-    recovery.finish(state_file, last_segment, snapshots, is_new)
+    recovery.into_log(state_file, last_segment, snapshots, is_new)
 }
 
 /// Consecutive valid entries.
@@ -174,15 +174,15 @@ pub(super) struct IntactRun {
 
 /// Scans the log that `state` describes, up to its first missing or invalid entry. With `truncate`, also
 /// removes everything from there on, even if it was synced.
-pub(super) fn scan_intact_run(
+pub(super) fn scan_intact_entries(
     disk: &Arc<dyn Disk>,
     dir: &str,
     state: LogState,
     truncate: bool,
 ) -> Result<IntactRun, LogError> {
     let mut recovery = Recovery::new(Arc::clone(disk), dir, Arc::default(), state)?;
-    recovery.list_segments(&DirListing::read(&**disk, dir)?);
-    if let Some(invalid) = recovery.scan()?.filter(|_| truncate) {
+    recovery.select_current_segments(&DirListing::read(&**disk, dir)?);
+    if let Some(invalid) = recovery.scan_segments()?.filter(|_| truncate) {
         recovery.truncate_at(invalid.ordinal, invalid.position)?;
     }
     Ok(IntactRun {
@@ -257,7 +257,7 @@ impl Recovery {
 
     /// Loads the compacted prefix. Its manifest was published only after all its files were durable, so any
     /// defect is corruption and never a torn write.
-    fn load_prefix(&mut self, names: &DirListing) -> Result<(), LogError> {
+    fn load_compacted_prefix(&mut self, names: &DirListing) -> Result<(), LogError> {
         if !names.has_manifest {
             return Ok(());
         }
@@ -277,7 +277,7 @@ impl Recovery {
 
     /// Checks that the compacted prefix covers any offsets between the log start offset and the first entry.
     /// The state file stores both positions atomically, so a crash cannot explain a gap.
-    fn check_start(&self) -> Result<(), LogError> {
+    fn check_no_gap_at_log_start(&self) -> Result<(), LogError> {
         let (log_start, first_offset) = (self.state.log_start, self.first_offset);
         let compacted_to = self.prefix.as_ref().map_or(Offset::ZERO, |prefix| prefix.manifest.up_to);
         if log_start.max(compacted_to) >= first_offset || is_injected(Mutant::MissingManifestIgnored) {
@@ -290,7 +290,7 @@ impl Recovery {
     }
 
     /// Selects the segments and index files that belong to the log according to the state file.
-    fn list_segments(&mut self, names: &DirListing) {
+    fn select_current_segments(&mut self, names: &DirListing) {
         let state = self.state;
         let first_index_if_current = |(generation, first_index): &(u64, Index)| {
             state.has_segment(*generation, *first_index).then_some(*first_index)
@@ -355,7 +355,7 @@ impl Recovery {
             self.files.last() == Some(&first_index) || file.len() > summary.size_bytes
         };
         if let Some((summary, points, index_file)) =
-            index_file::load(&self.disk, &self.dir, name.clone(), self.id(first_index))?
+            index_file::load(&self.disk, &self.dir, name.clone(), self.segment_id(first_index))?
             && summary.header == expected
             && (is_injected(Mutant::IndexFileUnverified) || summary.matches_start_of_file(file)?)
             && let Some(index) = if may_grow(&summary) {
@@ -393,7 +393,7 @@ impl Recovery {
     }
 
     /// Scans the segments in order and stops at the first invalid data.
-    fn scan(&mut self) -> Result<Option<InvalidData>, LogError> {
+    fn scan_segments(&mut self) -> Result<Option<InvalidData>, LogError> {
         for ordinal in 0..self.files.len() {
             if let Some(invalid) = self.scan_segment(ordinal)? {
                 return Ok(Some(invalid));
@@ -411,8 +411,12 @@ impl Recovery {
             return invalid_at(0, "segment is not contiguous with the previous segment", true);
         }
         let file = self.open_file(first_index)?;
-        let mut reader =
-            SegmentReader::new(Arc::clone(&file), self.id(first_index), file.len(), SCAN_WINDOW_BYTES);
+        let mut reader = SegmentReader::new(
+            Arc::clone(&file),
+            self.segment_id(first_index),
+            file.len(),
+            SCAN_WINDOW_BYTES,
+        );
         let mut segment = match self.load_indexed_segment(first_index, &*file)? {
             Some(described) => described,
             None => {
@@ -527,7 +531,7 @@ impl Recovery {
         } else {
             return self.truncate_at(ordinal, position);
         };
-        Err(LogError::corrupt(self.path(self.files[ordinal]), position, reason))
+        Err(LogError::corrupt(self.segment_path(self.files[ordinal]), position, reason))
     }
 
     /// Returns the highest `synced_through` in the valid entry headers from byte `from` of a segment file,
@@ -535,7 +539,7 @@ impl Recovery {
     fn find_synced_index(&self, first_index: Index, from: u64) -> Result<Index, LogError> {
         let file = self.open_file(first_index)?;
         let mut synced_through = Index::ZERO;
-        search::visit_headers(&*file, self.id(first_index), from, |_, header| {
+        search::visit_headers(&*file, self.segment_id(first_index), from, |_, header| {
             if header.index >= self.next_index {
                 synced_through = synced_through.max(header.synced_through.min(header.index.prev()));
             }
@@ -570,7 +574,7 @@ impl Recovery {
 
     /// Checks that the log reaches the highest synced index. A log without invalid bytes may still have lost
     /// whole entries or segments at its end.
-    fn check_complete(&self) -> Result<(), LogError> {
+    fn check_reaches_synced_index(&self) -> Result<(), LogError> {
         let last = self.next_index.prev();
         if self.known_synced > last {
             let reason =
@@ -603,7 +607,7 @@ impl Recovery {
 
     /// Builds the log from the recovered state. With fsync it also syncs the entries, because Raft treats all
     /// of them as persisted from now on.
-    fn finish(
+    fn into_log(
         mut self,
         state_file: StateFile,
         last_segment: LastSegment,
@@ -665,7 +669,7 @@ impl Recovery {
         Ok(log)
     }
 
-    fn id(&self, first_index: Index) -> SegmentId {
+    fn segment_id(&self, first_index: Index) -> SegmentId {
         SegmentId { generation: self.state.generation, first_index }
     }
 
@@ -673,7 +677,7 @@ impl Recovery {
         Ok(self.disk.open(&self.dir, &segment::file_name(self.state.generation, first_index))?)
     }
 
-    fn path(&self, first_index: Index) -> String {
+    fn segment_path(&self, first_index: Index) -> String {
         format!("{}/{}", self.dir, segment::file_name(self.state.generation, first_index))
     }
 }

@@ -30,7 +30,7 @@ impl PartitionLog {
     /// still has `retention_bytes` without it.
     ///
     /// The active segment can expire too, so an idle partition eventually becomes empty.
-    pub fn retention_candidate(
+    pub fn log_start_after_retention(
         &self,
         now_ms: i64,
         retention_ms: Option<u64>,
@@ -60,7 +60,7 @@ impl PartitionLog {
     /// Returns the files that hold records at or above the log start offset, oldest first: those of the
     /// compacted prefix, then the segments.
     fn readable_segments(&self) -> impl Iterator<Item = &Segment> {
-        let (log_start, compacted_end) = (self.log_start(), self.compacted.end());
+        let (log_start, compacted_end) = (self.log_start(), self.compacted.end_offset());
         let files = self.compacted.prefix().into_iter().flat_map(|prefix| prefix.segments_from(0));
         let files = files.map(|(_, segment)| segment);
         let segments = self.segments.all().iter().filter(move |segment| segment.end_offset > compacted_end);
@@ -77,7 +77,7 @@ impl PartitionLog {
     /// it.
     pub fn drop_segments_below_log_start(&mut self) -> Result<usize, LogError> {
         self.dir.check_writable()?;
-        let not_needed_below = self.log_start().max(self.compacted.end());
+        let not_needed_below = self.log_start().max(self.compacted.end_offset());
         if self
             .segments
             .active()
@@ -88,14 +88,17 @@ impl PartitionLog {
         let closed = self.segments.closed();
         // Until the directory is synced, a power failure can undo the installation of the compacted prefix.
         // Keep the segments that it replaces until then.
-        let compacted_end =
-            if self.compacted.unsynced_prefix().is_some() { Offset::ZERO } else { self.compacted.end() };
+        let compacted_end = if self.compacted.unsynced_prefix().is_some() {
+            Offset::ZERO
+        } else {
+            self.compacted.end_offset()
+        };
         let below =
             closed.partition_point(|segment| segment.end_offset <= self.log_start().max(compacted_end));
         let droppable =
             (0..below).rev().find(|ordinal| self.snapshots.is_stored(closed[*ordinal].last_index()));
         let Some(ordinal) = droppable else {
-            self.drop_compacted_files()?;
+            self.remove_compacted_files_below_start()?;
             return Ok(0);
         };
 
@@ -108,12 +111,12 @@ impl PartitionLog {
         self.leftovers.add(self.snapshots.remove_before(last_dropped));
         // Entries of dropped segments must not be served from the cache.
         self.tail.drop_before(last_dropped.next());
-        self.drop_compacted_files()?;
+        self.remove_compacted_files_below_start()?;
         Ok(count)
     }
 
     /// Removes the compacted files below the log start offset, after making that offset durable.
-    fn drop_compacted_files(&mut self) -> Result<(), LogError> {
+    fn remove_compacted_files_below_start(&mut self) -> Result<(), LogError> {
         let log_start = self.log_start();
         if self.compacted.has_files_below(log_start) {
             self.write_state_durably(self.state.get())?;

@@ -42,11 +42,11 @@ impl Salvage {
         let prefix_index_files = names.compacted.iter().filter(|name| name.ends_with(".index")).cloned();
         segment_index_files.chain(prefix_index_files).try_for_each(|name| disk.remove(dir, &name))?;
 
-        let old = unless_corrupt(state::read(&**disk, dir))?.flatten().unwrap_or_default();
+        let old = none_if_corrupt(state::read(&**disk, dir))?.flatten().unwrap_or_default();
         let generation = names.segments.last().map_or(0, |(generation, _)| *generation).max(old.generation);
         let mut starts = vec![Index(1)];
         for index in &names.snapshots {
-            starts.extend(unless_corrupt(snapshot::load(&**disk, dir, *index))?.map(|_| index.next()));
+            starts.extend(none_if_corrupt(snapshot::load(&**disk, dir, *index))?.map(|_| index.next()));
         }
         let fallback_start = starts[starts.len() - 1];
         starts.retain(|start| names.segments.binary_search(&(generation, *start)).is_ok());
@@ -54,14 +54,14 @@ impl Salvage {
         let mut first_index = starts.first().copied().unwrap_or(fallback_start);
         let (mut state, run) = loop {
             let state = LogState { first_index, synced_through: first_index.prev(), generation, ..old };
-            let run = recovery::scan_intact_run(disk, dir, state, false)?;
+            let run = recovery::scan_intact_entries(disk, dir, state, false)?;
             match starts.iter().find(|start| **start > run.last_index.next()) {
                 Some(later) => first_index = *later,
                 None => break (state, run),
             }
         };
         let joins_run = |up_to: Offset| run.offsets.start <= up_to && up_to <= run.offsets.end;
-        let keeps_prefix = names.has_manifest && prefix_end(disk, dir)?.is_some_and(joins_run);
+        let keeps_prefix = names.has_manifest && intact_compacted_end(disk, dir)?.is_some_and(joins_run);
         if !keeps_prefix {
             state.log_start = state.log_start.max(run.offsets.start);
         }
@@ -72,7 +72,7 @@ impl Salvage {
     }
 
     /// Returns the offsets that the log will keep.
-    pub fn offsets(&self) -> Range<Offset> {
+    pub fn kept_offsets(&self) -> Range<Offset> {
         self.state.log_start..self.run.offsets.end
     }
 
@@ -85,20 +85,20 @@ impl Salvage {
         if drops_prefix {
             disk.remove(&dir, MANIFEST_FILE)?;
         }
-        recovery::scan_intact_run(&disk, &dir, state, true)?;
+        recovery::scan_intact_entries(&disk, &dir, state, true)?;
         Ok(state::replace(&*disk, &dir, &state)?)
     }
 }
 
 /// Returns the end offset of the compacted prefix, or `None` if one of its files is missing or corrupt.
-fn prefix_end(disk: &Arc<dyn Disk>, dir: &str) -> Result<Option<Offset>, LogError> {
+fn intact_compacted_end(disk: &Arc<dyn Disk>, dir: &str) -> Result<Option<Offset>, LogError> {
     let interval = LogConfig::default().index_interval_bytes;
     let prefix =
         Manifest::read(&**disk, dir).and_then(|manifest| Prefix::load(disk, dir, manifest, interval));
-    Ok(unless_corrupt(prefix)?.map(|prefix| prefix.manifest.up_to))
+    Ok(none_if_corrupt(prefix)?.map(|prefix| prefix.manifest.up_to))
 }
 
-fn unless_corrupt<T>(result: Result<T, LogError>) -> Result<Option<T>, LogError> {
+fn none_if_corrupt<T>(result: Result<T, LogError>) -> Result<Option<T>, LogError> {
     match result {
         Err(error) if error.corrupt_file().is_some() => Ok(None),
         result => result.map(Some),

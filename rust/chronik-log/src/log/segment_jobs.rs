@@ -19,7 +19,9 @@ use crate::index_file::{self, SegmentSummary};
 use crate::limits::{ACTIVE_GROWTH_DIVISOR, ACTIVE_UNINDEXED_BYTES_MAX, UNSETTLED_BYTES_MAX};
 use crate::segment::Segment;
 use crate::segment_header::{SegmentHeader, SegmentId};
-use crate::segment_job::{SegmentJob, SegmentJobReport, SegmentOutcome, SegmentWork, temporary_name};
+use crate::segment_job::{
+    SegmentJob, SegmentJobReport, SegmentOutcome, SegmentWork, temporary_index_file_name,
+};
 
 impl PartitionLog {
     /// Returns the next segment job, or `None` if there is no work. The log stays usable while the job runs.
@@ -45,12 +47,12 @@ impl PartitionLog {
         } else if let Some(ordinal) = unverified() {
             SegmentWork::Verify { summary: self.build_summary(&all[ordinal]), progress: None }
         } else {
-            SegmentWork::VerifyPrefix(Box::new(self.compacted.prefix()?.begin_next_check()?))
+            SegmentWork::VerifyPrefix(Box::new(self.compacted.prefix()?.begin_next_file_check()?))
         };
         Some(SegmentJob {
             disk: Arc::clone(self.dir.disk()),
-            dir: self.dir().into(),
-            truncations: self.segments.truncations(),
+            dir: self.dir_name().into(),
+            truncations: self.segments.truncation_count(),
             indexes_active_segment: unindexed.is_none() && matches!(work, SegmentWork::Index { .. }),
             work,
             replica_snapshot: None,
@@ -105,7 +107,7 @@ impl PartitionLog {
             terms: if is_injected(Mutant::IndexFileForgetsTerms) {
                 Vec::new()
             } else {
-                self.terms.starts_between(segment.first_index, segment.next_index)
+                self.terms.term_starts_between(segment.first_index, segment.next_index)
             },
         }
     }
@@ -145,10 +147,10 @@ impl PartitionLog {
             self.on_snapshot_stored(state);
         }
         let SegmentId { generation, first_index } = report.id;
-        let temporary = temporary_name(generation, first_index);
+        let temporary = temporary_index_file_name(generation, first_index);
         let found = self.segments.all().binary_search_by_key(&first_index, |segment| segment.first_index);
-        let is_current =
-            (generation, report.truncations) == (self.segments.generation(), self.segments.truncations());
+        let is_current = (generation, report.truncations)
+            == (self.segments.generation(), self.segments.truncation_count());
         let Some(ordinal) = found.ok().filter(|_| is_current) else {
             // The segment was dropped, or the log was truncated or replaced, while the job ran.
             return self.dir.remove_if_exists(&temporary);
@@ -183,7 +185,7 @@ impl PartitionLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{DIR, entries, filled_log, open};
+    use super::super::tests::{DIR, build_entries, filled_log, open};
     use super::*;
     use crate::{Disk, LogConfig, MemDisk, Offset, Term};
 
@@ -205,7 +207,7 @@ mod tests {
         log
     }
 
-    fn files(disk: &MemDisk, suffix: &str) -> Vec<String> {
+    fn file_names_with_suffix(disk: &MemDisk, suffix: &str) -> Vec<String> {
         disk.list(DIR).unwrap().into_iter().filter(|name| name.ends_with(suffix)).collect()
     }
 
@@ -229,8 +231,8 @@ mod tests {
     fn recovery_skips_indexed_segments_and_a_job_verifies_them() {
         let disk = MemDisk::new();
         assert_log_contents(&indexed_log(&disk), LAST, 1);
-        let segments = files(&disk, ".log");
-        assert_eq!(files(&disk, ".index").len(), segments.len());
+        let segments = file_names_with_suffix(&disk, ".log");
+        assert_eq!(file_names_with_suffix(&disk, ".index").len(), segments.len());
         let mut log = open(&disk).unwrap();
         assert_log_contents(&log, LAST, 1);
         assert!(log.segments.all().iter().all(|segment| segment.unverified));
@@ -253,12 +255,12 @@ mod tests {
         let config = Arc::new(LogConfig { segment_bytes: 100_000, ..LogConfig::default() });
         let open = || PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).unwrap();
         let mut log = open();
-        log.append(&entries(1..=200, 1)).unwrap();
+        log.append(&build_entries(1..=200, 1)).unwrap();
         log.sync_now().unwrap();
         run_segment_jobs(&mut log).unwrap();
         let indexed_bytes = log.segments.all()[0].indexed_bytes;
         assert_eq!(indexed_bytes, log.segments.all()[0].size_bytes);
-        log.append(&entries(201..=230, 1)).unwrap();
+        log.append(&build_entries(201..=230, 1)).unwrap();
         log.sync_now().unwrap();
         run_segment_jobs(&mut log).unwrap();
         assert_eq!(
@@ -270,7 +272,7 @@ mod tests {
         let mut log = open();
         assert_log_contents(&log, 230, 1);
         assert_eq!((log.recovery_report().skipped_segments, log.segments.active().is_some()), (1, true));
-        log.append(&entries(231..=300, 1)).unwrap();
+        log.append(&build_entries(231..=300, 1)).unwrap();
         log.sync_now().unwrap();
         run_segment_jobs(&mut log).unwrap();
         assert!(log.segments.all()[0].indexed_bytes > indexed_bytes && !log.segments.all()[0].unverified);
@@ -278,7 +280,7 @@ mod tests {
 
         // Replacing indexed entries invalidates the index file, so the segment is scanned.
         let mut log = open();
-        log.append(&entries(150..=310, 2)).unwrap();
+        log.append(&build_entries(150..=310, 2)).unwrap();
         log.sync_now().unwrap();
         let log = open();
         assert_log_contents(&log, 310, 2);
@@ -293,10 +295,10 @@ mod tests {
         log.set_settled_through(Index(0));
         let count_index_files = |log: &mut PartitionLog| {
             run_segment_jobs(log).unwrap();
-            files(&disk, ".index").len()
+            file_names_with_suffix(&disk, ".index").len()
         };
         let fill = |log: &mut PartitionLog, indexes: std::ops::RangeInclusive<u64>| {
-            indexes.for_each(|index| log.append(&entries(index..=index, 1)).map(drop).unwrap());
+            indexes.for_each(|index| log.append(&build_entries(index..=index, 1)).map(drop).unwrap());
         };
         fill(&mut log, 1..=8);
         assert!(log.segments.closed().len() > 1);
@@ -320,7 +322,7 @@ mod tests {
         let disk = MemDisk::new();
         let mut log = indexed_log(&disk);
         assert!(log.begin_segment_job().is_none());
-        assert!(disk.flip_bit(DIR, &files(&disk, ".log")[1], 300, 2));
+        assert!(disk.flip_bit(DIR, &file_names_with_suffix(&disk, ".log")[1], 300, 2));
         let read = log.entries(Index(1), Index(LAST), u64::MAX);
         let Err(LogError::Corrupt { file, .. }) = read else { panic!("{read:?}") };
         assert!(log.schedule_verification(&file) && !log.schedule_verification("partition/state"));
@@ -336,13 +338,13 @@ mod tests {
             log.segments.close_active();
             run_segment_jobs(&mut log).unwrap();
             disk.sync_dir(DIR).unwrap();
-            log.append(&entries(LAST + 1..=LAST + 2, 1)).unwrap();
+            log.append(&build_entries(LAST + 1..=LAST + 2, 1)).unwrap();
             drop(log);
             disk.crash(crate::UnsyncedPolicy::Torn { seed });
             let mut log = open(&disk).unwrap();
             closed_count += u32::from(log.segments.active().is_none());
             let next = log.last_index().0 + 1;
-            log.append(&entries(next..=LAST + 9, 1)).unwrap();
+            log.append(&build_entries(next..=LAST + 9, 1)).unwrap();
             assert_log_contents(&log, LAST + 9, 1);
             log.sync_now().unwrap();
             run_segment_jobs(&mut log).unwrap();
@@ -356,8 +358,8 @@ mod tests {
     fn corrupt_or_missing_index_file_is_harmless_and_is_rebuilt() {
         let disk = MemDisk::new();
         drop(indexed_log(&disk));
-        let victim = &files(&disk, ".index")[2];
-        for byte in 0..disk.file_bytes(DIR, victim).unwrap() {
+        let victim = &file_names_with_suffix(&disk, ".index")[2];
+        for byte in 0..disk.file_length(DIR, victim).unwrap() {
             let before = disk.open(DIR, victim).unwrap();
             let content = before.read_at(0, before.len() as usize, before.len() as usize).unwrap();
             assert!(disk.flip_bit(DIR, victim, byte, 5));
@@ -368,26 +370,26 @@ mod tests {
         let mut log = open(&disk).unwrap();
         assert_log_contents(&log, LAST, 1);
         run_segment_jobs(&mut log).unwrap();
-        assert!(files(&disk, ".index").contains(victim), "the index file must be rebuilt");
+        assert!(file_names_with_suffix(&disk, ".index").contains(victim), "the index file must be rebuilt");
     }
 
     #[test]
     fn stale_index_file_of_replaced_entries_is_rejected() {
         let disk = MemDisk::new();
         let mut log = filled_log(&disk, 1);
-        log.append(&entries(2..=LAST, 1)).unwrap();
+        log.append(&build_entries(2..=LAST, 1)).unwrap();
         log.sync_now().unwrap();
         run_segment_jobs(&mut log).unwrap();
-        let stale = files(&disk, ".index").into_iter().map(|name| {
+        let stale = file_names_with_suffix(&disk, ".index").into_iter().map(|name| {
             let file = disk.open(DIR, &name).unwrap();
             (name, file.read_at(0, file.len() as usize, file.len() as usize).unwrap())
         });
         let stale: Vec<_> = stale.collect();
         // A new leader replaces the entries with others of the same size.
-        log.append(&entries(2..=LAST, 4)).unwrap();
+        log.append(&build_entries(2..=LAST, 4)).unwrap();
         log.sync_now().unwrap();
         drop(log);
-        assert!(files(&disk, ".index").is_empty());
+        assert!(file_names_with_suffix(&disk, ".index").is_empty());
         for (name, content) in stale {
             disk.create(DIR, &name).unwrap().append(&[content]).unwrap();
         }
@@ -398,13 +400,16 @@ mod tests {
     fn job_result_is_discarded_if_its_segment_was_replaced() {
         let disk = MemDisk::new();
         let mut log = filled_log(&disk, 1);
-        log.append(&entries(2..=LAST, 1)).unwrap();
+        log.append(&build_entries(2..=LAST, 1)).unwrap();
         log.sync_now().unwrap();
         let mut job = log.begin_segment_job().unwrap();
         let report = job.step(u64::MAX).unwrap();
-        log.append(&entries(2..=LAST, 4)).unwrap();
+        log.append(&build_entries(2..=LAST, 4)).unwrap();
         log.finish_segment_job(report).unwrap();
-        assert!(files(&disk, ".index").is_empty() && files(&disk, ".tmp").is_empty());
+        assert!(
+            file_names_with_suffix(&disk, ".index").is_empty()
+                && file_names_with_suffix(&disk, ".tmp").is_empty()
+        );
         assert_log_contents(&log, LAST, 4);
     }
 

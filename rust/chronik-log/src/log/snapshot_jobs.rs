@@ -30,12 +30,12 @@ impl PartitionLog {
     ///
     /// # Panics
     /// If the snapshot's term or offset does not match the log, or the snapshot is too large.
-    pub fn save_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
+    pub fn queue_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), LogError> {
         self.dir.check_writable()?;
         if self.snapshots.is_stored_or_pending(snapshot.index) {
             return Ok(());
         }
-        self.check_snapshot(snapshot)?;
+        self.assert_snapshot_matches_log(snapshot)?;
         self.ensure_created()?;
         self.snapshots.add_pending(snapshot.clone());
         Ok(())
@@ -61,7 +61,7 @@ impl PartitionLog {
         let state = if leftovers.is_empty() && prefix.is_none() { None } else { self.state.prepare_sync() };
         Some(SnapshotJob {
             disk: Arc::clone(self.dir.disk()),
-            dir: self.dir().into(),
+            dir: self.dir_name().into(),
             sync: state.map(|state| SyncBeforeRemoval { state, prefix }),
             leftovers,
             log_is_open,
@@ -133,22 +133,22 @@ impl PartitionLog {
         }
     }
 
-    fn check_snapshot(&self, snapshot: &Snapshot) -> Result<(), LogError> {
+    fn assert_snapshot_matches_log(&self, snapshot: &Snapshot) -> Result<(), LogError> {
         let Snapshot { index, term, next_offset, .. } = snapshot;
         let (known_term, known_offset) = (self.term(*index)?, self.offset_after_index(*index)?);
         assert!(
             (known_term, known_offset) == (*term, *next_offset),
             "snapshot at {index} of {} has term {term} and offset {next_offset}, not {known_term} and {known_offset}",
-            self.dir()
+            self.dir_name()
         );
-        assert!(snapshot.is_storable(), "snapshot at {index} of {} is too large", self.dir());
+        assert!(snapshot.is_storable(), "snapshot at {index} of {} is too large", self.dir_name());
         Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{DIR, entries, filled_log, open, snapshot_at};
+    use super::super::tests::{DIR, build_entries, filled_log, open, snapshot_at};
     use super::*;
     use crate::limits::PENDING_SNAPSHOTS_MAX;
     use crate::{Disk, MemDisk, UnsyncedPolicy};
@@ -163,7 +163,7 @@ mod tests {
     fn log_with_dropped_segments(disk: &MemDisk) -> PartitionLog {
         let mut log = filled_log(disk, LAST);
         let third = log.segments()[2];
-        log.save_snapshot(&snapshot_at(&log, third.last_index.0)).unwrap();
+        log.queue_snapshot(&snapshot_at(&log, third.last_index.0)).unwrap();
         log.run_snapshot_jobs().unwrap();
         log.set_log_start(third.end_offset).unwrap();
         assert_eq!(log.drop_segments_below_log_start().unwrap(), 3);
@@ -193,7 +193,7 @@ mod tests {
         for (changes, seed) in (0..8).flat_map(|changes| (0..20).map(move |seed| (changes, seed))) {
             let disk = MemDisk::new();
             drop(log_with_dropped_segments(&disk));
-            disk.kill();
+            disk.simulate_process_kill();
             disk.cut_power_after(changes);
             assert!(open(&disk).is_ok() || disk.is_power_cut());
             disk.crash(UnsyncedPolicy::Torn { seed });
@@ -219,7 +219,7 @@ mod tests {
         let disk = MemDisk::new();
         let mut log = log_with_dropped_segments(&disk);
         let (boundary, used_bytes) = (log.segments()[0].last_index, disk.used_bytes());
-        log.save_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
+        log.queue_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
         disk.set_quota(Some(0));
         assert!(log.run_snapshot_jobs().unwrap_err().is_transient());
         assert!(disk.used_bytes() < used_bytes - 2_000);
@@ -235,7 +235,7 @@ mod tests {
         let segments = log.segments();
         segments[..3]
             .iter()
-            .for_each(|segment| log.save_snapshot(&snapshot_at(&log, segment.last_index.0)).unwrap());
+            .for_each(|segment| log.queue_snapshot(&snapshot_at(&log, segment.last_index.0)).unwrap());
         log.set_log_start(segments[2].end_offset).unwrap();
         let snapshot_bytes = snapshot_at(&log, LAST).encode().len() as u64;
         disk.set_quota(Some(disk.used_bytes() + snapshot_bytes));
@@ -247,10 +247,10 @@ mod tests {
     fn pending_snapshots_are_bounded_and_include_the_newest() {
         let disk = MemDisk::new();
         let mut log = filled_log(&disk, 1);
-        log.append(&entries(2..=400, 1)).unwrap();
+        log.append(&build_entries(2..=400, 1)).unwrap();
         let boundaries: Vec<Index> = log.segments().iter().map(|segment| segment.last_index).collect();
         assert!(boundaries.len() > 2 * PENDING_SNAPSHOTS_MAX);
-        boundaries.iter().for_each(|index| log.save_snapshot(&snapshot_at(&log, index.0)).unwrap());
+        boundaries.iter().for_each(|index| log.queue_snapshot(&snapshot_at(&log, index.0)).unwrap());
         assert_eq!(log.snapshots.pending().len(), PENDING_SNAPSHOTS_MAX);
         log.set_log_start(log.log_end()).unwrap();
         log.run_snapshot_jobs().unwrap();

@@ -54,7 +54,7 @@ impl StateStore {
     }
 
     /// Returns the file if it needs a sync, and clears `needs_sync`.
-    pub(super) fn take_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
+    pub(super) fn take_file_to_sync(&mut self) -> Option<Arc<dyn DiskFile>> {
         if std::mem::take(&mut self.needs_sync) { self.file.prepare_sync() } else { None }
     }
 
@@ -74,7 +74,11 @@ impl StateStore {
     /// must be synced.
     pub(super) fn lower_last_segment(&self, last: Index, dir: &mut LogDir) -> Result<bool, LogError> {
         let Some(file) = self.file.file() else { return Ok(false) };
-        dir.poison_unless_transient(self.last_segment.lower(&**file, self.state.generation, last))
+        dir.poison_unless_transient(self.last_segment.lower_for_truncation(
+            &**file,
+            self.state.generation,
+            last,
+        ))
     }
 
     /// Records in memory that the log is synced through `index`. The next write stores it.

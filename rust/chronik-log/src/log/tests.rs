@@ -23,7 +23,7 @@ pub(super) fn open(disk: &MemDisk) -> Result<PartitionLog, LogError> {
 
 /// Builds entries: a no-op at index 1, and otherwise a batch of 3 records with a timestamp of ten times its
 /// index.
-pub(super) fn entries(range: std::ops::RangeInclusive<u64>, term: u64) -> Vec<Entry> {
+pub(super) fn build_entries(range: std::ops::RangeInclusive<u64>, term: u64) -> Vec<Entry> {
     let entry = |index: u64| {
         if index == 1 { noop(1, term) } else { batch_entry(index, term, offset_of(index).0, 3, &[7; 30]) }
     };
@@ -37,7 +37,7 @@ fn offset_of(index: u64) -> Offset {
 pub(super) fn filled_log(disk: &MemDisk, last: u64) -> PartitionLog {
     let mut log = open(disk).unwrap();
     for index in 1..=last {
-        log.append(&entries(index..=index, 1)).unwrap();
+        log.append(&build_entries(index..=index, 1)).unwrap();
     }
     log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index(last) }, true).unwrap();
     log.sync_now().unwrap();
@@ -61,10 +61,10 @@ fn appended_entries_are_readable_by_index_and_by_offset() {
     let disk = MemDisk::new();
     let log = filled_log(&disk, 60);
     assert!(log.segments().len() > 3, "the log must have rolled");
-    assert!(log.tail_bytes() < 1000, "most reads must be cold");
+    assert!(log.tail_cache_bytes() < 1000, "most reads must be cold");
     let expected: Vec<Entry> = log.entries(Index(1), Index(61), u64::MAX).unwrap();
     for (index, entry) in (1..).zip(&expected) {
-        let original = &entries(index..=index, 1)[0];
+        let original = &build_entries(index..=index, 1)[0];
         assert_eq!((entry.index, &entry.data), (Index(index), &original.data));
         assert_eq!(log.offset_after_index(Index(index)).unwrap(), offset_of(index + 1));
         assert_eq!(log.term(Index(index)).unwrap(), Term(1));
@@ -73,7 +73,7 @@ fn appended_entries_are_readable_by_index_and_by_offset() {
         let index = u64::try_from(offset / 3).unwrap() + 2;
         assert_eq!(log.index_of_offset(Offset(offset)).unwrap(), Index(index));
         let read = log.read(Offset(offset), log.log_end(), 1, true).unwrap();
-        assert_eq!(read.batches, [entries(index..=index, 1)[0].data.clone()]);
+        assert_eq!(read.batches, [build_entries(index..=index, 1)[0].data.clone()]);
         assert_eq!(read.next_offset, offset_of(index + 1));
     }
     assert!(matches!(log.entries(Index(1), Index(62), 0), Err(LogError::Unavailable { .. })));
@@ -85,7 +85,7 @@ fn appended_entries_are_readable_by_index_and_by_offset() {
 fn read_respects_offset_and_size_limits() {
     let disk = MemDisk::new();
     let log = filled_log(&disk, 60);
-    let batch = entries(2..=2, 1)[0].data.len();
+    let batch = build_entries(2..=2, 1)[0].data.len();
     for from in [0, 3, 90, 165] {
         let all = log.read(Offset(from), log.log_end(), usize::MAX, false).unwrap();
         assert_eq!(all.next_offset, log.log_end());
@@ -129,15 +129,15 @@ fn a_conflicting_suffix_is_replaced() {
         let disk = disk.clone();
         let mut log =
             PartitionLog::open(Arc::new(disk.clone()), &format!("cut-{cut}"), config(1 << 10)).unwrap();
-        log.append(&entries(1..=40, 1)).unwrap();
+        log.append(&build_entries(1..=40, 1)).unwrap();
         log.sync_now().unwrap();
-        let mut new = entries(cut..=cut + 1, 3);
+        let mut new = build_entries(cut..=cut + 1, 3);
         log.append(&new).unwrap();
         log.sync_now().unwrap();
         for log in [log, PartitionLog::open(Arc::new(disk), &format!("cut-{cut}"), config(1 << 10)).unwrap()]
         {
             assert_eq!(log.last_index(), Index(cut + 1));
-            let mut all = entries(1..=cut - 1, 1);
+            let mut all = build_entries(1..=cut - 1, 1);
             all.append(&mut new.clone());
             let read = log.entries(Index(1), Index(cut + 2), u64::MAX).unwrap();
             assert!(
@@ -154,14 +154,14 @@ fn a_conflicting_suffix_is_replaced() {
 #[should_panic(expected = "replaces committed ones")]
 fn committed_entries_are_never_replaced() {
     let mut log = filled_log(&MemDisk::new(), 10);
-    let _ = log.append(&entries(10..=10, 2));
+    let _ = log.append(&build_entries(10..=10, 2));
 }
 
 #[test]
 #[should_panic(expected = "leaves a gap")]
 fn a_gap_is_never_written() {
     let mut log = filled_log(&MemDisk::new(), 10);
-    let _ = log.append(&entries(12..=12, 2));
+    let _ = log.append(&build_entries(12..=12, 2));
 }
 
 #[test]
@@ -173,14 +173,14 @@ fn invalid_batch_is_rejected_and_leaves_the_log_unchanged() {
         assert!(matches!(log.append(&[wrong]), Err(LogError::InvalidEntry { .. })));
         assert_eq!(log.last_index(), Index(10));
     }
-    log.append(&entries(11..=11, 1)).unwrap();
+    log.append(&build_entries(11..=11, 1)).unwrap();
 }
 
 #[test]
 fn only_synced_entries_and_votes_survive_power_failure() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 30);
-    log.append(&entries(31..=40, 1)).unwrap();
+    log.append(&build_entries(31..=40, 1)).unwrap();
     log.set_hard_state(HardState { term: Term(9), vote: 3, commit: Index(30) }, true).unwrap();
     assert!(log.needs_sync() && disk.unsynced_bytes() > 0);
     disk.crash(UnsyncedPolicy::Drop);
@@ -194,10 +194,10 @@ fn only_synced_entries_and_votes_survive_power_failure() {
 fn unsynced_entries_of_killed_process_are_recovered_and_synced() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 30);
-    log.append(&entries(31..=40, 1)).unwrap();
-    disk.kill();
+    log.append(&build_entries(31..=40, 1)).unwrap();
+    disk.simulate_process_kill();
     assert!(
-        matches!(log.append(&entries(41..=41, 1)), Err(LogError::Disk(_))),
+        matches!(log.append(&build_entries(41..=41, 1)), Err(LogError::Disk(_))),
         "an old handle must not write"
     );
     assert_eq!(open(&disk).unwrap().last_index(), Index(40));
@@ -209,7 +209,7 @@ fn unsynced_entries_of_killed_process_are_recovered_and_synced() {
 fn new_files_are_lost_without_a_directory_sync() {
     let disk = MemDisk::new();
     let mut log = open(&disk).unwrap();
-    log.append(&entries(1..=3, 1)).unwrap();
+    log.append(&build_entries(1..=3, 1)).unwrap();
     disk.crash(UnsyncedPolicy::Drop);
     assert!(crate::Disk::list_dirs(&disk).unwrap().is_empty());
     assert_eq!(open(&disk).unwrap().last_index(), Index(0));
@@ -222,7 +222,7 @@ fn an_empty_log_writes_nothing() {
     assert_eq!((log.first_index(), log.last_index()), (Index(1), Index(0)));
     assert_eq!((log.log_start(), log.log_end()), (Offset(0), Offset(0)));
     assert_eq!(log.term(Index(0)).unwrap(), Term(0));
-    assert!(log.snapshot().unwrap().is_none());
+    assert!(log.snapshot_before_first_entry().unwrap().is_none());
     assert!(log.read(Offset(0), Offset(0), 1, true).unwrap().batches.is_empty());
     assert!(crate::Disk::list_dirs(&disk).unwrap().is_empty());
 }
@@ -234,7 +234,7 @@ fn append_fails_on_full_disk_and_succeeds_once_space_is_free() {
         let mut log = filled_log(&disk, 10);
         disk.set_quota(Some(disk.used_bytes() + free_bytes));
         let used = disk.used_bytes();
-        match log.append(&entries(11..=40, 1)) {
+        match log.append(&build_entries(11..=40, 1)) {
             Ok(()) => panic!("thirty entries fitted into {free_bytes} bytes"),
             Err(error) => assert!(matches!(error, LogError::DiskFull { .. }), "{error}"),
         }
@@ -242,7 +242,7 @@ fn append_fails_on_full_disk_and_succeeds_once_space_is_free() {
         log.set_hard_state(HardState { term: Term(5), vote: 2, commit: Index(10) }, true).unwrap();
         log.sync_now().unwrap();
         disk.set_quota(None);
-        log.append(&entries(11..=40, 5)).unwrap();
+        log.append(&build_entries(11..=40, 5)).unwrap();
         log.sync_now().unwrap();
         drop(log);
         assert_eq!(open(&disk).unwrap().last_index(), Index(40));
@@ -254,9 +254,9 @@ fn failed_sync_poisons_the_log_until_it_is_reopened() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 10);
     disk.fail_next_syncs(1);
-    log.append(&entries(11..=11, 1)).unwrap();
+    log.append(&build_entries(11..=11, 1)).unwrap();
     assert!(log.sync_now().is_err());
-    assert!(matches!(log.append(&entries(12..=12, 1)), Err(LogError::Poisoned { .. })));
+    assert!(matches!(log.append(&build_entries(12..=12, 1)), Err(LogError::Poisoned { .. })));
     let vote = HardState { term: Term(7), vote: 1, commit: Index(10) };
     assert!(matches!(log.set_hard_state(vote, true), Err(LogError::Poisoned { .. })));
     assert_eq!(log.read(Offset(0), Offset(3), 1, true).unwrap().batches.len(), 1, "reads must still work");
@@ -268,11 +268,11 @@ fn failed_sync_poisons_the_log_until_it_is_reopened() {
 fn sync_batch_on_another_thread_covers_all_earlier_writes() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 10);
-    log.append(&entries(11..=30, 1)).unwrap();
-    let batch = log.take_sync().unwrap();
+    log.append(&build_entries(11..=30, 1)).unwrap();
+    let batch = log.take_sync_batch().unwrap();
     assert!(batch.file_count() > 1, "the append must have crossed segments");
     assert!(!log.needs_sync());
-    log.append(&entries(31..=31, 1)).unwrap();
+    log.append(&build_entries(31..=31, 1)).unwrap();
     assert!(log.needs_sync());
     let done = std::thread::spawn(move || batch.sync()).join().unwrap().unwrap();
     log.on_synced(done);
@@ -284,7 +284,7 @@ fn sync_batch_on_another_thread_covers_all_earlier_writes() {
 fn segments_created_after_the_first_sync_survive_power_failure() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 10);
-    log.append(&entries(11..=60, 1)).unwrap();
+    log.append(&build_entries(11..=60, 1)).unwrap();
     log.sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
     assert_eq!(open(&disk).unwrap().last_index(), Index(60));
@@ -293,9 +293,9 @@ fn segments_created_after_the_first_sync_survive_power_failure() {
 #[test]
 fn terms_are_correct_after_a_suffix_is_replaced_twice() {
     let mut log = filled_log(&MemDisk::new(), 1);
-    log.append(&entries(2..=40, 1)).unwrap();
-    log.append(&entries(20..=21, 3)).unwrap();
-    log.append(&entries(19..=22, 5)).unwrap();
+    log.append(&build_entries(2..=40, 1)).unwrap();
+    log.append(&build_entries(20..=21, 3)).unwrap();
+    log.append(&build_entries(19..=22, 5)).unwrap();
     let term = |index| log.term(Index(index)).unwrap();
     assert_eq!((term(18), term(19), term(20), term(22)), (Term(1), Term(5), Term(5), Term(5)));
 }
@@ -305,9 +305,9 @@ fn sync_started_before_truncation_does_not_mark_new_entries_synced() {
     for seed in 0..200 {
         let disk = MemDisk::new();
         let mut log = filled_log(&disk, 10);
-        log.append(&entries(11..=40, 1)).unwrap();
-        let batch = log.take_sync().unwrap();
-        log.append(&entries(30..=45, 3)).unwrap();
+        log.append(&build_entries(11..=40, 1)).unwrap();
+        let batch = log.take_sync_batch().unwrap();
+        log.append(&build_entries(30..=45, 3)).unwrap();
         log.on_synced(batch.sync().unwrap());
         log.set_hard_state(HardState { term: Term(3), vote: 1, commit: Index(10) }, false).unwrap();
         drop(log);
@@ -323,7 +323,7 @@ fn flipped_bit_in_synced_data_is_an_error_and_never_truncated() {
     drop(filled_log(&disk, 30));
     drop(open(&disk).unwrap());
     for name in crate::Disk::list(&disk, DIR).unwrap() {
-        for byte in 0..disk.file_bytes(DIR, &name).unwrap() {
+        for byte in 0..disk.file_length(DIR, &name).unwrap() {
             let is_padding = (72..512).contains(&byte) || (584..1024).contains(&byte);
             if name == "state" && is_padding {
                 continue;
@@ -354,12 +354,12 @@ fn read_detects_a_bit_flipped_while_the_log_is_open() {
 fn torn_tail_is_truncated_at_any_position_but_garbage_is_corruption() {
     let disk = MemDisk::new();
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default()).unwrap();
-    log.append(&entries(1..=5, 1)).unwrap();
+    log.append(&build_entries(1..=5, 1)).unwrap();
     log.sync_now().unwrap();
     let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
-    let synced = disk.file_bytes(DIR, name).unwrap();
-    log.append(&entries(6..=8, 1)).unwrap();
-    let full_length = disk.file_bytes(DIR, name).unwrap();
+    let synced = disk.file_length(DIR, name).unwrap();
+    log.append(&build_entries(6..=8, 1)).unwrap();
+    let full_length = disk.file_length(DIR, name).unwrap();
     let file = crate::Disk::open(&disk, DIR, name).unwrap();
     let bytes = file.read_at(0, usize::try_from(full_length).unwrap(), 0).unwrap();
     let entry_bytes = (full_length - synced) / 3;
@@ -416,21 +416,21 @@ fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
     let segments = log.segments();
     let target = segments[2].end_offset;
     let now_ms = segments[2].max_timestamp_ms.unwrap() + 101;
-    assert_eq!(log.retention_candidate(now_ms, Some(100), None, log.log_end()), Some(target));
+    assert_eq!(log.log_start_after_retention(now_ms, Some(100), None, log.log_end()), Some(target));
     assert_eq!(
-        log.retention_candidate(now_ms, Some(100), None, Offset(target.0 - 1)),
+        log.log_start_after_retention(now_ms, Some(100), None, Offset(target.0 - 1)),
         Some(segments[1].end_offset)
     );
-    assert_eq!(log.retention_candidate(now_ms, None, None, log.log_end()), None);
+    assert_eq!(log.log_start_after_retention(now_ms, None, None, log.log_end()), None);
     let keep: u64 = segments[3..].iter().map(|segment| segment.size_bytes).sum();
-    assert_eq!(log.retention_candidate(0, None, Some(keep), log.log_end()), Some(target));
+    assert_eq!(log.log_start_after_retention(0, None, Some(keep), log.log_end()), Some(target));
 
     log.set_log_start(target).unwrap();
     assert!(matches!(log.read(Offset(0), Offset(3), 1, true), Err(LogError::OutOfRange { .. })));
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 0, "a segment needs a snapshot to be dropped");
     let boundary = log.next_snapshot_boundary(segments[1].last_index).unwrap();
     assert_eq!(boundary, segments[1].last_index);
-    log.save_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
+    log.queue_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
     assert_eq!(log.next_snapshot_boundary(boundary), Some(segments[2].last_index));
     log.run_snapshot_jobs().unwrap();
     assert_eq!(log.segments(), segments[2..]);
@@ -446,27 +446,30 @@ fn retention_drops_whole_segments_once_their_boundary_has_a_snapshot() {
         assert!(matches!(log.entries(boundary, boundary.next(), 1), Err(LogError::Compacted { .. })));
     }
     let log = open(&disk).unwrap();
-    assert_eq!(log.snapshot().unwrap().unwrap().state_machine, format!("state at {boundary}"));
-    assert_eq!(log.newest_snapshot().unwrap(), log.snapshot().unwrap());
+    assert_eq!(
+        log.snapshot_before_first_entry().unwrap().unwrap().state_machine,
+        format!("state at {boundary}")
+    );
+    assert_eq!(log.newest_snapshot().unwrap(), log.snapshot_before_first_entry().unwrap());
 }
 
 #[test]
 fn an_expired_active_segment_is_closed_and_dropped() {
     let disk = MemDisk::new();
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::default()).unwrap();
-    log.append(&entries(1..=9, 1)).unwrap();
+    log.append(&build_entries(1..=9, 1)).unwrap();
     log.append(&[noop(10, 1)]).unwrap();
     log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index(10) }, true).unwrap();
-    let candidate = log.retention_candidate(1_000, Some(10), None, log.log_end());
+    let candidate = log.log_start_after_retention(1_000, Some(10), None, log.log_end());
     assert_eq!(candidate, Some(log.log_end()));
     log.set_log_start(log.log_end()).unwrap();
     assert_eq!(log.next_snapshot_boundary(Index(10)), None);
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 0);
     assert_eq!(log.next_snapshot_boundary(Index(10)), Some(Index(10)));
-    log.save_snapshot(&snapshot_at(&log, 10)).unwrap();
+    log.queue_snapshot(&snapshot_at(&log, 10)).unwrap();
     log.run_snapshot_jobs().unwrap();
     assert_eq!((log.size_bytes(), log.first_index(), log.last_index()), (0, Index(11), Index(10)));
-    assert_eq!(log.retention_candidate(i64::MAX, Some(0), Some(0), log.log_end()), None);
+    assert_eq!(log.log_start_after_retention(i64::MAX, Some(0), Some(0), log.log_end()), None);
     log.append(&[batch_entry(11, 1, log.log_end().0, 2, b"on")]).unwrap();
     log.sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
@@ -495,7 +498,7 @@ fn installed_snapshot_replaces_the_log_and_survives_power_failure() {
     assert_eq!((log.log_start(), log.log_end()), (Offset(900), Offset(900)));
     assert_eq!(log.term(Index(500)).unwrap(), Term(4));
     assert_eq!(log.hard_state().commit, Index(500));
-    assert_eq!(log.snapshot().unwrap(), Some(snapshot.clone()));
+    assert_eq!(log.snapshot_before_first_entry().unwrap(), Some(snapshot.clone()));
     assert_eq!(log.newest_snapshot().unwrap(), Some(snapshot));
     log.append(&[batch_entry(501, 4, 900, 1, b"next")]).unwrap();
     log.sync_now().unwrap();
@@ -574,9 +577,9 @@ fn without_fsync_log_is_never_dirty_and_corruption_is_still_detected() {
     let disk = MemDisk::new();
     let config = Arc::new(LogConfig { fsync: false, ..LogConfig::default() });
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, Arc::clone(&config)).unwrap();
-    log.append(&entries(1..=5, 1)).unwrap();
+    log.append(&build_entries(1..=5, 1)).unwrap();
     log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index(5) }, true).unwrap();
-    assert!(!log.needs_sync() && log.take_sync().is_none());
+    assert!(!log.needs_sync() && log.take_sync_batch().is_none());
     assert_eq!(disk.sync_count(), 0);
     let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
     let position = 48 + 64 + 64 + 30;
@@ -594,10 +597,10 @@ fn without_fsync_log_is_never_dirty_and_corruption_is_still_detected() {
 fn entries_of_a_failed_sync_are_rewritten_on_restart() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 10);
-    log.append(&entries(11..=24, 1)).unwrap();
+    log.append(&build_entries(11..=24, 1)).unwrap();
     disk.fail_next_syncs(3);
     assert!(log.sync_now().is_err());
-    disk.kill();
+    disk.simulate_process_kill();
     disk.clear_faults();
     // The restarted process finds the entries in the page cache and treats them as persisted.
     assert_eq!(open(&disk).unwrap().last_index(), Index(24));
@@ -626,12 +629,12 @@ fn recovery_uses_synced_index_from_later_entry_headers() {
             if index == corrupted {
                 corrupted_position = log.size_bytes();
             }
-            log.append(&entries(index..=index, 1)).unwrap();
+            log.append(&build_entries(index..=index, 1)).unwrap();
             if index == 5 {
                 log.sync_now().unwrap();
             }
         }
-        disk.kill();
+        disk.simulate_process_kill();
         // Zero the sector from the start of the entry on, as a power failure before its sync would.
         let name = &crate::Disk::list(&disk, DIR).unwrap()[0];
         let lost = crate::limits::SECTOR_BYTES - corrupted_position % crate::limits::SECTOR_BYTES;
@@ -654,7 +657,7 @@ fn state_file_does_not_mark_entries_synced_without_fsync() {
     let mut log = open_without_fsync();
     let mut sizes = vec![0];
     for index in 1..=30 {
-        log.append(&entries(index..=index, 1)).unwrap();
+        log.append(&build_entries(index..=index, 1)).unwrap();
         sizes.push(log.segments().last().unwrap().size_bytes);
     }
     let mut log = open_without_fsync();
@@ -678,7 +681,7 @@ fn open_fails_without_the_snapshot_before_the_first_entry() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 40);
     let boundary = log.segments()[1].last_index;
-    log.save_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
+    log.queue_snapshot(&snapshot_at(&log, boundary.0)).unwrap();
     log.run_snapshot_jobs().unwrap();
     log.set_log_start(log.segments()[2].end_offset).unwrap();
     assert_eq!(log.drop_segments_below_log_start().unwrap(), 2);
@@ -713,10 +716,10 @@ fn scenarios_kill_their_mutants() {
 fn commit_index_is_marked_for_sync_only_with_must_sync() {
     let disk = MemDisk::new();
     let mut log = filled_log(&disk, 10);
-    log.append(&entries(11..=12, 1)).unwrap();
+    log.append(&build_entries(11..=12, 1)).unwrap();
     // These entries start a new segment, so this sync includes the state file for the last-segment record.
     log.sync_now().unwrap();
-    log.append(&entries(13..=13, 1)).unwrap();
+    log.append(&build_entries(13..=13, 1)).unwrap();
     log.set_hard_state(HardState { commit: Index(12), ..log.hard_state() }, false).unwrap();
     log.sync_now().unwrap();
     assert_eq!(log.commit_marked_for_sync(), Index(10));
@@ -746,7 +749,7 @@ fn a_vote_in_a_term_without_an_entry_is_synced_again_after_a_kill() {
     let disk = MemDisk::new();
     let voted = HardState { term: Term(2), vote: 3, commit: Index(10) };
     fully_synced_log(&disk).set_hard_state(voted, true).unwrap();
-    disk.kill();
+    disk.simulate_process_kill();
     open(&disk).unwrap().sync_now().unwrap();
     disk.crash(UnsyncedPolicy::Drop);
     assert_eq!(open(&disk).unwrap().hard_state(), voted);

@@ -22,7 +22,7 @@ impl PartitionLog {
         assert!(
             index >= self.first_index() && last <= self.last_index(),
             "truncation index {index} is outside the log {}",
-            self.dir()
+            self.dir_name()
         );
         let end_offset = self.offset_after_index(last)?;
         self.segments.prepare_truncation(index, &mut self.dir)?;
@@ -46,7 +46,7 @@ impl PartitionLog {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{entries, filled_log, open};
+    use super::super::tests::{build_entries, filled_log, open};
     use crate::{Index, LogError, MemDisk};
 
     #[test]
@@ -54,23 +54,23 @@ mod tests {
         let disk = MemDisk::new();
         let mut log = open(&disk).unwrap();
         disk.limit_open_files(Some(0));
-        let rejected = log.append(&entries(1..=2, 1));
+        let rejected = log.append(&build_entries(1..=2, 1));
         assert!(rejected.as_ref().is_err_and(LogError::is_transient), "{rejected:?}");
         disk.limit_open_files(None);
-        log.append(&entries(1..=2, 1)).unwrap();
+        log.append(&build_entries(1..=2, 1)).unwrap();
 
         let disk = MemDisk::new();
         let mut log = filled_log(&disk, 1);
-        log.append(&entries(2..=60, 1)).unwrap();
+        log.append(&build_entries(2..=60, 1)).unwrap();
         log.sync_now().unwrap();
-        log.clear_tail();
+        log.clear_tail_cache();
         let segment_start = log.segments()[log.segments().len() / 2].first_index;
         disk.limit_open_files(Some(0));
-        let replaced = log.append(&entries(segment_start.0 + 1..=segment_start.0 + 2, 4));
+        let replaced = log.append(&build_entries(segment_start.0 + 1..=segment_start.0 + 2, 4));
         assert!(replaced.as_ref().is_err_and(LogError::is_transient), "{replaced:?}");
         assert_eq!(log.last_index(), Index(60));
         disk.limit_open_files(None);
-        log.append(&entries(segment_start.0 + 1..=segment_start.0 + 2, 4)).unwrap();
+        log.append(&build_entries(segment_start.0 + 1..=segment_start.0 + 2, 4)).unwrap();
         assert_eq!(log.last_index(), Index(segment_start.0 + 2));
     }
 }

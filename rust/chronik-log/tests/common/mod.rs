@@ -29,7 +29,7 @@ impl Backing {
     }
 
     /// Opens the disk as a newly started process would.
-    pub fn disk(&self) -> Arc<dyn Disk> {
+    pub fn open_disk(&self) -> Arc<dyn Disk> {
         match self {
             Backing::Memory(disk) => Arc::new(disk.clone()),
             Backing::Files(root) => Arc::new(FileDisk::open(root.path()).unwrap()),

@@ -126,7 +126,7 @@ pub(crate) fn set_listeners(
 /// replica.
 pub(crate) fn unregister(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     let Some(broker) = state.image.brokers.get(&id).cloned() else { return Err(not_registered_error(id)) };
-    let replica_count = state.image.partitions_of(id).count();
+    let replica_count = state.image.partitions_on_node(id).count();
     if replica_count > 0 {
         return Err(ItemError::new(
             ErrorCode::INVALID_REQUEST,

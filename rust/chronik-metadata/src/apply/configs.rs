@@ -57,7 +57,7 @@ fn alter_resource(
             state.image.set_broker_overrides(*node, configs);
         }
         ConfigResource::Group(group) => {
-            check_group(&state.image, group)?;
+            check_group_id_and_limit(&state.image, group)?;
             let configs = overrides_after_change(state.image.group_overrides(group), change, rules)?;
             state.image.set_group_overrides(group.clone(), configs);
         }
@@ -66,7 +66,7 @@ fn alter_resource(
 }
 
 /// Checks that the group id is valid and that the limit on groups with overrides would not be exceeded.
-fn check_group(image: &MetaImage, group: &str) -> Result<(), ItemError> {
+fn check_group_id_and_limit(image: &MetaImage, group: &str) -> Result<(), ItemError> {
     let reject = |message: String| Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
     if group.is_empty() {
         return reject("Default group resources are not allowed.".to_owned());
@@ -98,7 +98,7 @@ pub(crate) fn overrides_after_change(
 ) -> Result<Overrides, ItemError> {
     let ConfigChange { resource, change } = change;
     let configs = match change {
-        ConfigUpdate::Replace(configs) => replace_overrides(configs)?,
+        ConfigUpdate::Replace(configs) => build_replacement_overrides(configs)?,
         ConfigUpdate::Incremental(ops) => apply_incremental_ops(current, ops, resource)?,
     };
     if configs.len() > limits::CONFIGS_PER_RESOURCE_MAX {
@@ -121,7 +121,7 @@ pub(crate) fn overrides_after_change(
     Ok(configs)
 }
 
-fn replace_overrides(configs: &[(String, Option<String>)]) -> Result<Overrides, ItemError> {
+fn build_replacement_overrides(configs: &[(String, Option<String>)]) -> Result<Overrides, ItemError> {
     reject_duplicate_keys(configs.iter().map(|(name, _)| name.as_str()))?;
     let mut overrides = Overrides::new();
     for (name, value) in configs {

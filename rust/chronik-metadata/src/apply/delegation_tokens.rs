@@ -39,7 +39,7 @@ pub(crate) fn create(
 
 /// Sets a token's expiry time, or removes the token if `at_ms` is `None`. Fails if the token no longer
 /// exists, so a late renewal cannot restore it.
-pub(crate) fn expire(
+pub(crate) fn set_expiry_or_remove(
     state: &mut ControllerState,
     id: &str,
     at_ms: Option<i64>,

@@ -19,7 +19,7 @@ impl Action {
     /// # Errors
     /// UNSUPPORTED_VERSION if the action requires a higher level.
     pub fn check_level(&self, current: Level) -> Result<(), ItemError> {
-        let needed = self.level();
+        let needed = self.required_cluster_level();
         if needed <= current {
             return Ok(());
         }

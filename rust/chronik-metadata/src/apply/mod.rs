@@ -57,10 +57,12 @@ pub(crate) fn apply_action(state: &mut ControllerState, action: &Action) -> Repl
         Action::AlterScramCredentials(alter) => check_item_count(alter.changes.len())
             .map(|()| ReplyBody::ScramCredentialsAltered(scram::alter(state, alter))),
         Action::CreateDelegationToken(create) => delegation_tokens::create(state, create),
-        Action::ExpireDelegationToken { id, at_ms } => delegation_tokens::expire(state, id, *at_ms),
-        Action::DrainBroker(drain) => reassignments::drain(state, drain),
-        Action::CancelRemoval { id } => reassignments::cancel_removal(state, *id),
-        Action::ReadmitBroker { id } => reassignments::readmit(state, *id),
+        Action::ExpireDelegationToken { id, at_ms } => {
+            delegation_tokens::set_expiry_or_remove(state, id, *at_ms)
+        }
+        Action::DrainBroker(drain) => reassignments::start_draining_broker(state, drain),
+        Action::CancelRemoval { id } => reassignments::cancel_broker_removal(state, *id),
+        Action::ReadmitBroker { id } => reassignments::admit_replaced_disk(state, *id),
         Action::ReplaceReplicas { broker, replicas } => {
             reassignments::replace_corrupt_replicas(state, *broker, replicas)
         }

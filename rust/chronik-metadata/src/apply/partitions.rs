@@ -64,7 +64,7 @@ fn add_partitions(
     };
     check_partition_limit(state, added)?;
     for assignment in &mut partitions {
-        vacancies.iter().for_each(|node| assignment.displace(*node, None));
+        vacancies.iter().for_each(|node| assignment.record_displaced_replica(*node, None));
     }
     state.cursor = state.cursor.wrapping_add(added as u64);
     let partitions = topic.partitions.iter().cloned().chain(partitions).collect();

@@ -30,7 +30,7 @@ const CLIENT_QUOTAS: &[(&str, QuotaValueType)] = &[
 const IP_QUOTAS: &[(&str, QuotaValueType)] = &[("connection_creation_rate", QuotaValueType::Int)];
 
 /// Whether `name` is a quota of any entity type.
-pub fn is_quota(name: &str) -> bool {
+pub fn is_quota_name(name: &str) -> bool {
     CLIENT_QUOTAS.iter().chain(IP_QUOTAS).any(|(known, _)| *known == name)
 }
 

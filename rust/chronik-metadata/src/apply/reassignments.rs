@@ -57,10 +57,10 @@ fn alter_partition(
         }
         None => {
             check_not_draining(&state.image, &assignment.original_replicas())?;
-            assignment.cancel(&state.image.brokers);
+            assignment.cancel_reassignment(&state.image.brokers);
         }
         Some(target) => {
-            check_target(&state.image, target)?;
+            check_target_replicas(&state.image, target)?;
             let factor = assignment.replication_factor();
             if keep_replication_factor && target.len() != factor {
                 return Err(ItemError::new(
@@ -71,7 +71,7 @@ fn alter_partition(
                     ),
                 ));
             }
-            assignment.set_target(target, &state.image.brokers);
+            assignment.start_reassignment(target, &state.image.brokers);
             // An explicit target also sets the replication factor.
             assignment.displaced.clear();
         }
@@ -80,7 +80,7 @@ fn alter_partition(
     Ok(())
 }
 
-fn check_target(image: &MetaImage, target: &[NodeId]) -> Result<(), ItemError> {
+fn check_target_replicas(image: &MetaImage, target: &[NodeId]) -> Result<(), ItemError> {
     check_replica_list(image, target)?;
     if let Some(draining_broker) = target.iter().find(|node| image.is_draining(**node)) {
         let message = format!(
@@ -119,7 +119,7 @@ pub(crate) fn complete(state: &mut ControllerState, completed: &[ArrivedPartitio
         reported.sort_unstable();
         if assignment.is_reassigning() && target == reported {
             let mut assignment = assignment.clone();
-            assignment.complete();
+            assignment.complete_reassignment();
             assignment.prune_displaced(|node| state.image.is_draining(node));
             put_assignments(
                 &mut state.image,
@@ -136,7 +136,10 @@ pub(crate) fn complete(state: &mut ControllerState, completed: &[ArrivedPartitio
 ///
 /// If no other broker can take a replica, the partition keeps a vacancy for a broker that joins later. At
 /// cluster level 1 its replication factor drops instead.
-pub(crate) fn drain(state: &mut ControllerState, drain: &DrainBroker) -> Result<ReplyBody, ItemError> {
+pub(crate) fn start_draining_broker(
+    state: &mut ControllerState,
+    drain: &DrainBroker,
+) -> Result<ReplyBody, ItemError> {
     let id = drain.id;
     if !state.image.brokers.contains_key(&id) {
         return Err(not_registered_error(id));
@@ -165,9 +168,9 @@ pub(crate) fn drain(state: &mut ControllerState, drain: &DrainBroker) -> Result<
             }
             if !target.is_empty() {
                 let mut assignment = assignment.clone();
-                assignment.set_target(&target, &state.image.brokers);
+                assignment.start_reassignment(&target, &state.image.brokers);
                 if state.image.level >= Level::V2 {
-                    assignment.displace(id, successor);
+                    assignment.record_displaced_replica(id, successor);
                 }
                 moved.push((key, assignment));
             }
@@ -179,7 +182,7 @@ pub(crate) fn drain(state: &mut ControllerState, drain: &DrainBroker) -> Result<
 
 /// Cancels the removal of a broker. The broker returns to the metadata group and gets its replicas back.
 /// Replicas that have already moved come back too, unless the removal began at cluster level 1.
-pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
+pub(crate) fn cancel_broker_removal(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&id) {
         return Err(not_registered_error(id));
     }
@@ -202,7 +205,7 @@ pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<
         |assignment| !assignment.displaced.is_empty() || assignment.removing.contains(&id),
         |assignment| {
             if !assignment.restore_displaced(id, &before.brokers) && is_unrecorded(assignment) {
-                assignment.cancel(&before.brokers);
+                assignment.cancel_reassignment(&before.brokers);
             }
         },
     );
@@ -211,9 +214,9 @@ pub(crate) fn cancel_removal(state: &mut ControllerState, id: NodeId) -> Result<
 }
 
 /// Gives broker `id` a replica of each partition that has a vacancy and no replica on that broker. Does
-/// nothing unless `MetaImage::has_vote` is true for the broker.
+/// nothing unless `MetaImage::is_eligible_voter` is true for the broker.
 pub(crate) fn fill_vacancies(image: &mut MetaImage, id: NodeId) {
-    if image.has_vote(id) {
+    if image.is_eligible_voter(id) {
         let brokers = image.brokers.clone();
         update_matching_assignments(
             image,
@@ -280,7 +283,7 @@ fn choose_replacement_broker(
 
 /// Admits the disk that a broker is now registered with, so that its replicas may vote again. Each of the
 /// broker's Raft members that belongs to another disk is replaced by a new member on this one.
-pub(crate) fn readmit(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
+pub(crate) fn admit_replaced_disk(state: &mut ControllerState, id: NodeId) -> Result<ReplyBody, ItemError> {
     if !state.image.brokers.contains_key(&id) {
         return Err(not_registered_error(id));
     }
@@ -290,7 +293,7 @@ pub(crate) fn readmit(state: &mut ControllerState, id: NodeId) -> Result<ReplyBo
         let mut changed = Vec::new();
         for (key, assignment) in topic.keyed_partitions() {
             let mut assignment = assignment.clone();
-            if assignment.readmit(id, &state.image.brokers) {
+            if assignment.admit_replaced_disk(id, &state.image.brokers) {
                 changed.push((key, assignment));
             }
         }

@@ -42,7 +42,7 @@ fn create_topic(
     defaults: TopicDefaults,
 ) -> Result<CreatedTopic, ItemError> {
     check_topic_name(&topic.name)?;
-    check_is_new(state, topic)?;
+    check_name_and_id_unused(state, topic)?;
     let configs = parse_configs(topic)?;
     let partitions = if topic.assignments.is_empty() {
         assign_replicas(state, topic, live, defaults)?
@@ -112,7 +112,7 @@ fn illegal_name_error(reason: &str) -> ItemError {
     ItemError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, format!("Topic name is invalid: {reason}"))
 }
 
-fn check_is_new(state: &ControllerState, topic: &NewTopic) -> Result<(), ItemError> {
+fn check_name_and_id_unused(state: &ControllerState, topic: &NewTopic) -> Result<(), ItemError> {
     if state.image.topic(&topic.name).is_some() {
         let message = format!("Topic '{}' already exists.", topic.name);
         return Err(ItemError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
@@ -171,7 +171,7 @@ pub(crate) fn build_placement<'a>(state: &'a ControllerState, live: &[NodeId]) -
     let racks = candidates.map(|broker| (broker.id, broker.rack.as_deref()));
     // A broker on a replaced disk that has not been admitted cannot vote. Treat it as not live, so that it is
     // not chosen as a leader.
-    let has_vote = |id: &NodeId| state.image.has_vote(*id);
+    let has_vote = |id: &NodeId| state.image.is_eligible_voter(*id);
     let all_brokers = state.image.brokers.keys().copied();
     let live: Vec<NodeId> = if live.is_empty() {
         all_brokers.filter(has_vote).collect()

@@ -238,6 +238,6 @@ pub(super) const fn class(name: &'static str, default: &'static str) -> ConfigKe
 }
 
 /// Defines a key whose default is null.
-pub(super) const fn unset(name: &'static str, kind: ConfigKind) -> ConfigKey {
+pub(super) const fn without_default(name: &'static str, kind: ConfigKind) -> ConfigKey {
     ConfigKey::new(name, kind, None)
 }

@@ -136,20 +136,25 @@ mod tests {
     use super::super::check_broker_config;
     use super::*;
 
-    fn error(name: &str, value: &str) -> String {
+    fn validation_error_text(name: &str, value: &str) -> String {
         check_broker_config(&[(name.to_owned(), value.to_owned())].into()).err().unwrap_or_default().concat()
     }
 
     #[test]
     fn values_that_would_disable_a_check_are_rejected() {
         for name in NEVER_EMPTY {
-            assert!(error(name, " ").contains("the value is empty"), "{name}");
+            assert!(validation_error_text(name, " ").contains("the value is empty"), "{name}");
         }
         for name in AUTHENTICATING_CLASSES.into_iter().chain(["authorizer.class.name"]) {
-            assert!(error(name, "com.example.Custom").contains("cannot load Java classes"), "{name}");
-            assert_eq!(error(name, ""), "");
+            assert!(
+                validation_error_text(name, "com.example.Custom").contains("cannot load Java classes"),
+                "{name}"
+            );
+            assert_eq!(validation_error_text(name, ""), "");
         }
-        assert!(AUTHORIZERS.iter().all(|class| error("authorizer.class.name", class).is_empty()));
+        assert!(
+            AUTHORIZERS.iter().all(|class| validation_error_text("authorizer.class.name", class).is_empty())
+        );
     }
 
     #[test]
@@ -161,7 +166,7 @@ mod tests {
             ("chronik.raft.secret.required", "tiger"),
             ("chronik.raft.secret: tiger", "="),
         ] {
-            let error = error(name, value);
+            let error = validation_error_text(name, value);
             assert!(error.contains(displayable_name(name)) && !error.contains("tiger"), "{error}");
         }
     }
@@ -169,13 +174,13 @@ mod tests {
     #[test]
     fn a_placeholder_is_rejected_only_in_a_secret() {
         for value in ["${tiger}", "a${file:/tiger:key}b", "required user_a='${tiger}';"] {
-            let error = error("sasl.jaas.config", value);
+            let error = validation_error_text("sasl.jaas.config", value);
             assert!(error.contains("placeholder") && !error.contains("tiger"), "{error}");
         }
         for value in ["a${b}c", "${a:b", "$a:{b}"] {
-            assert_eq!(error("ssl.key.password", value), "");
+            assert_eq!(validation_error_text("ssl.key.password", value), "");
         }
-        assert_eq!(error("ssl.principal.mapping.rules", "${name}"), "");
+        assert_eq!(validation_error_text("ssl.principal.mapping.rules", "${name}"), "");
     }
 
     #[test]

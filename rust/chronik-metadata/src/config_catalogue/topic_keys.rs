@@ -1,7 +1,7 @@
 //! The table of topic configuration keys, and the broker keys (synonyms) that provide their defaults.
 
 use super::allowed_values;
-use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string, unset};
+use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string, without_default};
 
 /// The topic keys of Kafka 4.x and chronik's own, sorted by name.
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
@@ -18,7 +18,7 @@ pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     long("flush.ms", "9223372036854775807").at_least(0),
     list("follower.replication.throttled.replicas", ""),
     int("index.interval.bytes", "4096").at_least(0).implemented(),
-    unset("internal.segment.bytes", ConfigKind::Int).at_least(64).implemented(),
+    without_default("internal.segment.bytes", ConfigKind::Int).at_least(64).implemented(),
     list("leader.replication.throttled.replicas", ""),
     long("local.retention.bytes", "-2").at_least(-2),
     long("local.retention.ms", "-2").at_least(-2),
@@ -63,7 +63,7 @@ pub(crate) struct Synonym {
     pub(crate) conversion: UnitConversion,
 }
 
-const fn same(name: &'static str) -> Synonym {
+const fn same_unit(name: &'static str) -> Synonym {
     Synonym { name, conversion: UnitConversion::Same }
 }
 
@@ -77,38 +77,38 @@ const fn hours(name: &'static str) -> Synonym {
 
 /// The broker synonyms of each topic key, in order of precedence. The table is sorted by topic key.
 static SYNONYMS: &[(&str, &[Synonym])] = &[
-    ("chronik.read.consistency", &[same("chronik.read.consistency")]),
-    ("cleanup.policy", &[same("log.cleanup.policy")]),
-    ("compression.gzip.level", &[same("compression.gzip.level")]),
-    ("compression.lz4.level", &[same("compression.lz4.level")]),
-    ("compression.type", &[same("compression.type")]),
-    ("compression.zstd.level", &[same("compression.zstd.level")]),
-    ("delete.retention.ms", &[same("log.cleaner.delete.retention.ms")]),
-    ("file.delete.delay.ms", &[same("log.segment.delete.delay.ms")]),
-    ("flush.messages", &[same("log.flush.interval.messages")]),
-    ("flush.ms", &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")]),
-    ("index.interval.bytes", &[same("log.index.interval.bytes")]),
-    ("local.retention.bytes", &[same("log.local.retention.bytes")]),
-    ("local.retention.ms", &[same("log.local.retention.ms")]),
-    ("max.compaction.lag.ms", &[same("log.cleaner.max.compaction.lag.ms")]),
-    ("max.message.bytes", &[same("message.max.bytes")]),
-    ("message.timestamp.after.max.ms", &[same("log.message.timestamp.after.max.ms")]),
-    ("message.timestamp.before.max.ms", &[same("log.message.timestamp.before.max.ms")]),
-    ("message.timestamp.type", &[same("log.message.timestamp.type")]),
-    ("min.cleanable.dirty.ratio", &[same("log.cleaner.min.cleanable.ratio")]),
-    ("min.compaction.lag.ms", &[same("log.cleaner.min.compaction.lag.ms")]),
-    ("min.insync.replicas", &[same("min.insync.replicas")]),
-    ("preallocate", &[same("log.preallocate")]),
-    ("retention.bytes", &[same("log.retention.bytes")]),
+    ("chronik.read.consistency", &[same_unit("chronik.read.consistency")]),
+    ("cleanup.policy", &[same_unit("log.cleanup.policy")]),
+    ("compression.gzip.level", &[same_unit("compression.gzip.level")]),
+    ("compression.lz4.level", &[same_unit("compression.lz4.level")]),
+    ("compression.type", &[same_unit("compression.type")]),
+    ("compression.zstd.level", &[same_unit("compression.zstd.level")]),
+    ("delete.retention.ms", &[same_unit("log.cleaner.delete.retention.ms")]),
+    ("file.delete.delay.ms", &[same_unit("log.segment.delete.delay.ms")]),
+    ("flush.messages", &[same_unit("log.flush.interval.messages")]),
+    ("flush.ms", &[same_unit("log.flush.interval.ms"), same_unit("log.flush.scheduler.interval.ms")]),
+    ("index.interval.bytes", &[same_unit("log.index.interval.bytes")]),
+    ("local.retention.bytes", &[same_unit("log.local.retention.bytes")]),
+    ("local.retention.ms", &[same_unit("log.local.retention.ms")]),
+    ("max.compaction.lag.ms", &[same_unit("log.cleaner.max.compaction.lag.ms")]),
+    ("max.message.bytes", &[same_unit("message.max.bytes")]),
+    ("message.timestamp.after.max.ms", &[same_unit("log.message.timestamp.after.max.ms")]),
+    ("message.timestamp.before.max.ms", &[same_unit("log.message.timestamp.before.max.ms")]),
+    ("message.timestamp.type", &[same_unit("log.message.timestamp.type")]),
+    ("min.cleanable.dirty.ratio", &[same_unit("log.cleaner.min.cleanable.ratio")]),
+    ("min.compaction.lag.ms", &[same_unit("log.cleaner.min.compaction.lag.ms")]),
+    ("min.insync.replicas", &[same_unit("min.insync.replicas")]),
+    ("preallocate", &[same_unit("log.preallocate")]),
+    ("retention.bytes", &[same_unit("log.retention.bytes")]),
     (
         "retention.ms",
-        &[same("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
+        &[same_unit("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
     ),
-    ("segment.bytes", &[same("log.segment.bytes")]),
-    ("segment.index.bytes", &[same("log.index.size.max.bytes")]),
-    ("segment.jitter.ms", &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")]),
-    ("segment.ms", &[same("log.roll.ms"), hours("log.roll.hours")]),
-    ("unclean.leader.election.enable", &[same("unclean.leader.election.enable")]),
+    ("segment.bytes", &[same_unit("log.segment.bytes")]),
+    ("segment.index.bytes", &[same_unit("log.index.size.max.bytes")]),
+    ("segment.jitter.ms", &[same_unit("log.roll.jitter.ms"), hours("log.roll.jitter.hours")]),
+    ("segment.ms", &[same_unit("log.roll.ms"), hours("log.roll.hours")]),
+    ("unclean.leader.election.enable", &[same_unit("unclean.leader.election.enable")]),
 ];
 
 /// Returns the broker synonyms of a topic key, in order of precedence.

@@ -22,7 +22,7 @@ impl TestCluster {
     fn new(level: Level, brokers: i32, replicas: &[i32]) -> TestCluster {
         let mut cluster = TestCluster(ControllerState::default());
         cluster.0.image.level = level;
-        (1..=brokers).for_each(|id| cluster.register(id, id as u128, None));
+        (1..=brokers).for_each(|id| cluster.register_broker(id, id as u128, None));
         let partitions = vec![Assignment::initial(nodes(replicas), &cluster.0.image.brokers)];
         cluster.0.image.put_topic(Topic {
             name: "t".into(),
@@ -41,7 +41,7 @@ impl TestCluster {
         reply
     }
 
-    fn register(&mut self, id: i32, directory: u128, rack: Option<&str>) {
+    fn register_broker(&mut self, id: i32, directory: u128, rack: Option<&str>) {
         let registration = BrokerRegistration {
             id: NodeId(id),
             incarnation: 1,
@@ -55,7 +55,7 @@ impl TestCluster {
         assert_eq!(self.apply(Action::RegisterBroker(registration)), ReplyBody::Done);
     }
 
-    fn check(&self, node: i32, live: &[i32]) -> Result<Vec<String>, String> {
+    fn check_removal(&self, node: i32, live: &[i32]) -> Result<Vec<String>, String> {
         let check =
             RemovalCheck { image: &self.0.image, live: &nodes(live), initial_members: &nodes(&[1, 2, 3]) };
         check.check(NodeId(node)).map_err(|error| error.message)
@@ -68,19 +68,19 @@ impl TestCluster {
         );
     }
 
-    fn remove(&mut self, id: i32) {
+    fn remove_broker(&mut self, id: i32) {
         self.drain(id);
         self.complete_reassignment();
         assert_eq!(self.apply(Action::UnregisterBroker { id: NodeId(id) }), ReplyBody::Done);
     }
 
-    fn cancel(&mut self, id: i32) -> ReplyBody {
+    fn cancel_removal(&mut self, id: i32) -> ReplyBody {
         self.apply(Action::CancelRemoval { id: NodeId(id) })
     }
 
     fn complete_reassignment(&mut self) {
         let members =
-            self.partition().target_members().map(|member| (member.node, member.generation)).collect();
+            self.assignment().target_members().map(|member| (member.node, member.generation)).collect();
         let completed = vec![ArrivedPartition { topic: KEY.topic, partition: KEY.partition, members }];
         self.apply(Action::CompleteReassignments { arrived: completed });
     }
@@ -92,13 +92,13 @@ impl TestCluster {
         self.apply(Action::AlterReassignments(alter)) == ReplyBody::ReassignmentsAltered(vec![Ok(())])
     }
 
-    fn partition(&self) -> &Assignment {
+    fn assignment(&self) -> &Assignment {
         self.0.image.assignment(KEY).unwrap()
     }
 
     #[track_caller]
     fn assert_target(&self, target: &[i32], replication_factor: usize) {
-        let partition = self.partition();
+        let partition = self.assignment();
         assert_eq!(
             (partition.target_nodes(), partition.replication_factor()),
             (nodes(target), replication_factor)
@@ -111,19 +111,19 @@ fn removing_a_live_node_while_another_is_down_is_rejected_at_every_level() {
     for level in [Level::V1, Level::V2] {
         let cluster = TestCluster::new(level, 3, &[1, 2, 3]);
         assert_eq!(
-            cluster.check(2, &[1, 2]).unwrap_err(),
+            cluster.check_removal(2, &[1, 2]).unwrap_err(),
             "Removing node 2 would leave the metadata quorum and partition t-0 without a live majority, because \
              node 3 is down. Restart, readmit or remove the unavailable nodes first."
         );
-        assert!(cluster.check(3, &[1, 2]).is_ok(), "the dead node can be removed");
+        assert!(cluster.check_removal(3, &[1, 2]).is_ok(), "the dead node can be removed");
     }
 }
 
 #[test]
 fn wiped_disk_does_not_count_toward_a_majority() {
     let mut cluster = TestCluster::new(Level::V2, 3, &[1]);
-    cluster.register(3, 99, None);
-    let error = cluster.check(2, &[1, 2, 3]).unwrap_err();
+    cluster.register_broker(3, 99, None);
+    let error = cluster.check_removal(2, &[1, 2, 3]).unwrap_err();
     assert!(
         error.contains("the metadata quorum without") && error.contains("node 3 is on a disk"),
         "{error}"
@@ -132,7 +132,7 @@ fn wiped_disk_does_not_count_toward_a_majority() {
 
 #[test]
 fn a_dead_node_with_the_only_replica_cannot_be_removed() {
-    let error = TestCluster::new(Level::V2, 3, &[3]).check(3, &[1, 2]).unwrap_err();
+    let error = TestCluster::new(Level::V2, 3, &[3]).check_removal(3, &[1, 2]).unwrap_err();
     assert!(error.contains("partition t-0") && error.contains("delete the affected topics"), "{error}");
 }
 
@@ -142,57 +142,57 @@ fn removal_warns_about_lost_replicas_fewer_racks_and_dead_successors() {
         <[String; 1]>::try_from(warnings.unwrap()).unwrap()[0].clone()
     };
     assert!(
-        single_warning(TestCluster::new(Level::V2, 3, &[1, 2, 3]).check(3, &[1, 2, 3]))
+        single_warning(TestCluster::new(Level::V2, 3, &[1, 2, 3]).check_removal(3, &[1, 2, 3]))
             .contains("until a node joins")
     );
     assert!(
-        single_warning(TestCluster::new(Level::V1, 3, &[1, 2, 3]).check(3, &[1, 2, 3]))
+        single_warning(TestCluster::new(Level::V1, 3, &[1, 2, 3]).check_removal(3, &[1, 2, 3]))
             .contains("drops permanently")
     );
     let mut cluster = TestCluster::new(Level::V2, 4, &[1, 2, 3]);
-    assert_eq!(cluster.check(3, &[1, 2, 3, 4]), Ok(vec![]));
-    assert!(single_warning(cluster.check(3, &[1, 2, 3])).contains("node 4 is down"));
+    assert_eq!(cluster.check_removal(3, &[1, 2, 3, 4]), Ok(vec![]));
+    assert!(single_warning(cluster.check_removal(3, &[1, 2, 3])).contains("node 4 is down"));
     for (id, rack) in [(1, "a"), (2, "b"), (3, "c"), (4, "a")] {
-        cluster.register(id, id as u128, Some(rack));
+        cluster.register_broker(id, id as u128, Some(rack));
     }
-    assert!(single_warning(cluster.check(3, &[1, 2, 3, 4])).contains("fewer racks"));
-    assert_eq!(cluster.check(1, &[1, 2, 3, 4]), Ok(vec![]));
+    assert!(single_warning(cluster.check_removal(3, &[1, 2, 3, 4])).contains("fewer racks"));
+    assert_eq!(cluster.check_removal(1, &[1, 2, 3, 4]), Ok(vec![]));
 }
 
 #[test]
 fn vacancies_keep_the_replication_factor_and_are_filled_by_joining_nodes() {
     let mut cluster = TestCluster::new(Level::V2, 3, &[1, 2, 3]);
-    cluster.remove(3);
-    cluster.remove(2);
+    cluster.remove_broker(3);
+    cluster.remove_broker(2);
     cluster.assert_target(&[1], 3);
-    cluster.register(4, 4, None);
+    cluster.register_broker(4, 4, None);
     cluster.assert_target(&[1, 4], 3);
     assert!(cluster.reassign(None));
     cluster.assert_target(&[1], 3);
-    cluster.register(4, 4, None);
-    cluster.register(2, 22, None);
-    cluster.register(5, 5, None);
+    cluster.register_broker(4, 4, None);
+    cluster.register_broker(2, 22, None);
+    cluster.register_broker(5, 5, None);
     cluster.assert_target(&[1, 4, 2], 3);
     cluster.complete_reassignment();
-    assert_eq!(cluster.partition().displaced, []);
+    assert_eq!(cluster.assignment().displaced, []);
 }
 
 #[test]
 fn added_partitions_inherit_vacancies() {
     let mut cluster = TestCluster::new(Level::V2, 3, &[1, 2, 3]);
-    cluster.remove(3);
+    cluster.remove_broker(3);
     let topics = vec![MorePartitions { name: "t".into(), count: 2, assignments: None }];
     cluster.apply(Action::CreatePartitions(CreatePartitions { topics, live: vec![] }));
-    cluster.register(4, 4, None);
-    assert_eq!(cluster.0.image.partitions_of(NodeId(4)).count(), 2);
+    cluster.register_broker(4, 4, None);
+    assert_eq!(cluster.0.image.partitions_on_node(NodeId(4)).count(), 2);
 }
 
 #[test]
 fn an_explicit_reassignment_sets_a_new_replication_factor() {
     let mut cluster = TestCluster::new(Level::V2, 3, &[1, 2, 3]);
-    cluster.remove(3);
+    cluster.remove_broker(3);
     assert!(cluster.reassign(Some(&[1, 2])));
-    cluster.register(4, 4, None);
+    cluster.register_broker(4, 4, None);
     cluster.assert_target(&[1, 2], 2);
 }
 
@@ -200,10 +200,10 @@ fn an_explicit_reassignment_sets_a_new_replication_factor() {
 fn level_1_lowers_the_replication_factor_like_release_0_1() {
     let mut cluster = TestCluster::new(Level::V1, 3, &[1, 2, 3]);
     cluster.drain(3);
-    assert_eq!(cluster.partition().displaced, []);
+    assert_eq!(cluster.assignment().displaced, []);
     assert!(cluster.reassign(None));
-    cluster.remove(3);
-    cluster.register(4, 4, None);
+    cluster.remove_broker(3);
+    cluster.register_broker(4, 4, None);
     cluster.assert_target(&[1, 2], 2);
 }
 
@@ -212,7 +212,7 @@ fn cancelling_removal_restores_replicas_whether_or_not_they_have_moved() {
     for (brokers, has_moved) in [(3, false), (3, true), (4, false), (4, true)] {
         let mut cluster = TestCluster::new(Level::V2, brokers, &[1, 2, 3]);
         let quorum = cluster.0.image.target_quorum(&nodes(&[1, 2, 3]));
-        assert!(cluster.cancel(3).rejection().is_some());
+        assert!(cluster.cancel_removal(3).rejection().is_some());
         cluster.drain(3);
         assert!(
             !cluster.reassign(None),
@@ -221,12 +221,12 @@ fn cancelling_removal_restores_replicas_whether_or_not_they_have_moved() {
         if has_moved {
             cluster.complete_reassignment();
         }
-        assert_eq!(cluster.cancel(3), ReplyBody::Done);
+        assert_eq!(cluster.cancel_removal(3), ReplyBody::Done);
         cluster.assert_target(&[1, 2, 3], 3);
         assert_eq!(cluster.0.image.target_quorum(&nodes(&[1, 2, 3])), quorum);
         cluster.complete_reassignment();
         assert_eq!(
-            (&cluster.partition().replicas, cluster.partition().displaced.len()),
+            (&cluster.assignment().replicas, cluster.assignment().displaced.len()),
             (&nodes(&[1, 2, 3]), 0)
         );
     }
@@ -237,6 +237,6 @@ fn a_removal_that_began_at_level_1_can_be_cancelled_at_level_2() {
     let mut cluster = TestCluster::new(Level::V1, 4, &[1, 2, 3]);
     cluster.drain(3);
     cluster.0.image.level = Level::V2;
-    assert_eq!(cluster.cancel(3), ReplyBody::Done);
-    assert!(cluster.partition().target_nodes().contains(&NodeId(3)));
+    assert_eq!(cluster.cancel_removal(3), ReplyBody::Done);
+    assert!(cluster.assignment().target_nodes().contains(&NodeId(3)));
 }

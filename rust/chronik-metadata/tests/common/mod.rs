@@ -27,7 +27,7 @@ impl TestController {
             fixture.apply(Action::RaiseLevel { level });
         }
         for id in 1..=brokers {
-            assert_eq!(fixture.apply(Action::RegisterBroker(broker(id))).body, ReplyBody::Done);
+            assert_eq!(fixture.apply(Action::RegisterBroker(broker_registration(id))).body, ReplyBody::Done);
         }
         fixture
     }
@@ -52,7 +52,7 @@ pub(crate) fn command_id(sequence: u64) -> CommandId {
     CommandId { node: NodeId(1), incarnation: 7, sequence }
 }
 
-pub(crate) fn broker(id: i32) -> BrokerRegistration {
+pub(crate) fn broker_registration(id: i32) -> BrokerRegistration {
     BrokerRegistration {
         id: NodeId(id),
         incarnation: 100 + id as u64,
@@ -65,7 +65,7 @@ pub(crate) fn broker(id: i32) -> BrokerRegistration {
     }
 }
 
-pub(crate) fn topic(name: &str, id: u128) -> NewTopic {
+pub(crate) fn default_new_topic(name: &str, id: u128) -> NewTopic {
     NewTopic {
         name: name.into(),
         id: TopicId(id),

@@ -37,10 +37,10 @@ pub(crate) struct TestCa(CertifiedIssuer<'static, KeyPair>);
 impl TestCa {
     pub(crate) fn new() -> Result<TestCa, rcgen::Error> {
         let mut params = CertificateParams::default();
-        params.distinguished_name = common_name("chronik test authority");
+        params.distinguished_name = subject_with_common_name("chronik test authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        Ok(TestCa(CertifiedIssuer::self_signed(params, new_key()?)?))
+        Ok(TestCa(CertifiedIssuer::self_signed(params, generate_key_pair()?)?))
     }
 
     /// Returns the CA certificate, which nodes and clients must trust.
@@ -81,7 +81,7 @@ impl TestCa {
             valid_hosts.to_vec()
         };
         let mut params = CertificateParams::new(hosts)?;
-        params.distinguished_name = common_name(host);
+        params.distinguished_name = subject_with_common_name(host);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         self.sign(params, flaw)
     }
@@ -93,7 +93,7 @@ impl TestCa {
         flaw: CertificateFlaw,
     ) -> Result<PemKeyPair, rcgen::Error> {
         let mut params = CertificateParams::default();
-        params.distinguished_name = common_name(user);
+        params.distinguished_name = subject_with_common_name(user);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(params, flaw)
     }
@@ -109,13 +109,13 @@ impl TestCa {
         }
         // Python 3.13 and later reject certificates without this extension.
         params.use_authority_key_identifier_extension = true;
-        let key = new_key()?;
+        let key = generate_key_pair()?;
         let certificate = params.signed_by(&key, &self.0)?;
         Ok(PemKeyPair { certificate: certificate.pem(), key: key.serialize_pem() })
     }
 }
 
-fn common_name(name: &str) -> DistinguishedName {
+fn subject_with_common_name(name: &str) -> DistinguishedName {
     let mut distinguished_name = DistinguishedName::new();
     distinguished_name.push(DnType::CommonName, name);
     distinguished_name
@@ -123,6 +123,6 @@ fn common_name(name: &str) -> DistinguishedName {
 
 /// Generates a P-256 key. All clients are fast with this curve; other key types cost some clients ten times
 /// as much per connection.
-fn new_key() -> Result<KeyPair, rcgen::Error> {
+fn generate_key_pair() -> Result<KeyPair, rcgen::Error> {
     KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
 }

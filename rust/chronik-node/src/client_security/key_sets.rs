@@ -57,7 +57,7 @@ pub(super) fn open_key_source(
     };
     // At startup, a set without usable keys is a configuration error. After a reload, such a set revokes the
     // previous keys.
-    source.current().check_usable().map_err(|error| format!("the key set {error}"))?;
+    source.current_keys().check_usable().map_err(|error| format!("the key set {error}"))?;
     Ok(source)
 }
 
@@ -78,8 +78,8 @@ struct FileKeySource {
 }
 
 impl KeySource for FileKeySource {
-    fn current(&self) -> KeySet {
-        self.keys.get(|| read_key_file(&self.path).map(warn_if_unusable)).current()
+    fn current_keys(&self) -> KeySet {
+        self.keys.get(|| read_key_file(&self.path).map(warn_if_unusable)).current_keys()
     }
 }
 
@@ -109,7 +109,7 @@ impl HttpKeySource {
 }
 
 impl KeySource for HttpKeySource {
-    fn current(&self) -> KeySet {
+    fn current_keys(&self) -> KeySet {
         self.keys.lock().clone()
     }
 
@@ -221,7 +221,7 @@ fn build_http_agent(proxy: Option<Proxy>) -> Agent {
     let roots: Vec<_> = roots.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
     let tls = TlsConfig::builder()
         .root_certs(RootCerts::new_with_certs(&roots))
-        .unversioned_rustls_crypto_provider(tls::provider());
+        .unversioned_rustls_crypto_provider(tls::crypto_provider());
     Agent::config_builder()
         .tls_config(tls.build())
         .proxy(proxy)

@@ -96,7 +96,7 @@ pub(crate) struct ClientSecurity {
 
 impl ClientSecurity {
     /// Returns the security protocol of the default listener.
-    pub(crate) fn protocol(&self) -> SecurityProtocol {
+    pub(crate) fn default_listener_protocol(&self) -> SecurityProtocol {
         self.default_listener.protocol()
     }
 

@@ -108,7 +108,7 @@ pub(crate) fn read_client_auth(
 }
 
 fn inline_key_store(chain: &str, key: &str) -> Store {
-    Store::text("ssl.keystore.key and ssl.keystore.certificate.chain", &format!("{chain}\n{key}"))
+    Store::from_text("ssl.keystore.key and ssl.keystore.certificate.chain", &format!("{chain}\n{key}"))
 }
 
 /// Collects a listener's TLS settings from the broker configuration, without opening any file.
@@ -118,8 +118,8 @@ fn read_tls_settings(
     protocol: SecurityProtocol,
 ) -> Result<TlsSettings, String> {
     let option = |key: &str| resolve_listener_option(config, listener, key).filter(|value| !value.is_empty());
-    let file = |key: &'static str| option(key).map(|path| Store::file(key, path));
-    let text = |key: &'static str| option(key).map(|text| Store::text(key, text));
+    let file = |key: &'static str| option(key).map(|path| Store::from_file(key, path));
+    let text = |key: &'static str| option(key).map(|text| Store::from_text(key, text));
     let password = |key: &'static str| Password::new(key, option(key));
     for key in ["ssl.keystore.type", "ssl.truststore.type"] {
         let is_known = |kind: &str| ["JKS", "PEM", "PKCS12"].contains(&kind.to_uppercase().as_str());
@@ -135,9 +135,9 @@ fn read_tls_settings(
     };
     let key_store = match (option("ssl.keystore.certificate.chain"), option("ssl.keystore.key")) {
         (Some(chain), Some(key)) => inline_key_store(chain, key),
-        (None, None) => {
-            file("ssl.keystore.location").ok_or_else(missing)?.or_pkcs12(password("ssl.keystore.password"))
-        }
+        (None, None) => file("ssl.keystore.location")
+            .ok_or_else(missing)?
+            .with_pkcs12_password(password("ssl.keystore.password")),
         (Some(_), None) => {
             return Err(format!("listener {listener} has a certificate but no ssl.keystore.key; set both"));
         }
@@ -148,8 +148,8 @@ fn read_tls_settings(
         }
     };
     let client_auth = read_client_auth(config, listener, protocol);
-    let trust_file =
-        file("ssl.truststore.location").map(|store| store.or_pkcs12(password("ssl.truststore.password")));
+    let trust_file = file("ssl.truststore.location")
+        .map(|store| store.with_pkcs12_password(password("ssl.truststore.password")));
     let trust_stores: Vec<Store> =
         text("ssl.truststore.certificates").into_iter().chain(trust_file).collect();
     if client_auth != ClientAuth::None && trust_stores.is_empty() {

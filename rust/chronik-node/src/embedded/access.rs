@@ -84,7 +84,7 @@ impl ClusterAccess {
         let has_key_set = config.keys().any(|name| name.ends_with(KEY_SET_URL));
         let issuer = if protocols.iter().any(|protocol| protocol.has_sasl()) && !has_key_set {
             let issuer = TokenIssuer::new().ok_or_else(|| randomness_error("a signing key for tokens"))?;
-            config.insert(KEY_SET_URL.to_owned(), format!("data:,{}", issuer.key_set()));
+            config.insert(KEY_SET_URL.to_owned(), format!("data:,{}", issuer.public_jwks_json()));
             // A listener that expects no audience rejects tokens that name one.
             let expects_audience =
                 config.iter().any(|(name, value)| name.ends_with(EXPECTED_AUDIENCE) && !value.is_empty());
@@ -97,10 +97,10 @@ impl ClusterAccess {
             .filter(|name| !name.starts_with("chronik.raft."))
             .any(|name| name.ends_with("ssl.keystore.location") || name.ends_with("ssl.keystore.key"));
         let ca = if has_tls && !has_key_store {
-            let ca = TestCa::new().map_err(|error| generation_error(&error))?;
+            let ca = TestCa::new().map_err(|error| certificate_generation_error(&error))?;
             let node_certificate = ca
                 .issue_node_certificate(&options.host, CertificateFlaw::None)
-                .map_err(|error| generation_error(&error))?;
+                .map_err(|error| certificate_generation_error(&error))?;
             // Prepend the generated values, so that CA certificates and CRLs from the configuration still
             // apply.
             let mut prepend = |name: &str, value: String| {
@@ -109,7 +109,10 @@ impl ClusterAccess {
             prepend("ssl.keystore.certificate.chain", node_certificate.certificate);
             prepend("ssl.keystore.key", node_certificate.key);
             prepend("ssl.truststore.certificates", ca.certificate_pem());
-            prepend("chronik.ssl.crl", ca.revocation_list().map_err(|error| generation_error(&error))?);
+            prepend(
+                "chronik.ssl.crl",
+                ca.revocation_list().map_err(|error| certificate_generation_error(&error))?,
+            );
             // Without SASL, clients authenticate with a certificate, whose common name is the user name.
             if options.security == Some(SecurityProtocol::Ssl) {
                 let mut set_default = |name: &str, value: &str| {
@@ -145,7 +148,7 @@ impl ClusterAccess {
 
     /// Returns the CA's certificate revocation list in PEM format.
     pub(super) fn revocation_list(&self) -> Result<String, ClusterError> {
-        self.ca()?.revocation_list().map_err(|error| generation_error(&error))
+        self.ca()?.revocation_list().map_err(|error| certificate_generation_error(&error))
     }
 
     pub(super) fn issue_client_certificate(
@@ -153,7 +156,7 @@ impl ClusterAccess {
         user: &str,
         flaw: CertificateFlaw,
     ) -> Result<PemKeyPair, ClusterError> {
-        self.ca()?.issue_client_certificate(user, flaw).map_err(|error| generation_error(&error))
+        self.ca()?.issue_client_certificate(user, flaw).map_err(|error| certificate_generation_error(&error))
     }
 
     /// Issues a token for `user` that is valid from `from_ms` to `to_ms`, in milliseconds since the Unix
@@ -174,8 +177,10 @@ impl ClusterAccess {
 
     /// Makes all nodes present a newly issued certificate with `flaw` to new connections.
     pub(super) fn replace_node_certificate(&self, flaw: CertificateFlaw) -> Result<(), ClusterError> {
-        let node_certificate =
-            self.ca()?.issue_node_certificate(&self.host, flaw).map_err(|error| generation_error(&error))?;
+        let node_certificate = self
+            .ca()?
+            .issue_node_certificate(&self.host, flaw)
+            .map_err(|error| certificate_generation_error(&error))?;
         let tls = self
             .security
             .default_listener_tls()
@@ -224,7 +229,7 @@ fn check_plain_is_enabled(
 const COMMON_NAME_RULE: &str = "RULE:^CN=([^,]+).*$/$1/,DEFAULT";
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
-fn generation_error(error: &dyn std::fmt::Display) -> ClusterError {
+fn certificate_generation_error(error: &dyn std::fmt::Display) -> ClusterError {
     ClusterError::InvalidOption(format!("cannot generate a certificate: {error}"))
 }
 
@@ -257,7 +262,11 @@ pub(super) fn set_password(shards: &Shards, user: &str, password: Option<&str>) 
 
 /// Creates the ACLs if `add` is true, and deletes them otherwise. Returns when every live node has applied
 /// the change.
-pub(super) fn change_acls(shards: &Shards, entries: &[AclEntry], add: bool) -> Result<(), ClusterError> {
+pub(super) fn create_or_delete_acls(
+    shards: &Shards,
+    entries: &[AclEntry],
+    add: bool,
+) -> Result<(), ClusterError> {
     let pattern = |entry: &AclEntry| if entry.is_prefix { PREFIXED } else { LITERAL };
     let permission = |entry: &AclEntry| if entry.denies { DENY } else { ALLOW };
     let principal = |entry: &AclEntry| format!("User:{}", entry.user);

@@ -87,12 +87,12 @@ impl Cluster {
     /// the nodes that were running restart. Returns when they have formed a cluster again. Nodes that were
     /// down stay down.
     pub fn power_cut(&self) -> Result<(), ClusterError> {
-        let running = self.runner.stop_all()?;
+        let running = self.runner.kill_all()?;
         for record in self.nodes.all() {
-            record.disk.crash(Unsynced::Drop, os_random_u64());
+            record.disk.simulate_machine_crash(Unsynced::Drop, os_random_u64());
             record.log_info("without power");
         }
-        running.into_iter().try_for_each(|record| self.restart(record.node()))
+        running.into_iter().try_for_each(|record| self.restart(record.node_id()))
     }
 
     /// Adds a node with an id that has never been used. Returns when every node knows the new node, it is a
@@ -144,7 +144,7 @@ impl Cluster {
 
     /// Drops all messages from `a` to `b` and, unless `one_way` is set, from `b` to `a`. Messages that are
     /// already in flight on a delayed link still arrive.
-    pub fn cut(&self, a: NodeId, b: NodeId, one_way: bool) -> Result<(), ClusterError> {
+    pub fn cut_link(&self, a: NodeId, b: NodeId, one_way: bool) -> Result<(), ClusterError> {
         self.check_link_endpoints(a, b)?;
         self.links.update(move |links| {
             links.cut(a, b);
@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     /// Delays messages between `a` and `b` by `delay_ms` in each direction. A value of 0 removes the delay.
-    pub fn delay(&self, a: NodeId, b: NodeId, delay_ms: u64) -> Result<(), ClusterError> {
+    pub fn delay_link(&self, a: NodeId, b: NodeId, delay_ms: u64) -> Result<(), ClusterError> {
         self.check_link_endpoints(a, b)?;
         self.links.update(move |links| {
             links.set_delay(a, b, delay_ms);
@@ -178,7 +178,7 @@ impl Cluster {
 
     /// Drops each message between `a` and `b` with probability `ratio`, drawn from the cluster's seed. A
     /// value of 0 ends the loss.
-    pub fn drop_ratio(&self, a: NodeId, b: NodeId, ratio: f64) -> Result<(), ClusterError> {
+    pub fn set_drop_ratio(&self, a: NodeId, b: NodeId, ratio: f64) -> Result<(), ClusterError> {
         self.check_link_endpoints(a, b)?;
         if !(0.0..=1.0).contains(&ratio) {
             return Err(ClusterError::InvalidOption(format!("ratio is {ratio}; pass a number from 0 to 1")));
@@ -190,7 +190,7 @@ impl Cluster {
     }
 
     /// Removes all link faults. Nodes that are down or frozen are not affected.
-    pub fn recover(&self) -> Result<(), ClusterError> {
+    pub fn clear_link_faults(&self) -> Result<(), ClusterError> {
         self.links.update(Links::clear_faults)
     }
 
@@ -234,7 +234,7 @@ impl Cluster {
 
     /// Creates ACLs.
     pub fn add_acls(&self, entries: &[AclEntry]) -> Result<(), ClusterError> {
-        access::change_acls(&self.shards, entries, true)
+        access::create_or_delete_acls(&self.shards, entries, true)
     }
 
     /// Deletes ACLs.
@@ -242,7 +242,7 @@ impl Cluster {
     /// # Errors
     /// One of the entries does not exist. The others are deleted nevertheless.
     pub fn remove_acls(&self, entries: &[AclEntry]) -> Result<(), ClusterError> {
-        access::change_acls(&self.shards, entries, false)
+        access::create_or_delete_acls(&self.shards, entries, false)
     }
 
     /// Makes every node present a newly issued certificate, valid or with `flaw`, to new connections.

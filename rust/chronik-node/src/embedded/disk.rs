@@ -48,7 +48,7 @@ impl NodeDisk {
         match self {
             NodeDisk::Memory(disk) => disk.wipe(),
             NodeDisk::Files { disk, lock } => {
-                disk.finish_removals();
+                disk.wait_for_removals();
                 disk.close();
                 *lock.lock() = None;
             }
@@ -56,9 +56,9 @@ impl NodeDisk {
     }
 
     /// Simulates the death of the node's process. Unsynced bytes are kept.
-    pub(crate) fn kill(&self) {
+    pub(crate) fn simulate_process_kill(&self) {
         if let NodeDisk::Memory(disk) = self {
-            disk.kill();
+            disk.simulate_process_kill();
         }
     }
 
@@ -72,7 +72,7 @@ impl NodeDisk {
     ///
     /// # Errors
     /// The disk is not in memory.
-    pub(crate) fn image(&self) -> Result<DiskImage, ClusterError> {
+    pub(crate) fn capture_image(&self) -> Result<DiskImage, ClusterError> {
         match self {
             NodeDisk::Memory(disk) => Ok(disk.capture_image()),
             NodeDisk::Files { .. } => Err(ClusterError::NotInMemory),
@@ -85,7 +85,7 @@ impl NodeDisk {
     /// The disk is not in memory.
     pub(crate) fn restore(&self, image: &DiskImage) -> Result<(), ClusterError> {
         match self {
-            NodeDisk::Memory(disk) => disk.restore(image),
+            NodeDisk::Memory(disk) => disk.restore_image(image),
             NodeDisk::Files { .. } => return Err(ClusterError::NotInMemory),
         }
         Ok(())
@@ -93,7 +93,7 @@ impl NodeDisk {
 
     /// Simulates a machine crash. This has no effect on a data directory, because writes cannot be removed
     /// from the real page cache.
-    pub(crate) fn crash(&self, unsynced: Unsynced, seed: u64) {
+    pub(crate) fn simulate_machine_crash(&self, unsynced: Unsynced, seed: u64) {
         if let NodeDisk::Memory(disk) = self {
             disk.crash(match unsynced {
                 Unsynced::Drop => UnsyncedPolicy::Drop,

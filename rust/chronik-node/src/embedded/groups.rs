@@ -21,7 +21,7 @@ impl Cluster {
     /// The group does not exist, or its partition of `__consumer_offsets` has no quorum.
     pub fn coordinator(&self, group: &str) -> Result<NodeId, ClusterError> {
         let (node, groups) =
-            self.call_coordinator(self.partition_of_group(group)?, group, LocalCoordinator::groups)?;
+            self.call_coordinator(self.partition_of_group(group)?, group, LocalCoordinator::list_group_ids)?;
         if groups.iter().any(|known| known == group) {
             Ok(node)
         } else {
@@ -34,7 +34,7 @@ impl Cluster {
     /// # Errors
     /// Those of [`Cluster::coordinator`]; the group has no members or is not a consumer group.
     pub fn rebalance(&self, group: &str) -> Result<(), ClusterError> {
-        self.control_group(group, None, &GroupControl::Rebalance { group_id: group.to_owned() })
+        self.send_group_command(group, None, &GroupControl::Rebalance { group_id: group.to_owned() })
     }
 
     /// Removes the members with `client_id`, or all members, as if their sessions had expired.
@@ -44,18 +44,18 @@ impl Cluster {
     pub fn evict(&self, group: &str, client_id: Option<&str>) -> Result<(), ClusterError> {
         let command =
             GroupControl::Evict { group_id: group.to_owned(), client_id: client_id.map(str::to_owned) };
-        self.control_group(group, client_id, &command)
+        self.send_group_command(group, client_id, &command)
     }
 
-    fn control_group(
+    fn send_group_command(
         &self,
         group: &str,
         client_id: Option<&str>,
         command: &GroupControl,
     ) -> Result<(), ClusterError> {
         let key = self.partition_of_group(group)?;
-        let (_, result) =
-            self.call_coordinator(key, group, |coordinator| coordinator.control(command.clone()))?;
+        let (_, result) = self
+            .call_coordinator(key, group, |coordinator| coordinator.execute_group_control(command.clone()))?;
         let Err(error) = result else { return Ok(()) };
         Err(match error {
             GroupControlError::NoMembers => {
@@ -116,10 +116,11 @@ impl Cluster {
         let quorums = Quorums::capture(&self.runner)?;
         let deadline = Instant::now() + limits::ADMIN_TIMEOUT;
         let mut groups = Vec::new();
-        let keys = LocalCoordinator::group_partitions(&quorums.image);
+        let keys = LocalCoordinator::consumer_offsets_partitions(&quorums.image);
         for coordinator in keys.into_iter().filter_map(|key| quorums.coordinator(key)) {
             groups.extend(
-                await_coordinator_call(&self.runner, deadline, coordinator.groups())?.unwrap_or_default(),
+                await_coordinator_call(&self.runner, deadline, coordinator.list_group_ids())?
+                    .unwrap_or_default(),
             );
         }
         Ok(groups)

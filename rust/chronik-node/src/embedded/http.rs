@@ -25,7 +25,7 @@ pub(super) fn listen(
             let (counters, port) = (record.setup.counters.clone(), Arc::clone(&first_shard));
             let tls = record.setup.security.tls_contexts().collect();
             Some(Box::new(RunningNode {
-                state: record.live_state()?,
+                state: record.state_if_live()?,
                 counters,
                 clock: clock.clone(),
                 port,

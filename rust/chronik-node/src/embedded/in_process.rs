@@ -100,7 +100,7 @@ impl PendingResponse {
         }
         drop(guard);
         let mut nodes = requests.iter().filter_map(|request| request.node.as_ref());
-        nodes.any(|node| node.live_state().is_none()).then_some(Err(NoResponse::NodeUnavailable))
+        nodes.any(|node| node.state_if_live().is_none()).then_some(Err(NoResponse::NodeUnavailable))
     }
 }
 
@@ -110,10 +110,10 @@ impl Cluster {
     ///
     /// # Errors
     /// Every node is stopped or frozen.
-    pub fn preferred_node(&self) -> Result<NodeId, ClusterError> {
+    pub fn controller_or_live_node(&self) -> Result<NodeId, ClusterError> {
         let records = self.nodes.all();
         let (ids, states): (Vec<_>, Vec<_>) =
-            records.iter().filter_map(|record| Some((record.node(), record.live_state()?))).unzip();
+            records.iter().filter_map(|record| Some((record.node_id(), record.state_if_live()?))).unzip();
         let controller = known_leader(&states, PartitionKey::META).filter(|node| ids.contains(node));
         controller.or(ids.first().copied()).ok_or(ClusterError::NoLiveNode)
     }
@@ -129,17 +129,19 @@ impl Cluster {
             .collect()
     }
 
-    /// Returns the broker time in milliseconds since the Unix epoch. [`Cluster::advance`] moves it ahead of
-    /// the real time.
+    /// Returns the broker time in milliseconds since the Unix epoch. [`Cluster::advance_clock`] moves it
+    /// ahead of the real time.
     pub fn broker_time_ms(&self) -> i64 {
         self.context.clock.wall_ms()
     }
 
     /// Starts executing a request at a node. `frame` has no length prefix.
     pub fn send_request(&self, node: NodeId, frame: Bytes) -> PendingResponse {
-        let (responder, pending) = self.begin_request(self.nodes.get(node).ok());
+        let (responder, pending) = self.new_response_channel(self.nodes.get(node).ok());
         self.shards.ports()[0].send(ShardEvent::Run(Box::new(move |shard| {
-            let Some(hosted) = shard.hosted(node).filter(|hosted| !hosted.scope.is_frozen()) else { return };
+            let Some(hosted) = shard.hosted_node(node).filter(|hosted| !hosted.scope.is_frozen()) else {
+                return;
+            };
             let broker = Rc::clone(&hosted.broker);
             // As a task of the node, the request stops when the node is frozen and ends when it is killed.
             hosted.scope.spawn(responder.run(async move {
@@ -155,7 +157,7 @@ impl Cluster {
 
     /// Starts a wait that ends with an empty response when a live node knows the topic, or after `limit`.
     pub fn watch_for_topic(&self, topic: String, limit: Duration) -> PendingResponse {
-        let (responder, pending) = self.begin_request(None);
+        let (responder, pending) = self.new_response_channel(None);
         self.shards.ports()[0].send(ShardEvent::Run(Box::new(move |shard| {
             let shard = Rc::clone(shard);
             tokio::task::spawn_local(responder.run(async move {
@@ -172,7 +174,7 @@ impl Cluster {
         pending
     }
 
-    fn begin_request(&self, node: Option<Arc<NodeRecord>>) -> (Responder, PendingResponse) {
+    fn new_response_channel(&self, node: Option<Arc<NodeRecord>>) -> (Responder, PendingResponse) {
         let slot =
             Arc::new(OutcomeSlot { outcome: Mutex::new(None), signal: Arc::clone(&self.response_signal) });
         let (caller, cancel) = oneshot::channel();

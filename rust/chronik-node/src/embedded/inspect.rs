@@ -9,7 +9,7 @@ use super::Cluster;
 use super::error::ClusterError;
 use super::node_record::RunState;
 use super::nodes::known_leader;
-use super::topics::{await_leader, describe_election};
+use super::topics::{await_leader, election_wait_label};
 use crate::client_security::{CertificateFlaw, PemKeyPair};
 use crate::telemetry::logs::LogLine;
 
@@ -138,7 +138,7 @@ impl Cluster {
     /// Returns the leader of a partition. Waits for an election that is in progress.
     pub fn leader(&self, topic: &str, partition: i32) -> Result<NodeId, ClusterError> {
         let (key, _) = self.nodes.find_partition(topic, partition)?;
-        await_leader(&self.shards, &self.nodes, key, &describe_election(topic, partition))
+        await_leader(&self.shards, &self.nodes, key, &election_wait_label(topic, partition))
     }
 
     /// Returns the nodes that hold the partition's replicas, except the leader, in ascending order.

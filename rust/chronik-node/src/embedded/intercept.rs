@@ -74,7 +74,7 @@ impl Cluster {
             Box::pin(async move {
                 let mut count = 0;
                 for hosted in shard.hosted_nodes() {
-                    count += hosted.connections.close(client_id.as_deref()).await;
+                    count += hosted.connections.close_matching(client_id.as_deref()).await;
                 }
                 count
             })
@@ -89,7 +89,10 @@ impl Cluster {
     }
 
     fn add_rule(&self, rule: InterceptionRule) -> Result<Interception, ClusterError> {
-        self.context.interceptions.add(rule).map_err(|error| ClusterError::InvalidOption(error.to_string()))
+        self.context
+            .interceptions
+            .add_rule(rule)
+            .map_err(|error| ClusterError::InvalidOption(error.to_string()))
     }
 }
 

@@ -32,8 +32,9 @@ impl NodeLinks {
         update: impl Fn(&mut Links) + Clone + Send + 'static,
     ) -> Result<(), ClusterError> {
         self.shards.run_on_all(move |shard| update(&mut shard.links().borrow_mut()))?;
-        let check_faults =
-            |shard: std::rc::Rc<crate::shard::Shard>| launch::ready(shard.links().borrow().has_faults());
+        let check_faults = |shard: std::rc::Rc<crate::shard::Shard>| {
+            launch::ready_future(shard.links().borrow().has_faults())
+        };
         self.has_faults
             .store(self.shards.call(0, "the state of the links", check_faults)?, Ordering::Relaxed);
         Ok(())

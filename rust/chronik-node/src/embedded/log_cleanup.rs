@@ -106,7 +106,9 @@ fn run_cleanup(
     poll_until(runner, deadline, |quorums| {
         pending.retain(|key, _| quorums.has_quorum(*key));
         let phases = Arc::new(pending.clone());
-        let step = move |shard: std::rc::Rc<Shard>| launch::ready(step_replicas(&shard, &phases, wall_ms));
+        let step = move |shard: std::rc::Rc<Shard>| {
+            launch::ready_future(step_replica_cleanup(&shard, &phases, wall_ms))
+        };
         let statuses: Statuses =
             runner.shards.call_all("a log cleanup", step)?.into_iter().flatten().collect();
         pending.retain(|key, phase| !advance_phase(*key, phase, quorums, &statuses));
@@ -114,10 +116,14 @@ fn run_cleanup(
     })
 }
 
-fn step_replicas(shard: &Shard, phases: &BTreeMap<PartitionKey, CleanupPhase>, wall_ms: i64) -> Statuses {
+fn step_replica_cleanup(
+    shard: &Shard,
+    phases: &BTreeMap<PartitionKey, CleanupPhase>,
+    wall_ms: i64,
+) -> Statuses {
     let mut statuses = Statuses::new();
     for hosted in shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()) {
-        let _scope = hosted.scope.log_scope();
+        let _scope = hosted.scope.enter_log_scope();
         let mut host = hosted.host.borrow_mut();
         for (key, phase) in phases {
             let cleanup = match phase {
@@ -126,7 +132,7 @@ fn step_replicas(shard: &Shard, phases: &BTreeMap<PartitionKey, CleanupPhase>, w
                     Cleanup { end: Offset::ZERO, is_forced: false }
                 }
             };
-            let is_clean = host.clean_up(*key, wall_ms, cleanup);
+            let is_clean = host.run_cleanup_step(*key, wall_ms, cleanup);
             let (Some(replica), Ok(view)) = (host.replica(*key), host.view(*key)) else { continue };
             let status = ReplicaStatus {
                 term: replica.term(),
@@ -156,7 +162,7 @@ fn advance_phase(
     // A replica with a lower term than a follower has been deposed, even if it has not noticed yet.
     let current_leader = |node: NodeId| {
         let leader = status(node).filter(|status| status.is_established_leader)?;
-        let replicas = quorums.reachable_from(node, key);
+        let replicas = quorums.replicas_reachable_from(node, key);
         let is_current =
             replicas.iter().filter_map(|node| status(*node)).all(|other| other.term <= leader.term);
         is_current.then_some((leader, replicas))

@@ -28,17 +28,19 @@ pub(super) fn add_node(
     record: Arc<NodeRecord>,
     ports: ReservedPorts,
 ) -> Result<(), ClusterError> {
-    let node = record.node();
+    let node = record.node_id();
     runner.nodes.add(Arc::clone(&record));
-    for listeners in runner.host_nodes(&[record], vec![ports])? {
+    for listeners in runner.add_nodes_to_shards(&[record], vec![ports])? {
         runner.start_brokers(vec![node])?;
         if runner.can_all_nodes_join() {
             runner.await_joined(limits::CONTROL_TIMEOUT)?;
         }
-        runner.shards.await_broker(
+        runner.shards.await_any_broker(
             "the new node to become a voter",
             limits::CONTROL_TIMEOUT,
-            move |broker| broker.node().image().has_vote(node) && has_metadata_group_converged(broker),
+            move |broker| {
+                broker.node().image().is_eligible_voter(node) && has_metadata_group_converged(broker)
+            },
         )?;
         runner.open_listeners(node, listeners)?;
     }
@@ -82,7 +84,7 @@ fn run_on_other_node<T: Send + 'static>(
                 |hosted: &Rc<HostedNode>| hosted.node != node && !hosted.scope.is_frozen();
             // Prefer a voter: a node that is leaving or was not readmitted may no longer receive the
             // metadata.
-            let has_no_vote = |hosted: &Rc<HostedNode>| !hosted.state.image().has_vote(hosted.node);
+            let has_no_vote = |hosted: &Rc<HostedNode>| !hosted.state.image().is_eligible_voter(hosted.node);
             let broker = Rc::clone(
                 &shard.hosted_nodes().into_iter().filter(is_other_live_node).min_by_key(has_no_vote)?.broker,
             );
@@ -96,7 +98,9 @@ fn run_on_other_node<T: Send + 'static>(
 fn is_removed(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
     shards.call(0, "the list of removed nodes", move |shard| {
         let hosted_nodes = shard.hosted_nodes();
-        launch::ready(hosted_nodes.iter().any(|hosted| hosted.state.image().has_left(node)))
+        launch::ready_future(
+            hosted_nodes.iter().any(|hosted| hosted.state.image().is_removed_from_cluster(node)),
+        )
     })
 }
 
@@ -105,14 +109,14 @@ fn is_removed(shards: &Shards, node: NodeId) -> Result<bool, ClusterError> {
 pub(super) fn readmit(shards: &Shards, node: NodeId) -> Result<Option<String>, ClusterError> {
     let warning = shards.call(0, "the metadata", move |shard| {
         let images = shard.hosted_nodes().into_iter().map(|hosted| hosted.state.image());
-        launch::ready(images.max_by_key(|image| image.offset).and_then(|image| {
+        launch::ready_future(images.max_by_key(|image| image.offset).and_then(|image| {
             let directory = image.brokers.get(&node)?.directory;
             lost_disk_warning(&image, node, |member| member.directory != directory)
         }))
     })?;
     call_controller(shards, node, Action::ReadmitBroker { id: node })?;
-    shards.await_broker("the node to catch up", limits::DRAIN_TIMEOUT, move |broker| {
-        broker.node().image().has_vote(node) && has_metadata_group_converged(broker)
+    shards.await_any_broker("the node to catch up", limits::DRAIN_TIMEOUT, move |broker| {
+        broker.node().image().is_eligible_voter(node) && has_metadata_group_converged(broker)
     })?;
     let converged = shards.call_all("the node to catch up", move |shard| {
         Box::pin(async move {
@@ -183,7 +187,7 @@ fn removal_error(node: NodeId, error: RemovalError) -> ClusterError {
 
 /// Whether this broker leads the metadata group, and the group has reached its target membership.
 fn has_metadata_group_converged(broker: &Broker) -> bool {
-    let host = broker.hosts().own().borrow();
+    let host = broker.hosts().own_host().borrow();
     host.replica(PartitionKey::META).is_some_and(|replica| replica.has_reached_target())
 }
 
@@ -202,7 +206,7 @@ fn have_partitions_converged(shard: &Shard, node: NodeId) -> bool {
         ) == shard.index()
     };
     let recoverable =
-        image.partitions_of(node).filter(|(.., assignment)| survives_lost_disk(assignment, node));
+        image.partitions_on_node(node).filter(|(.., assignment)| survives_lost_disk(assignment, node));
     let mut keys = recoverable.map(|(key, ..)| key).filter(is_on_this_shard);
     keys.all(|key| {
         let has_converged = |replica: &chronik_replica::Replica| replica.has_reached_target();

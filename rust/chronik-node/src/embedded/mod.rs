@@ -105,7 +105,7 @@ impl Cluster {
         warnings.extend(review_test_cluster(&config, options.security).map_err(NodeError::InvalidConfig)?);
         let mut config = options::with_in_process_defaults(config);
         let access = ClusterAccess::prepare(&options, &mut config)?;
-        logs::install_capture();
+        logs::install_log_capture();
         let name = options
             .name
             .clone()
@@ -273,12 +273,12 @@ impl Cluster {
     /// # Errors
     /// The snapshot has different nodes than the cluster has now.
     pub fn restore(&self, snapshot: &Snapshot) -> Result<(), ClusterError> {
-        snapshot.check_nodes(&self.nodes.ids())?;
-        self.runner.stop_all()?;
+        snapshot.check_same_nodes(&self.nodes.ids())?;
+        self.runner.kill_all()?;
         self.context.producer_id_base.skip_used_ids();
         let mut running = Vec::new();
         for record in self.nodes.all() {
-            if snapshot.restore_node(&record)? {
+            if snapshot.restore_node_disk(&record)? {
                 running.push(record);
             }
         }

@@ -18,7 +18,9 @@ use crate::client_security::ClientSecurity;
 use crate::error::NodeError;
 use crate::launch::{BoundListeners, NodeSetup};
 use crate::network::address::HostPort;
-use crate::network::kafka_listeners::{advertised_without_listeners, is_unroutable, kafka_listeners};
+use crate::network::kafka_listeners::{
+    advertised_address_if_listeners_unset, is_unroutable, kafka_listeners,
+};
 use crate::network::ports::BoundPort;
 use crate::system::clock::Clock;
 use crate::system::data_dir::Durability;
@@ -104,14 +106,14 @@ pub(crate) struct NodeRecord {
 }
 
 impl NodeRecord {
-    pub(crate) fn node(&self) -> NodeId {
+    pub(crate) fn node_id(&self) -> NodeId {
         self.setup.node
     }
 
     /// Records a change of the node's status in the timeline.
     pub(crate) fn record_status(&self, status: NodeStatus, text: &'static str) {
         if let Some(timeline) = &self.setup.timeline {
-            timeline.note_node(self.clock.now_us(), self.node(), status, text);
+            timeline.record_node_status(self.clock.now_us(), self.node_id(), status, text);
         }
     }
 
@@ -121,7 +123,7 @@ impl NodeRecord {
     }
 
     /// Returns the node's shared state if the node is running and not frozen.
-    pub(crate) fn live_state(&self) -> Option<Arc<NodeState>> {
+    pub(crate) fn state_if_live(&self) -> Option<Arc<NodeState>> {
         match &*self.lock_run_state() {
             RunState::Running { state, frozen: false } => Some(Arc::clone(state)),
             _ => None,
@@ -136,7 +138,7 @@ impl NodeRecord {
 
     /// Erases the disk of a node that is down.
     pub(crate) fn wipe_disk(&self) -> Result<(), ClusterError> {
-        let node = self.node();
+        let node = self.node_id();
         self.disk.wipe().map_err(|error| ClusterError::Disk { node, problem: error.to_string() })
     }
 
@@ -181,7 +183,7 @@ pub(crate) fn prepare_node(
     let ClusterContext { name: cluster, seed, config, security, .. } = context;
     let index = node.0 - options.first_node_id;
     // Without `listeners`, `advertised.listeners` describes the default listener, as in Kafka.
-    let advertised = advertised_without_listeners(config).map_err(ClusterError::InvalidOption)?;
+    let advertised = advertised_address_if_listeners_unset(config).map_err(ClusterError::InvalidOption)?;
     let advertised_port = advertised.as_ref().map_or(0, |address| address.port);
     let port = match options.ports {
         Some(_) => new_node.port.unwrap_or(0),

@@ -32,14 +32,14 @@ impl Nodes {
     }
 
     pub(super) fn ids(&self) -> Vec<NodeId> {
-        self.records.read().iter().map(|record| record.node()).collect()
+        self.records.read().iter().map(|record| record.node_id()).collect()
     }
 
     pub(super) fn get(&self, node: NodeId) -> Result<Arc<NodeRecord>, ClusterError> {
         let records = self.all();
-        let found = records.iter().find(|record| record.node() == node).cloned();
+        let found = records.iter().find(|record| record.node_id() == node).cloned();
         found.ok_or_else(|| {
-            let known: Vec<String> = records.iter().map(|record| record.node().to_string()).collect();
+            let known: Vec<String> = records.iter().map(|record| record.node_id().to_string()).collect();
             ClusterError::UnknownNode { node, known: known.join(", ") }
         })
     }
@@ -60,16 +60,16 @@ impl Nodes {
     /// Drops a node that has been removed from the cluster, and releases its ports and disk.
     pub(super) fn remove(&self, node: NodeId) {
         let mut records = self.records.write();
-        for record in records.iter().filter(|record| record.node() == node) {
+        for record in records.iter().filter(|record| record.node_id() == node) {
             record.release_resources();
             record.record_status(NodeStatus::Removed, "removed");
         }
-        records.retain(|record| record.node() != node);
+        records.retain(|record| record.node_id() != node);
     }
 
     /// Returns the states of the nodes that are running and not frozen.
     pub(super) fn live_states(&self) -> Vec<Arc<NodeState>> {
-        self.all().iter().filter_map(|record| record.live_state()).collect()
+        self.all().iter().filter_map(|record| record.state_if_live()).collect()
     }
 
     /// Returns the newest metadata image that a live node has applied, or `None` if no node is live.
@@ -104,6 +104,6 @@ pub(super) fn live_states_on_shard(shard: &Shard) -> Vec<Arc<NodeState>> {
 
 /// Returns the partition's leader with the highest leader epoch that any of these nodes knows.
 pub(super) fn known_leader(states: &[Arc<NodeState>], key: PartitionKey) -> Option<NodeId> {
-    let known = states.iter().filter_map(|state| state.view(|view| view.leader(key)));
+    let known = states.iter().filter_map(|state| state.with_cluster_view(|view| view.live_leader(key)));
     known.max_by_key(|(_, epoch)| *epoch).map(|(leader, _)| leader)
 }

@@ -38,7 +38,7 @@ impl Quorums {
         if runner.links.has_faults() {
             severed_links = runner.shards.call(0, "reading the state of the links", |shard| {
                 let severed_links: BTreeSet<_> = shard.links().borrow().severed().collect();
-                launch::ready(severed_links)
+                launch::ready_future(severed_links)
             })?;
         }
         Ok(Quorums { image, voters, severed_links })
@@ -46,7 +46,7 @@ impl Quorums {
 
     /// Returns the replicas of a partition that can exchange messages with `node`, including the replica on
     /// `node` itself. Only live nodes that have a vote count, at both ends.
-    pub(super) fn reachable_from(&self, node: NodeId, key: PartitionKey) -> Vec<NodeId> {
+    pub(super) fn replicas_reachable_from(&self, node: NodeId, key: PartitionKey) -> Vec<NodeId> {
         let is_reachable = |other: &NodeId| {
             [node, *other].iter().all(|end| self.voters.contains_key(end))
                 && !self.severed_links.contains(&(node, *other))
@@ -59,7 +59,7 @@ impl Quorums {
     /// quorum.
     pub(super) fn possible_leaders(&self, key: PartitionKey) -> Vec<NodeId> {
         let replicas = self.replicas(key);
-        let has_quorum = |node: &NodeId| 2 * self.reachable_from(*node, key).len() > replicas.len();
+        let has_quorum = |node: &NodeId| 2 * self.replicas_reachable_from(*node, key).len() > replicas.len();
         replicas.iter().copied().filter(has_quorum).collect()
     }
 
@@ -75,7 +75,7 @@ impl Quorums {
             let config = &self.voters[&leader].config;
             let required =
                 self.image.effective_topic_config(topic, leader, &config.broker_config).min_insync_replicas;
-            self.reachable_from(leader, key).len() >= required.min(self.replicas(key).len())
+            self.replicas_reachable_from(leader, key).len() >= required.min(self.replicas(key).len())
         })
     }
 

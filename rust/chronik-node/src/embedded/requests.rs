@@ -36,7 +36,7 @@ pub(super) fn execute_request<R: Request>(
     let frame = concat_chunks(chunks).split_off(LENGTH_BYTES);
     let response_frame = shards.call(0, what, move |shard| {
         Box::pin(async move {
-            let Some(hosted) = select_node(&shard) else { return Err(None) };
+            let Some(hosted) = controller_or_live_node(&shard) else { return Err(None) };
             let connection = Connection::in_process();
             let broker = Rc::clone(&hosted.broker);
             drop(hosted);
@@ -54,7 +54,7 @@ pub(super) fn execute_request<R: Request>(
 }
 
 /// Selects the controller if it is live, and otherwise the first live node.
-fn select_node(shard: &Shard) -> Option<Rc<HostedNode>> {
+fn controller_or_live_node(shard: &Shard) -> Option<Rc<HostedNode>> {
     let controller = known_leader(&live_states_on_shard(shard), PartitionKey::META);
     let live_nodes: Vec<Rc<HostedNode>> =
         shard.hosted_nodes().into_iter().filter(|hosted| !hosted.scope.is_frozen()).collect();

@@ -50,7 +50,7 @@ impl NodeRunner {
     /// Starts all nodes of a new cluster: first their replicas and peer connections, then their brokers. The
     /// listeners open last, after a controller has been elected.
     pub(super) fn start_all(&self, ports: Vec<ReservedPorts>) -> Result<(), ClusterError> {
-        let listeners = self.host_nodes(&self.nodes.all(), ports)?;
+        let listeners = self.add_nodes_to_shards(&self.nodes.all(), ports)?;
         self.start_brokers(self.nodes.ids())?;
         self.await_joined(limits::START_TIMEOUT)?;
         let mut nodes = self.nodes.ids().into_iter().zip(listeners);
@@ -62,8 +62,8 @@ impl NodeRunner {
     pub(super) fn start_together(&self, records: &[Arc<NodeRecord>]) -> Result<(), ClusterError> {
         let reserved =
             records.iter().map(|record| take_reserved_ports(record)).collect::<Result<Vec<_>, _>>()?;
-        let listeners = self.host_nodes(records, reserved)?;
-        let ids: Vec<NodeId> = records.iter().map(|record| record.node()).collect();
+        let listeners = self.add_nodes_to_shards(records, reserved)?;
+        let ids: Vec<NodeId> = records.iter().map(|record| record.node_id()).collect();
         self.start_brokers(ids.clone())?;
         if self.can_all_nodes_join() {
             self.await_joined(limits::START_TIMEOUT)?;
@@ -78,7 +78,7 @@ impl NodeRunner {
     pub(super) fn restart(&self, node: NodeId) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
         let reserved = take_reserved_ports(&record)?;
-        for listeners in self.host_nodes(&[Arc::clone(&record)], vec![reserved])? {
+        for listeners in self.add_nodes_to_shards(&[Arc::clone(&record)], vec![reserved])? {
             self.start_brokers(vec![node])?;
             self.open_listeners(node, listeners)?;
         }
@@ -93,8 +93,9 @@ impl NodeRunner {
     /// nodes are live voters, no node is frozen, and no link has a fault.
     pub(super) fn can_all_nodes_join(&self) -> bool {
         let records = self.nodes.all();
-        let is_live_voter =
-            |record: &&Arc<NodeRecord>| record.live_state().is_some_and(|state| state.membership.has_vote());
+        let is_live_voter = |record: &&Arc<NodeRecord>| {
+            record.state_if_live().is_some_and(|state| state.membership.has_vote())
+        };
         let voters = records.iter().filter(is_live_voter).count();
         let frozen = records
             .iter()
@@ -103,14 +104,14 @@ impl NodeRunner {
     }
 
     /// Kills all nodes at the same instant. Returns the nodes that were running.
-    pub(super) fn stop_all(&self) -> Result<Vec<Arc<NodeRecord>>, ClusterError> {
+    pub(super) fn kill_all(&self) -> Result<Vec<Arc<NodeRecord>>, ClusterError> {
         let is_running =
             |record: &Arc<NodeRecord>| matches!(*record.lock_run_state(), RunState::Running { .. });
         let running: Vec<Arc<NodeRecord>> = self.nodes.all().into_iter().filter(is_running).collect();
         self.shards.call_all("all nodes to stop", |shard| {
             Box::pin(async move {
-                for hosted in shard.take_all() {
-                    hosted.scope.end().await;
+                for hosted in shard.take_all_nodes() {
+                    hosted.scope.abort_all_and_wait().await;
                 }
             })
         })?;
@@ -129,13 +130,13 @@ impl NodeRunner {
         }
         self.shards.call_all("a node to stop", move |shard| {
             Box::pin(async move {
-                shard.remove(node).await;
+                shard.stop_node(node).await;
             })
         })?;
         match mode {
-            StopMode::Stop | StopMode::Kill => record.disk.kill(),
-            StopMode::Crash(unsynced) => record.disk.crash(unsynced, os_random_u64()),
-            StopMode::Wipe => record.disk.kill(),
+            StopMode::Stop | StopMode::Kill => record.disk.simulate_process_kill(),
+            StopMode::Crash(unsynced) => record.disk.simulate_machine_crash(unsynced, os_random_u64()),
+            StopMode::Wipe => record.disk.simulate_process_kill(),
         }
         let text = match mode {
             StopMode::Stop => "stopped",
@@ -159,14 +160,14 @@ impl NodeRunner {
         self.shards.call(0, "the other nodes to be notified", move |shard| {
             for hosted in shard.hosted_nodes() {
                 if !shard.links().borrow().is_cut(node, hosted.node) {
-                    let _scope = hosted.scope.log_scope();
+                    let _scope = hosted.scope.enter_log_scope();
                     if let Some(peers) = &*hosted.peers.borrow() {
                         peers.close_inbound(node);
                     }
                     hosted.broker.on_peer_stopped(node);
                 }
             }
-            launch::ready(())
+            launch::ready_future(())
         })
     }
 
@@ -177,7 +178,7 @@ impl NodeRunner {
             return Err(ClusterError::NotRunning { node });
         };
         self.shards.run_on_all(move |shard| {
-            if let Some(hosted) = shard.hosted(node) {
+            if let Some(hosted) = shard.hosted_node(node) {
                 if frozen {
                     hosted.freeze();
                 } else {
@@ -199,7 +200,7 @@ impl NodeRunner {
     ///
     /// A shard adds all nodes in one step, so that a replica that campaigns immediately finds the other
     /// replicas. Shard 0 is last, because it starts the metadata group and the peer connections.
-    pub(super) fn host_nodes(
+    pub(super) fn add_nodes_to_shards(
         &self,
         records: &[Arc<NodeRecord>],
         reserved: Vec<ReservedPorts>,
@@ -212,7 +213,7 @@ impl NodeRunner {
             // A simulated kill or crash may have invalidated the previous incarnation's disk handle.
             setup.disk = record.disk.handle();
             setup.contacts = self.nodes.ids();
-            let plan = setup.build_plan(self.shards.ports());
+            let plan = setup.build_start_plan(self.shards.ports());
             let peers_config = self.build_peers_config(record, plan.host.incarnation)?;
             peers.push(reserved.peer.map(|port| PeerSetup { config: peers_config, port }));
             plans.push(plan);
@@ -222,7 +223,7 @@ impl NodeRunner {
         for index in (0..self.shards.ports().len()).rev() {
             let plans = plans.clone();
             let peers = if index == 0 { std::mem::take(&mut peers) } else { Vec::new() };
-            let host = move |shard: Rc<Shard>| launch::ready(host_all(&shard, plans, peers));
+            let host = move |shard: Rc<Shard>| launch::ready_future(add_nodes_to_shard(&shard, plans, peers));
             let hosted = self.shards.call(index, "the nodes to start", host)?;
             hosted.map_err(|(node, problem)| NodeError::Start { node, problem })?;
         }
@@ -234,12 +235,12 @@ impl NodeRunner {
 
     fn build_peers_config(&self, record: &NodeRecord, incarnation: u64) -> Result<PeersConfig, ClusterError> {
         let records = self.nodes.all();
-        let others = records.iter().filter(|other| other.node() != record.node());
-        let addresses = others.filter_map(|other| Some((other.node(), other.addresses.peer?.to_string())));
+        let others = records.iter().filter(|other| other.node_id() != record.node_id());
+        let addresses = others.filter_map(|other| Some((other.node_id(), other.addresses.peer?.to_string())));
         Ok(PeersConfig {
             security: PeerSecurity::read(&record.setup.config).map_err(ClusterError::InvalidOption)?,
             cluster_key: self.cluster_key,
-            node: record.node(),
+            node: record.node_id(),
             incarnation,
             own_address: record.addresses.peer.map_or_else(String::new, |address| address.to_string()),
             addresses: addresses.collect(),
@@ -259,7 +260,7 @@ impl NodeRunner {
         let limiter = Arc::clone(&self.limiter);
         self.shards
             .call(0, "a node to open its listeners", move |shard| {
-                launch::ready(launch::open_listeners(&shard, node, listeners, &limiter))
+                launch::ready_future(launch::open_listeners(&shard, node, listeners, &limiter))
             })?
             .map_err(|source| NodeError::System { what: "a listening socket", source }.into())
     }
@@ -299,7 +300,7 @@ impl NodeRunner {
 /// Takes the reserved ports of a node that is down, or binds its addresses again if none are reserved.
 fn take_reserved_ports(record: &NodeRecord) -> Result<ReservedPorts, ClusterError> {
     let reserved = match &mut *record.lock_run_state() {
-        RunState::Running { .. } => return Err(ClusterError::AlreadyRunning { node: record.node() }),
+        RunState::Running { .. } => return Err(ClusterError::AlreadyRunning { node: record.node_id() }),
         RunState::Down(reserved) => reserved.take(),
     };
     match reserved {
@@ -310,7 +311,7 @@ fn take_reserved_ports(record: &NodeRecord) -> Result<ReservedPorts, ClusterErro
     }
 }
 
-fn host_all(
+fn add_nodes_to_shard(
     shard: &Rc<Shard>,
     plans: Vec<NodePlan>,
     peers: Vec<Option<PeerSetup>>,
@@ -318,7 +319,7 @@ fn host_all(
     let mut peers = peers.into_iter();
     for plan in plans {
         let node = plan.host.node;
-        launch::host_node(shard, plan, peers.next().flatten()).map_err(|problem| (node, problem))?;
+        launch::open_node_on_shard(shard, plan, peers.next().flatten()).map_err(|problem| (node, problem))?;
     }
     Ok(())
 }

@@ -18,7 +18,7 @@ pub struct Snapshot {
     pub(super) wall_ms: i64,
     /// The first producer id that has never been allocated.
     pub(super) next_producer_id: i64,
-    /// The cluster's configuration, reduced to the settings for which [`is_portable`] holds.
+    /// The cluster's configuration, reduced to the settings for which [`is_portable_setting`] holds.
     pub(super) config: BTreeMap<String, String>,
     pub(super) nodes: BTreeMap<NodeId, NodeImage>,
 }
@@ -52,6 +52,6 @@ const NON_PORTABLE_KEY_PARTS: [&str; 14] = [
 
 /// Whether a setting is stored in a snapshot. Snapshot files are shared, so they must not contain secrets
 /// from the configuration, and must not supply addresses or paths to the process that opens them.
-pub(super) fn is_portable(name: &str) -> bool {
+pub(super) fn is_portable_setting(name: &str) -> bool {
     !config_catalogue::is_secret(name) && !NON_PORTABLE_KEY_PARTS.iter().any(|part| name.contains(part))
 }

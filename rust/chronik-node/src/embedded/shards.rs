@@ -67,7 +67,7 @@ impl Shards {
     ) -> Result<(), ClusterError> {
         self.call_all("all shards to apply a change", move |shard| {
             work(&shard);
-            launch::ready(())
+            launch::ready_future(())
         })?;
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Shards {
     }
 
     /// Waits until `condition` holds for the broker of any live node.
-    pub(super) fn await_broker(
+    pub(super) fn await_any_broker(
         &self,
         what: &str,
         limit: Duration,

@@ -12,7 +12,7 @@ use chronik_wire::codec::{Reader, Writer};
 use chronik_wire::types::NodeId;
 
 use super::error::ClusterError;
-use super::saved_state::{NodeImage, Snapshot, is_portable};
+use super::saved_state::{NodeImage, Snapshot, is_portable_setting};
 use crate::limits;
 use crate::system::random::os_random_u64;
 
@@ -144,7 +144,7 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
         put_text(&mut out, &image.rack);
         out.put_i8(image.was_running.into());
         let disk = MemDisk::new();
-        disk.restore(&image.disk);
+        disk.restore_image(&image.disk);
         for dir in disk.list_dirs()? {
             for name in disk.list(&dir)? {
                 // An empty file has one empty block.
@@ -173,15 +173,17 @@ fn encode(snapshot: &Snapshot) -> Result<Writer, FormatError> {
 fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
     let mut reader = Reader::new(content);
     let reader = &mut reader;
-    let initial_members = (reader.read_i32()?, reader.read_bounded(limits::NODES_MAX)?);
+    let initial_members = (reader.read_i32()?, reader.read_bounded_varint(limits::NODES_MAX)?);
     let (next_node_id, wall_ms, next_producer_id) =
         (reader.read_i32()?, reader.read_i64()?, reader.read_i64()?);
     let mut config = BTreeMap::new();
     for _ in 0..reader.read_unsigned_varint()? {
-        config.extend(Some((read_text(reader)?, read_text(reader)?)).filter(|(name, _)| is_portable(name)));
+        config.extend(
+            Some((read_text(reader)?, read_text(reader)?)).filter(|(name, _)| is_portable_setting(name)),
+        );
     }
     let mut nodes = Vec::new();
-    for _ in 0..reader.read_bounded(limits::NODES_MAX)? {
+    for _ in 0..reader.read_bounded_varint(limits::NODES_MAX)? {
         nodes.push((NodeId(reader.read_i32()?), read_text(reader)?, reader.read_i8()? != 0, MemDisk::new()));
     }
     let (first, count) = initial_members;
@@ -191,8 +193,9 @@ fn decode(content: Bytes) -> Result<Snapshot, FormatError> {
         return Err("its node IDs are inconsistent".into());
     }
     while reader.remaining() > 0 {
-        let (.., disk) =
-            nodes.get(reader.read_bounded(limits::NODES_MAX)?).ok_or("a file belongs to an unknown node")?;
+        let (.., disk) = nodes
+            .get(reader.read_bounded_varint(limits::NODES_MAX)?)
+            .ok_or("a file belongs to an unknown node")?;
         let (dir, name, length) =
             (read_text(reader)?, read_text(reader)?, usize::try_from(reader.read_i64()?)?);
         disk.create_dir(&dir)?;
@@ -211,6 +214,6 @@ fn put_text(out: &mut Writer, text: &str) {
 }
 
 fn read_text(reader: &mut Reader) -> Result<String, FormatError> {
-    let length = reader.read_bounded(reader.remaining())?;
+    let length = reader.read_bounded_varint(reader.remaining())?;
     Ok(reader.take_string(length)?)
 }

@@ -19,7 +19,7 @@ use super::error::ClusterError;
 use super::node_record::{ClusterContext, NodeRecord, RunState};
 use super::nodes::Nodes;
 use super::options::ClusterOptions;
-use super::saved_state::{NodeImage, Snapshot, is_portable};
+use super::saved_state::{NodeImage, Snapshot, is_portable_setting};
 use super::shards::Shards;
 
 /// The defaults of a cluster that starts from a snapshot. Retention then runs only when a test advances the
@@ -47,14 +47,14 @@ impl Snapshot {
         let images = records.iter().map(|record| {
             let was_running = matches!(*record.lock_run_state(), RunState::Running { .. });
             Ok((
-                record.node(),
-                NodeImage { rack: record.rack.clone(), disk: record.disk.image()?, was_running },
+                record.node_id(),
+                NodeImage { rack: record.rack.clone(), disk: record.disk.capture_image()?, was_running },
             ))
         });
         let images: Result<BTreeMap<_, _>, ClusterError> = images.collect();
         set_all_paused(false, nodes, shards)?;
         let mut config = options.config.clone();
-        config.retain(|name, _| is_portable(name));
+        config.retain(|name, _| is_portable_setting(name));
         Ok(Snapshot {
             initial_members: (options.first_node_id, options.nodes),
             next_node_id: nodes.next_id(),
@@ -81,7 +81,7 @@ impl Snapshot {
     }
 
     /// Checks that the snapshot has exactly the nodes in `cluster_nodes`.
-    pub(super) fn check_nodes(&self, cluster_nodes: &[NodeId]) -> Result<(), ClusterError> {
+    pub(super) fn check_same_nodes(&self, cluster_nodes: &[NodeId]) -> Result<(), ClusterError> {
         let snapshot_nodes: Vec<NodeId> = self.nodes.keys().copied().collect();
         if snapshot_nodes == cluster_nodes {
             return Ok(());
@@ -94,8 +94,8 @@ impl Snapshot {
 
     /// Restores the disk of a node that is down. Returns whether the node was running when the snapshot was
     /// taken.
-    pub(super) fn restore_node(&self, record: &NodeRecord) -> Result<bool, ClusterError> {
-        let Some(image) = self.nodes.get(&record.node()) else { return Ok(false) };
+    pub(super) fn restore_node_disk(&self, record: &NodeRecord) -> Result<bool, ClusterError> {
+        let Some(image) = self.nodes.get(&record.node_id()) else { return Ok(false) };
         record.disk.restore(&image.disk)?;
         record.log_info("put back to an earlier state");
         Ok(image.was_running)
@@ -108,7 +108,8 @@ fn set_all_paused(paused: bool, nodes: &Nodes, shards: &Shards) -> Result<(), Cl
         matches!(*record.lock_run_state(), RunState::Running { frozen: true, .. })
     };
     let records = nodes.all();
-    let frozen_by_test: Vec<NodeId> = records.iter().filter(is_frozen).map(|record| record.node()).collect();
+    let frozen_by_test: Vec<NodeId> =
+        records.iter().filter(is_frozen).map(|record| record.node_id()).collect();
     shards.run_on_all(move |shard| {
         let now_ms = shard.clock().now_ms();
         for hosted in shard.hosted_nodes().into_iter().filter(|hosted| !frozen_by_test.contains(&hosted.node))

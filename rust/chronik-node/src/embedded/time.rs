@@ -22,7 +22,7 @@ impl Cluster {
     /// # Errors
     /// The work did not finish within [`limits::DUE_WORK_TIMEOUT`] although no link has a fault. The clock
     /// has advanced.
-    pub fn advance(&self, by_ms: i64) -> Result<(), ClusterError> {
+    pub fn advance_clock(&self, by_ms: i64) -> Result<(), ClusterError> {
         let has_faults = self.links.has_faults();
         let limit = if has_faults { limits::DUE_WORK_WITH_FAULTS_TIMEOUT } else { limits::DUE_WORK_TIMEOUT };
         // A coordinator restarts all timeouts when it becomes active, so one that became active after the
@@ -52,8 +52,8 @@ impl Cluster {
 
 fn await_coordinators(runner: &NodeRunner, deadline: Instant) -> Result<Option<()>, ClusterError> {
     poll_until(runner, deadline, |quorums| {
-        let mut keys = LocalCoordinator::group_partitions(&quorums.image);
-        keys.extend(LocalCoordinator::transaction_partitions(&quorums.image));
+        let mut keys = LocalCoordinator::consumer_offsets_partitions(&quorums.image);
+        keys.extend(LocalCoordinator::transaction_state_partitions(&quorums.image));
         let is_ready = |key: PartitionKey| !quorums.has_quorum(key) || quorums.coordinator(key).is_some();
         Ok(keys.into_iter().all(is_ready).then_some(()))
     })
@@ -68,12 +68,12 @@ fn run_due_work(
     deadline: Instant,
 ) -> Result<Option<&'static str>, ClusterError> {
     let image = runner.nodes.latest_image().ok_or(ClusterError::NoLiveNode)?;
-    for key in LocalCoordinator::transaction_partitions(&image) {
+    for key in LocalCoordinator::transaction_state_partitions(&image) {
         if await_timeout_aborts(runner, key, deadline)?.is_none() {
             return Ok(Some("the abort of timed-out transactions"));
         }
     }
-    for key in LocalCoordinator::group_partitions(&image) {
+    for key in LocalCoordinator::consumer_offsets_partitions(&image) {
         if expire_sessions_and_offsets(runner, key, deadline)?.is_none() {
             return Ok(Some("the expiry of sessions and offsets"));
         }
@@ -100,13 +100,14 @@ fn await_timeout_aborts(
             return Ok(None);
         };
         let awaited = awaited.get_or_insert_with(|| aborting.clone());
-        awaited.retain(|transaction| aborting.contains(transaction) && can_complete(transaction, quorums));
+        awaited
+            .retain(|transaction| aborting.contains(transaction) && can_write_markers(transaction, quorums));
         Ok(awaited.is_empty().then_some(()))
     })
 }
 
 /// Whether every partition of the transaction can accept its marker. A deleted topic needs none.
-fn can_complete(transaction: &AbortingTransaction, quorums: &Quorums) -> bool {
+fn can_write_markers(transaction: &AbortingTransaction, quorums: &Quorums) -> bool {
     transaction.partitions.iter().all(|(topic, index)| {
         quorums
             .image
@@ -123,10 +124,12 @@ fn expire_sessions_and_offsets(
     deadline: Instant,
 ) -> Result<Option<()>, ClusterError> {
     poll_until(runner, deadline, |quorums| match quorums.coordinator(key) {
-        Some(coordinator) => {
-            Ok(await_coordinator_call(runner, deadline, coordinator.control(GroupControl::ExpireOffsets))?
-                .map(drop))
-        }
+        Some(coordinator) => Ok(await_coordinator_call(
+            runner,
+            deadline,
+            coordinator.execute_group_control(GroupControl::ExpireOffsets),
+        )?
+        .map(drop)),
         None => Ok((!quorums.has_quorum(key)).then_some(())),
     })
 }

@@ -94,7 +94,7 @@ pub(super) fn transfer_leader(
     }
     let deadline = Instant::now() + limits::ADMIN_TIMEOUT;
     while Instant::now() < deadline {
-        let from = await_leader(shards, nodes, key, &describe_election(topic, partition))?;
+        let from = await_leader(shards, nodes, key, &election_wait_label(topic, partition))?;
         if from != to {
             request_transfer(shards, key, from, to)?;
         }
@@ -125,16 +125,16 @@ fn request_transfer(
 ) -> Result<(), ClusterError> {
     let index = Hosts::shard_of(key, shards.ports().len());
     shards.call(index, "a leader transfer", move |shard| {
-        if let Some(hosted) = shard.hosted(from) {
+        if let Some(hosted) = shard.hosted_node(from) {
             // An error means that the leadership has moved in the meantime. The caller checks again.
             let _ = hosted.host.borrow_mut().transfer_leader(key, to);
         }
-        launch::ready(())
+        launch::ready_future(())
     })
 }
 
 /// Describes the election of a partition's leader, for a timeout error.
-pub(super) fn describe_election(topic: &str, partition: i32) -> String {
+pub(super) fn election_wait_label(topic: &str, partition: i32) -> String {
     format!("the election of a leader for partition {partition} of {topic:?}")
 }
 

@@ -47,7 +47,7 @@ impl LocalNode for RunningNode {
         self.counters.snapshot()
     }
 
-    fn sync_timings(&self) -> &Histogram {
+    fn disk_sync_histogram(&self) -> &Histogram {
         &self.counters.io.sync_timings
     }
 
@@ -62,7 +62,7 @@ impl LocalNode for RunningNode {
     fn submit_task(&self, work: BrokerTask) {
         let node = self.state.config.node;
         self.port.send(ShardEvent::Run(Box::new(move |shard| {
-            if let Some(hosted) = shard.hosted(node) {
+            if let Some(hosted) = shard.hosted_node(node) {
                 hosted.scope.spawn(work(Rc::clone(&hosted.broker)));
             }
         })));
@@ -105,7 +105,7 @@ impl HttpListener {
             let site = Rc::new(Site::new(endpoints, hosts, security.sasl.clone(), nodes));
             let tasks = LocalSet::new();
             for listener in listeners {
-                tasks.spawn_local(accept(listener, Rc::clone(&site), Arc::clone(&security)));
+                tasks.spawn_local(run_accept_loop(listener, Rc::clone(&site), Arc::clone(&security)));
             }
             // No value is ever sent. The future completes when `HttpListener` drops the sender.
             let _ = tasks.block_on(&runtime, shutdown_receiver);
@@ -142,7 +142,7 @@ fn warn_if_insecure(url: &str, endpoints: Endpoints, security: &ListenerSecurity
     }
 }
 
-async fn accept(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
+async fn run_accept_loop(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
     let mut open: VecDeque<(Instant, task::JoinHandle<()>)> = VecDeque::new();
     loop {
         let Ok((stream, client)) = listener.accept().await else {
@@ -159,12 +159,18 @@ async fn accept(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerS
             oldest.abort();
         }
         let (site, security) = (Rc::clone(&site), Arc::clone(&security));
-        let handle = task::spawn_local(async move { serve(stream, client, &site, &security).await });
+        let handle =
+            task::spawn_local(async move { serve_connection(stream, client, &site, &security).await });
         open.push_back((Instant::now(), handle));
     }
 }
 
-async fn serve(mut stream: TcpStream, client: SocketAddr, site: &Site, security: &ListenerSecurity) {
+async fn serve_connection(
+    mut stream: TcpStream,
+    client: SocketAddr,
+    site: &Site,
+    security: &ListenerSecurity,
+) {
     // A failure to set TCP_NODELAY only delays the response.
     let _ = stream.set_nodelay(true);
     let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None).await };

@@ -38,7 +38,7 @@ struct AcceptedClient {
 }
 
 /// Accepts client connections on `listener` until the node stops.
-pub(crate) async fn accept(
+pub(crate) async fn run_accept_loop(
     shard: Rc<Shard>,
     node: NodeId,
     listener: ListeningPort,
@@ -54,7 +54,7 @@ pub(crate) async fn accept(
                 let admitted = permit
                     .and_then(|permit| dispatch_connection(&shard, node, stream, address, &kind, permit));
                 if let Err(reason) = admitted {
-                    if let Some(hosted) = shard.hosted(node) {
+                    if let Some(hosted) = shard.hosted_node(node) {
                         hosted.counters.io.connections_refused.add(1);
                     }
                     warning.log(|suppressed| {
@@ -92,10 +92,10 @@ fn dispatch_connection(
     if let ListenerKind::Named(name) = kind {
         connection.listener = Some(Arc::clone(name));
     }
-    let Some(hosted) = shard.hosted(node) else { return Ok(()) };
+    let Some(hosted) = shard.hosted_node(node) else { return Ok(()) };
     let security = hosted.security.for_listener(kind);
     connection.pinned |= security.is_pinned;
-    let port = shard.next_connection_port();
+    let port = shard.next_connection_shard_port();
     if Arc::ptr_eq(&port, shard.port()) {
         spawn_connection(&hosted, stream, connection, security, permit, connection_limits);
         return Ok(());
@@ -103,7 +103,7 @@ fn dispatch_connection(
     let stream = stream.into_std().map_err(|error| error.to_string())?;
     let client = AcceptedClient { stream, connection, security, permit };
     port.send(ShardEvent::Run(Box::new(move |shard| {
-        let Some(hosted) = shard.hosted(node) else { return };
+        let Some(hosted) = shard.hosted_node(node) else { return };
         match TcpStream::from_std(client.stream) {
             Ok(stream) => {
                 spawn_connection(
@@ -123,7 +123,7 @@ fn dispatch_connection(
 
 /// Returns the node's current connection settings, or the defaults if the node is not running.
 fn connection_settings(shard: &Shard, node: NodeId) -> ConnectionSettings {
-    shard.hosted(node).map(|hosted| hosted.state.settings().connections).unwrap_or_default()
+    shard.hosted_node(node).map(|hosted| hosted.state.settings().connections).unwrap_or_default()
 }
 
 /// Spawns the task that serves a client connection on this shard, starting with the TLS handshake if the

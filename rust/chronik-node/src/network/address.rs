@@ -46,7 +46,7 @@ pub enum AddressError {
 impl HostPort {
     /// Parses `host:port` or `[v6]:port`.
     pub fn parse(text: &str) -> Result<HostPort, AddressError> {
-        match split(text)? {
+        match split_host_port(text)? {
             (host, Some(port)) => Ok(HostPort { host, port }),
             (_, None) => Err(AddressError::NoPort(text.to_owned())),
         }
@@ -88,7 +88,7 @@ impl fmt::Display for HostPort {
 
 /// Splits an address into its host and optional port. Accepts `node1`, `node1:9092`, `::1`, `[::1]` and
 /// `[::1]:9092`.
-pub fn split(text: &str) -> Result<(String, Option<u16>), AddressError> {
+pub fn split_host_port(text: &str) -> Result<(String, Option<u16>), AddressError> {
     let text = strip_protocol(text.trim())?;
     if text.parse::<Ipv6Addr>().is_ok() {
         return Ok((text.to_owned(), None));
@@ -137,7 +137,7 @@ fn strip_protocol(text: &str) -> Result<&str, AddressError> {
 
 /// Splits an element of an address list at its colons, keeping a bracketed IPv6 host intact. For example,
 /// `[::1]:9092:5001` has three parts.
-pub fn split_parts(text: &str) -> Vec<&str> {
+pub fn split_at_colons(text: &str) -> Vec<&str> {
     let text = strip_protocol(text.trim()).unwrap_or(text);
     match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((host, after)) => {
@@ -183,9 +183,9 @@ mod tests {
             assert_eq!(parsed.to_string(), text);
         }
         assert_eq!(HostPort::parse("PLAINTEXT://node1:9092").unwrap(), address("node1", 9092));
-        assert_eq!(split("::1").unwrap(), ("::1".into(), None));
-        assert_eq!(split("[::1]").unwrap(), ("::1".into(), None));
-        assert_eq!(split("node1").unwrap(), ("node1".into(), None));
+        assert_eq!(split_host_port("::1").unwrap(), ("::1".into(), None));
+        assert_eq!(split_host_port("[::1]").unwrap(), ("::1".into(), None));
+        assert_eq!(split_host_port("node1").unwrap(), ("node1".into(), None));
     }
 
     #[test]
@@ -216,9 +216,9 @@ mod tests {
 
     #[test]
     fn list_elements_split_at_their_colons() {
-        assert_eq!(split_parts("node1:9092:5001"), ["node1", "9092", "5001"]);
-        assert_eq!(split_parts("[::1]:9092:9291:5001"), ["::1", "9092", "9291", "5001"]);
-        assert_eq!(split_parts("[::1]"), ["::1"]);
-        assert_eq!(split_parts("PLAINTEXT://node1:9092:5001"), ["node1", "9092", "5001"]);
+        assert_eq!(split_at_colons("node1:9092:5001"), ["node1", "9092", "5001"]);
+        assert_eq!(split_at_colons("[::1]:9092:9291:5001"), ["::1", "9092", "9291", "5001"]);
+        assert_eq!(split_at_colons("[::1]"), ["::1"]);
+        assert_eq!(split_at_colons("PLAINTEXT://node1:9092:5001"), ["node1", "9092", "5001"]);
     }
 }

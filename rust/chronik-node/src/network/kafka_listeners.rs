@@ -141,7 +141,9 @@ fn listener_names(config: &BTreeMap<String, String>, key: &str) -> BTreeSet<Stri
 ///
 /// # Errors
 /// `advertised.listeners` is malformed or contains an unroutable host.
-pub fn advertised_without_listeners(config: &BTreeMap<String, String>) -> Result<Option<HostPort>, String> {
+pub fn advertised_address_if_listeners_unset(
+    config: &BTreeMap<String, String>,
+) -> Result<Option<HostPort>, String> {
     if config.contains_key("listeners") {
         return Ok(None);
     }
@@ -238,14 +240,14 @@ mod tests {
             ("HOST", &address("::1", 29_092), &Some(address("localhost", 29_092))),
         ];
         assert_eq!(actual, expected);
-        assert_eq!(advertised_without_listeners(&both), Ok(None));
+        assert_eq!(advertised_address_if_listeners_unset(&both), Ok(None));
     }
 
     #[test]
     fn advertised_address_without_listeners_applies_to_default_listener() {
         let alone = config(&[("advertised.listeners", "PLAINTEXT://kafka:9092")]);
         assert_eq!(kafka_listeners(&alone), Ok(Vec::new()));
-        assert_eq!(advertised_without_listeners(&alone), Ok(Some(address("kafka", 9092))));
+        assert_eq!(advertised_address_if_listeners_unset(&alone), Ok(Some(address("kafka", 9092))));
     }
 
     #[test]

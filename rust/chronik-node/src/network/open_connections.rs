@@ -52,7 +52,7 @@ impl OpenConnections {
     ///
     /// Aborting a task drops its socket and its in-flight requests, even if the task is waiting for a TLS
     /// handshake, a long poll or the end of a freeze.
-    pub(crate) async fn close(&self, client_id: Option<&str>) -> usize {
+    pub(crate) async fn close_matching(&self, client_id: Option<&str>) -> usize {
         let mut aborted = Vec::new();
         for (id, entry) in self.open.borrow().iter() {
             let is_match =

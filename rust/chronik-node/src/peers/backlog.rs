@@ -40,7 +40,7 @@ impl Backlog {
     }
 
     /// Removes and returns the oldest message of each sender.
-    pub(crate) fn take_round(&mut self) -> Vec<(NodeId, PeerMessage)> {
+    pub(crate) fn pop_oldest_per_sender(&mut self) -> Vec<(NodeId, PeerMessage)> {
         let mut round = Vec::with_capacity(self.by_sender.len());
         self.by_sender.retain(|from, queue| {
             round.extend(queue.pop_front().map(|message| (*from, message)));
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
     use chronik_broker::NodeMessage;
 
-    fn message(number: u64) -> PeerMessage {
+    fn numbered_message(number: u64) -> PeerMessage {
         PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id: number })
     }
 
@@ -64,11 +64,11 @@ mod tests {
     fn each_round_takes_one_message_per_sender() {
         let mut backlog = Backlog::default();
         for number in 0..3 {
-            assert!(backlog.push(NodeId(1), message(number)));
+            assert!(backlog.push(NodeId(1), numbered_message(number)));
         }
-        assert!(backlog.push(NodeId(2), message(9)));
+        assert!(backlog.push(NodeId(2), numbered_message(9)));
         let sizes: Vec<usize> = std::iter::from_fn(|| {
-            let round = backlog.take_round();
+            let round = backlog.pop_oldest_per_sender();
             (!round.is_empty()).then_some(round.len())
         })
         .collect();
@@ -80,11 +80,11 @@ mod tests {
     fn full_backlog_drops_the_oldest_message() {
         let mut backlog = Backlog::default();
         for number in 0..limits::BACKLOG_MESSAGES_MAX as u64 {
-            assert!(backlog.push(NodeId(1), message(number)));
+            assert!(backlog.push(NodeId(1), numbered_message(number)));
         }
-        assert!(!backlog.push(NodeId(1), message(u64::MAX)));
+        assert!(!backlog.push(NodeId(1), numbered_message(u64::MAX)));
         assert_eq!(backlog.length, limits::BACKLOG_MESSAGES_MAX);
-        let first = backlog.take_round().pop().unwrap().1;
+        let first = backlog.pop_oldest_per_sender().pop().unwrap().1;
         assert!(matches!(first, PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id: 1 })));
     }
 }

@@ -54,12 +54,12 @@ impl DelayQueue {
     }
 
     /// Returns the arrival time of the next message, in monotonic milliseconds.
-    pub(crate) fn next_arrival(&self) -> Option<u64> {
+    pub(crate) fn next_arrival_ms(&self) -> Option<u64> {
         self.by_arrival.first_key_value().map(|((arrival, _), _)| *arrival)
     }
 
     /// Removes and returns the next message whose arrival time is at or before `now_ms`.
-    pub(crate) fn pop(&mut self, now_ms: u64) -> Option<DelayedMessage> {
+    pub(crate) fn pop_due(&mut self, now_ms: u64) -> Option<DelayedMessage> {
         let first = self.by_arrival.first_entry()?;
         if first.key().0 > now_ms {
             return None;
@@ -86,7 +86,7 @@ mod tests {
         DelayedMessage { from: NodeId(from), to: NodeId(to), message }
     }
 
-    fn number(delayed_message: &DelayedMessage) -> u64 {
+    fn message_number(delayed_message: &DelayedMessage) -> u64 {
         match &delayed_message.message {
             PeerMessage::Node(NodeMessage::AwaitTopicsReply { call_id }) => *call_id,
             _ => unreachable!("only replies are sent here"),
@@ -100,14 +100,14 @@ mod tests {
         delayed.push(10, 5, numbered_message(1, 2, 2));
         delayed.push(10, 5, numbered_message(2, 1, 3));
         assert!(delayed.has_in_flight(NodeId(1), NodeId(2)));
-        assert_eq!(delayed.next_arrival(), Some(15));
-        assert_eq!(delayed.pop(15).as_ref().map(number), Some(3));
+        assert_eq!(delayed.next_arrival_ms(), Some(15));
+        assert_eq!(delayed.pop_due(15).as_ref().map(message_number), Some(3));
         assert!(!delayed.has_in_flight(NodeId(2), NodeId(1)));
-        assert!(delayed.pop(99).is_none());
-        assert_eq!(delayed.pop(100).as_ref().map(number), Some(1));
+        assert!(delayed.pop_due(99).is_none());
+        assert_eq!(delayed.pop_due(100).as_ref().map(message_number), Some(1));
         assert!(delayed.has_in_flight(NodeId(1), NodeId(2)));
-        assert_eq!(delayed.pop(100).as_ref().map(number), Some(2));
+        assert_eq!(delayed.pop_due(100).as_ref().map(message_number), Some(2));
         assert!(!delayed.has_in_flight(NodeId(1), NodeId(2)));
-        assert_eq!(delayed.next_arrival(), None);
+        assert_eq!(delayed.next_arrival_ms(), None);
     }
 }

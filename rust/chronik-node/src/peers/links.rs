@@ -39,7 +39,7 @@ impl Links {
     }
 
     /// Decides whether the next message from `from` to `to` is sent, dropped or delayed.
-    pub(crate) fn decide(&mut self, from: NodeId, to: NodeId) -> LinkDecision {
+    pub(crate) fn decide_delivery(&mut self, from: NodeId, to: NodeId) -> LinkDecision {
         if self.faults.is_empty() {
             return LinkDecision::Pass;
         }
@@ -108,11 +108,11 @@ mod tests {
     fn cut_affects_one_direction_until_faults_are_cleared() {
         let mut links = Links::new(1);
         links.cut(A, B);
-        assert_eq!(links.decide(A, B), LinkDecision::Drop);
+        assert_eq!(links.decide_delivery(A, B), LinkDecision::Drop);
         assert!(links.is_cut(A, B) && !links.is_cut(B, A));
-        assert_eq!(links.decide(B, A), LinkDecision::Pass);
+        assert_eq!(links.decide_delivery(B, A), LinkDecision::Pass);
         links.clear_faults();
-        assert_eq!(links.decide(A, B), LinkDecision::Pass);
+        assert_eq!(links.decide_delivery(A, B), LinkDecision::Pass);
     }
 
     #[test]
@@ -120,7 +120,7 @@ mod tests {
         let lost = |seed| {
             let mut links = Links::new(seed);
             links.set_drop_ratio(A, B, 0.5);
-            (0..64).map(|_| links.decide(A, B) == LinkDecision::Drop).collect::<Vec<_>>()
+            (0..64).map(|_| links.decide_delivery(A, B) == LinkDecision::Drop).collect::<Vec<_>>()
         };
         assert_eq!(lost(3), lost(3));
         assert_ne!(lost(3), lost(4));
@@ -131,7 +131,7 @@ mod tests {
     fn clearing_the_last_fault_removes_the_link_entry() {
         let mut links = Links::new(1);
         links.set_delay(A, B, 5);
-        assert_eq!(links.decide(A, B), LinkDecision::Delay(5));
+        assert_eq!(links.decide_delivery(A, B), LinkDecision::Delay(5));
         links.set_delay(A, B, 0);
         assert!(links.faults.is_empty());
     }

@@ -17,7 +17,7 @@ use chronik_broker::security::SecurityProtocol;
 
 use self::review::SecurityReview;
 pub(crate) use self::review::anonymous_is_super_user;
-pub use self::summary::{PortSecurity, SecuritySummary, check_security};
+pub use self::summary::{PortSecurity, SecuritySummary, load_and_summarize_security};
 
 /// Reviews the configuration of a server, without reading files. Returns the warnings.
 ///
@@ -28,10 +28,10 @@ pub fn review_security(
     has_raft_listener: bool,
 ) -> Result<Vec<String>, Vec<String>> {
     let mut review = SecurityReview::new(config, None).map_err(|error| vec![error])?;
-    review.check_prefixes();
+    review.check_listener_prefixes();
     review.check_anonymous_super_user();
-    review.check_server(has_raft_listener);
-    review.finish()
+    review.check_server_only_settings(has_raft_listener);
+    review.into_result()
 }
 
 /// Reviews the configuration of an embedded cluster whose default listener uses `protocol`. Tests share
@@ -43,7 +43,7 @@ pub(crate) fn review_test_cluster(
 ) -> Result<Vec<String>, Vec<String>> {
     // The caller reports invalid listeners.
     let Ok(mut review) = SecurityReview::new(config, protocol) else { return Ok(Vec::new()) };
-    review.check_prefixes();
+    review.check_listener_prefixes();
     review.check_anonymous_super_user();
-    review.finish()
+    review.into_result()
 }

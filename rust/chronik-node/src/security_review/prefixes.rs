@@ -9,7 +9,7 @@ const JAAS: &str = "sasl.jaas.config";
 const REAUTHENTICATION: &str = "connections.max.reauth.ms";
 
 impl SecurityReview<'_> {
-    pub(super) fn check_prefixes(&mut self) {
+    pub(super) fn check_listener_prefixes(&mut self) {
         let config = self.config;
         for (name, value) in config {
             let parsed = SettingName::parse(name);

@@ -68,23 +68,24 @@ impl<'a> SecurityReview<'a> {
     }
 
     /// Returns the trimmed value of a setting, or `None` if it is unset or empty.
-    pub(super) fn value(&self, name: &str) -> Option<&'a str> {
+    pub(super) fn setting(&self, name: &str) -> Option<&'a str> {
         self.config.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
-    pub(super) fn flag(&self, name: &str) -> Option<bool> {
-        self.value(name).map(|text| text.eq_ignore_ascii_case("true"))
+    pub(super) fn bool_setting(&self, name: &str) -> Option<bool> {
+        self.setting(name).map(|text| text.eq_ignore_ascii_case("true"))
     }
 
     /// Returns whether peers must authenticate with the shared secret, or `None` if no secret is configured.
     pub(super) fn peer_secret_required(&self) -> Option<bool> {
-        self.value("chronik.raft.secret").map(|_| self.flag("chronik.raft.secret.required").unwrap_or(true))
+        self.setting("chronik.raft.secret")
+            .map(|_| self.bool_setting("chronik.raft.secret.required").unwrap_or(true))
     }
 
     /// Returns whether peers must use mutual TLS, or `None` if TLS is not configured for the Raft port.
     pub(super) fn peer_tls_required(&self) -> Option<bool> {
-        let is_required = self.flag("chronik.raft.ssl.required").unwrap_or(true);
-        self.value("chronik.raft.ssl.keystore.location").map(|_| is_required)
+        let is_required = self.bool_setting("chronik.raft.ssl.required").unwrap_or(true);
+        self.setting("chronik.raft.ssl.keystore.location").map(|_| is_required)
     }
 
     pub(super) fn anonymous_is_implicit_super_user(&self) -> bool {
@@ -96,7 +97,7 @@ impl<'a> SecurityReview<'a> {
     /// Rejects `chronik.anonymous.super.user=true` where it cannot take effect, because the clients that rely
     /// on it would be locked out.
     pub(super) fn check_anonymous_super_user(&mut self) {
-        if self.flag(ANONYMOUS_SUPER_USER) == Some(true) && !self.anonymous_is_implicit_super_user() {
+        if self.bool_setting(ANONYMOUS_SUPER_USER) == Some(true) && !self.anonymous_is_implicit_super_user() {
             self.errors.push(format!(
                 "{ANONYMOUS_SUPER_USER}=true cannot be combined with TLS, SASL or {SUPER_USERS}; remove it, and \
                  add {ANONYMOUS} to {SUPER_USERS} if unauthenticated clients must bypass ACLs"
@@ -113,7 +114,7 @@ impl<'a> SecurityReview<'a> {
         }
     }
 
-    pub(super) fn finish(self) -> Result<Vec<String>, Vec<String>> {
+    pub(super) fn into_result(self) -> Result<Vec<String>, Vec<String>> {
         if self.errors.is_empty() { Ok(self.warnings) } else { Err(self.errors) }
     }
 }

@@ -22,16 +22,16 @@ const CLIENT_CERTIFICATE_SETTINGS: [&str; 5] = [
 ];
 
 impl SecurityReview<'_> {
-    pub(super) fn check_server(&mut self, has_raft_listener: bool) {
+    pub(super) fn check_server_only_settings(&mut self, has_raft_listener: bool) {
         self.check_unused_features();
         self.check_unused_on_listener();
         self.check_client_auth();
         self.check_authorizer();
         if has_raft_listener {
-            self.check_peers();
+            self.check_peer_authentication();
         }
         const TOKEN_KEY: &str = "delegation.token.secret.key";
-        if self.config.contains_key(TOKEN_KEY) && self.value(TOKEN_KEY).is_none() {
+        if self.config.contains_key(TOKEN_KEY) && self.setting(TOKEN_KEY).is_none() {
             self.warnings
                 .push(format!("{TOKEN_KEY} is empty, so delegation tokens are disabled; set a value"));
         }
@@ -72,7 +72,7 @@ impl SecurityReview<'_> {
     }
 
     /// Returns why the listener in a setting's prefix does not use the setting. A prefix that names no
-    /// listener, or a listener with the wrong protocol, is left to `check_prefixes`.
+    /// listener, or a listener with the wrong protocol, is left to `check_listener_prefixes`.
     fn unused_on_listener_reason(&self, setting: SettingName<'_>) -> Option<String> {
         let prefix = setting.listener?;
         let ReviewedListener { name, protocol, client_auth } =
@@ -105,7 +105,7 @@ impl SecurityReview<'_> {
     /// Reports an `ssl.client.auth` without a listener prefix, which a SASL_SSL listener ignores (KIP-684).
     /// It is an error unless an SSL listener uses the setting.
     fn check_client_auth(&mut self) {
-        if self.value(CLIENT_AUTH).is_none_or(|value| value == "none") {
+        if self.setting(CLIENT_AUTH).is_none_or(|value| value == "none") {
             return;
         }
         let find_inheriting_listener = |protocol: SecurityProtocol| {
@@ -126,7 +126,7 @@ impl SecurityReview<'_> {
     }
 
     fn check_authorizer(&mut self) {
-        if self.value(AUTHORIZER).is_none() {
+        if self.setting(AUTHORIZER).is_none() {
             // An empty value usually comes from an unset variable. It is also Kafka's default, so it stays valid
             // where all clients are anonymous.
             let authenticates = |listener: &ReviewedListener| {
@@ -139,13 +139,14 @@ impl SecurityReview<'_> {
                 ));
             }
             for name in [SUPER_USERS, "allow.everyone.if.no.acl.found", ANONYMOUS_SUPER_USER] {
-                if self.value(name).is_some() {
+                if self.setting(name).is_some() {
                     let reason =
                         format!("without an authorizer every client may do everything; set {AUTHORIZER}");
                     self.report_unused(name, false, &reason);
                 }
             }
-        } else if self.anonymous_is_implicit_super_user() && self.flag(ANONYMOUS_SUPER_USER).is_none() {
+        } else if self.anonymous_is_implicit_super_user() && self.bool_setting(ANONYMOUS_SUPER_USER).is_none()
+        {
             self.warnings.push(format!(
                 "ACLs are stored but not enforced, because no listener uses TLS or SASL and {SUPER_USERS} is not \
                  set; set {ANONYMOUS_SUPER_USER}=false to enforce them, or to true to confirm this"
@@ -153,7 +154,7 @@ impl SecurityReview<'_> {
         }
     }
 
-    fn check_peers(&mut self) {
+    fn check_peer_authentication(&mut self) {
         let configured = [self.peer_secret_required(), self.peer_tls_required()];
         if configured.contains(&Some(true)) {
             return;

@@ -39,7 +39,7 @@ pub struct SecuritySummary {
 ///
 /// # Errors
 /// The first error, as one line that contains no secret.
-pub fn check_security(config: &BTreeMap<String, String>) -> Result<SecuritySummary, String> {
+pub fn load_and_summarize_security(config: &BTreeMap<String, String>) -> Result<SecuritySummary, String> {
     let (config, _) = check_broker_config(config).map_err(|errors| errors.join("; "))?;
     let clients = ClientSecurity::read(&config, None, &kafka_listeners(&config)?)?;
     let peers = PeerSecurity::read(&config)?;
@@ -53,7 +53,7 @@ pub fn check_security(config: &BTreeMap<String, String>) -> Result<SecuritySumma
     warnings.sort();
     warnings.dedup();
     let listeners = review.listeners.iter().map(describe).collect();
-    Ok(SecuritySummary { listeners, raft: review.describe_raft(), warnings })
+    Ok(SecuritySummary { listeners, raft: review.describe_raft_port(), warnings })
 }
 
 impl SecurityReview<'_> {
@@ -80,13 +80,13 @@ impl SecurityReview<'_> {
     }
 
     fn describe_authorization(&self, listener: &ReviewedListener) -> String {
-        if self.value(AUTHORIZER).is_none() {
+        if self.setting(AUTHORIZER).is_none() {
             return NONE.to_owned();
         }
         let is_listed =
-            self.value(SUPER_USERS).unwrap_or_default().split(';').any(|user| user.trim() == ANONYMOUS);
+            self.setting(SUPER_USERS).unwrap_or_default().split(';').any(|user| user.trim() == ANONYMOUS);
         let mut text = "ACLs".to_owned();
-        if self.flag("allow.everyone.if.no.acl.found") == Some(true) {
+        if self.bool_setting("allow.everyone.if.no.acl.found") == Some(true) {
             text.push_str(", open where none is defined");
         }
         if !listener.requires_authentication() && (is_listed || self.anonymous_is_implicit_super_user()) {
@@ -96,7 +96,7 @@ impl SecurityReview<'_> {
         text
     }
 
-    fn describe_raft(&self) -> PortSecurity {
+    fn describe_raft_port(&self) -> PortSecurity {
         let (tls, secret) = (self.peer_tls_required(), self.peer_secret_required());
         PortSecurity {
             encryption: join_or_none([describe_protection("TLS", tls)]),

@@ -30,7 +30,7 @@ impl DiskSpaceMonitor {
     pub(super) fn open(folder: &Path, disk: Arc<dyn Disk>) -> DiskSpaceMonitor {
         let mut space =
             DiskSpaceMonitor { folder: folder.to_owned(), disk, is_low: false, reserve_failed: false };
-        space.check();
+        space.check_and_reserve_space();
         space
     }
 
@@ -38,11 +38,11 @@ impl DiskSpaceMonitor {
     pub(super) async fn run(mut self) {
         loop {
             tokio::time::sleep(SPACE_CHECK_INTERVAL).await;
-            self.check();
+            self.check_and_reserve_space();
         }
     }
 
-    fn check(&mut self) {
+    fn check_and_reserve_space(&mut self) {
         // If the free space cannot be queried, skip the check. A failing write will report the actual error.
         let Ok(Some(free_bytes)) = self.disk.available_bytes() else { return };
         if is_space_low(free_bytes, self.is_low) != self.is_low {
@@ -50,7 +50,7 @@ impl DiskSpaceMonitor {
             self.log_state_change(free_bytes);
         }
         if free_bytes >= RESERVE_THRESHOLD_BYTES && self.disk.reserved_bytes() < PREALLOCATED_RESERVE_BYTES {
-            self.record_reserve_result(self.disk.reserve(PREALLOCATED_RESERVE_BYTES));
+            self.record_reserve_result(self.disk.grow_reserve(PREALLOCATED_RESERVE_BYTES));
         }
     }
 

@@ -51,7 +51,7 @@ pub(super) fn resolve_membership(
         (error, _) => NodeError::Start { node, problem: error.to_string() },
     };
     let new_directory_id = DirectoryId((u128::from(os_random_u64()) << 64) | u128::from(os_random_u64()));
-    chronik_broker::check_identity(disk).map_err(to_node_error)?;
+    chronik_broker::check_identity_or_prepare_new_disk(disk).map_err(to_node_error)?;
     let mut identity = NodeIdentity::open(Arc::clone(disk), new_directory_id, node).map_err(to_node_error)?;
     if !identity.initial_members().is_empty() {
         let initial_members = identity.initial_members().keys().copied().collect();

@@ -55,7 +55,7 @@ impl LevelClient {
     ///
     /// # Errors
     /// No node responds.
-    pub fn fetch_releases(&self) -> Result<Vec<NodeRelease>, NodeError> {
+    pub fn fetch_node_releases(&self) -> Result<Vec<NodeRelease>, NodeError> {
         let query_node = |(node, address): (NodeId, String)| {
             let result = self.runtime.block_on(admin::fetch_handshake(
                 &address,
@@ -76,11 +76,12 @@ impl LevelClient {
     ///
     /// # Errors
     /// No node responds, or the cluster rejects the request; the message then names the nodes that prevent it.
-    pub fn raise(&self) -> Result<(), NodeError> {
+    pub fn raise_to_latest(&self) -> Result<(), NodeError> {
         let level = Level::LATEST;
         let is_capable =
             |node: &NodeRelease| node.levels.as_ref().is_ok_and(|(support, _)| support.includes(level));
-        let Some(NodeRelease { address, .. }) = self.fetch_releases()?.into_iter().find(is_capable) else {
+        let Some(NodeRelease { address, .. }) = self.fetch_node_releases()?.into_iter().find(is_capable)
+        else {
             return Err(NodeError::Level(format!(
                 "no reachable node supports level {level}; upgrade all nodes first"
             )));

@@ -106,7 +106,7 @@ impl NodeServer {
             .pinned
             .as_ref()
             .map(|port| Endpoint { host: advertised.host.clone(), port: port.address().port() });
-        let raft = bound.raft.as_ref().map(|port| raft_address(&options, port.address().port()));
+        let raft = bound.raft.as_ref().map(|port| advertised_raft_address(&options, port.address().port()));
         let membership = joining::resolve_membership(&options, &disk, raft.as_ref(), &peer_security)?;
         let setup = NodeSetup {
             node: options.node,
@@ -141,9 +141,9 @@ impl NodeServer {
         }
         .with_config(config)
         .with_data_dir(options.data_dir.as_deref());
-        let shards = options.shards.unwrap_or_else(default_shards);
+        let shards = options.shards.unwrap_or_else(default_shard_count);
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
-        let plan = setup.build_plan(&ports);
+        let plan = setup.build_start_plan(&ports);
         let removed = watch::Sender::new(false);
         let tls = setup.security.tls_contexts().chain(peer_security.tls_context()).collect();
         let peers_config = PeersConfig {
@@ -202,10 +202,10 @@ impl NodeServer {
     fn spawn_disk_space_monitor(&self, disk_space: DiskSpaceMonitor) -> Result<(), NodeError> {
         let node = self.node;
         self.wait_for_startup_step(&self.ports[0].call(move |shard| {
-            if let Some(hosted) = shard.hosted(node) {
+            if let Some(hosted) = shard.hosted_node(node) {
                 hosted.scope.spawn(disk_space.run());
             }
-            launch::ready(())
+            launch::ready_future(())
         }))
     }
 
@@ -222,19 +222,20 @@ impl NodeServer {
         for (index, port) in self.ports.iter().enumerate().rev() {
             let plan = plan.clone();
             let peers = if index == 0 { peers.take() } else { None };
-            let started = port.call(move |shard| launch::ready(launch::host_node(&shard, plan, peers)));
+            let started =
+                port.call(move |shard| launch::ready_future(launch::open_node_on_shard(&shard, plan, peers)));
             self.wait_for_startup_step(&started)?
                 .map_err(|problem| NodeError::Start { node: self.node, problem })?;
         }
         let node = self.node;
         let start = move |shard: Rc<Shard>| {
             launch::start_broker(&shard, node);
-            launch::ready(())
+            launch::ready_future(())
         };
         let started: Vec<_> = self.ports.iter().map(|port| port.call(start)).collect();
         started.iter().try_for_each(|started| self.wait_for_startup_step(started))?;
         let opened = self.ports[0].call(move |shard| {
-            launch::ready(launch::open_listeners(&shard, node, bound.listeners, &limiter))
+            launch::ready_future(launch::open_listeners(&shard, node, bound.listeners, &limiter))
         });
         self.wait_for_startup_step(&opened)?
             .map_err(|source| NodeError::System { what: "a listening socket", source })
@@ -268,8 +269,8 @@ impl NodeServer {
     }
 
     /// Describes which clients the cluster's ACLs restrict. Returns `None` if there are no ACLs.
-    pub fn describe_access(&self) -> Option<String> {
-        self.state.access.describe()
+    pub fn describe_acl_enforcement(&self) -> Option<String> {
+        self.state.access.acl_scope_summary()
     }
 
     /// Waits until this node has opened its logs, has registered and knows the controller. Returns false if
@@ -341,13 +342,13 @@ impl NodeServer {
     }
 
     /// Returns this node's ID.
-    pub fn node(&self) -> NodeId {
+    pub fn node_id(&self) -> NodeId {
         self.node
     }
 
     /// Returns the cluster level at which this node runs.
     pub fn level(&self) -> Level {
-        self.state.membership.level()
+        self.state.membership.active_level()
     }
 
     /// Returns the address that Metadata responses advertise to clients.
@@ -463,7 +464,7 @@ fn advertised_endpoint(options: &NodeOptions, bound: &BoundPorts) -> Endpoint {
 }
 
 /// Returns the Raft address that this node advertises to its peers.
-fn raft_address(options: &NodeOptions, bound_port: u16) -> HostPort {
+fn advertised_raft_address(options: &NodeOptions, bound_port: u16) -> HostPort {
     let advertised_address = options.raft_advertised.as_ref().or(options.raft.as_ref());
     let host =
         advertised_address.map_or_else(String::new, |advertised_address| advertised_address.host.clone());
@@ -475,6 +476,6 @@ fn addresses_of(peers: &BTreeMap<NodeId, HostPort>) -> BTreeMap<NodeId, String> 
     peers.iter().map(|(node, address)| (*node, address.to_string())).collect()
 }
 
-fn default_shards() -> usize {
+fn default_shard_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from).min(limits::SHARDS_MAX)
 }

@@ -51,7 +51,7 @@ impl<'a> RemovalClient<'a> {
         let node = self.node;
         let failed = |problem: String| NodeError::Removal { node, problem };
         let AdminResponse::Accepted(warnings) =
-            self.request(AdminRequest::StartRemoval(node)).map_err(failed)?
+            self.request_from_any_node(AdminRequest::StartRemoval(node)).map_err(failed)?
         else {
             return Err(failed(UNEXPECTED_RESPONSE.to_owned()));
         };
@@ -64,7 +64,7 @@ impl<'a> RemovalClient<'a> {
         }
         let (mut logged, mut logged_at) = (String::new(), Instant::now());
         loop {
-            match self.request(AdminRequest::FinishRemoval(node)).map_err(failed)? {
+            match self.request_from_any_node(AdminRequest::FinishRemoval(node)).map_err(failed)? {
                 AdminResponse::Removed => return Ok(()),
                 AdminResponse::Pending(progress) => {
                     if progress != logged || logged_at.elapsed() >= limits::REMOVAL_REPEAT_INTERVAL {
@@ -83,7 +83,7 @@ impl<'a> RemovalClient<'a> {
     /// The node is not being removed, the cluster is at level 1, or no other node responds.
     pub fn cancel(mut self) -> Result<(), NodeError> {
         let node = self.node;
-        match self.request(AdminRequest::CancelRemoval(node)) {
+        match self.request_from_any_node(AdminRequest::CancelRemoval(node)) {
             Ok(AdminResponse::Accepted(_)) => Ok(()),
             Ok(_) => Err(NodeError::Cancellation { node, problem: UNEXPECTED_RESPONSE.to_owned() }),
             Err(problem) => Err(NodeError::Cancellation { node, problem }),
@@ -100,7 +100,7 @@ impl<'a> RemovalClient<'a> {
 
     /// Returns the response of the first node that handles the request. The error is the reason for a rejection, or the
     /// last failure if no node responds.
-    fn request(&mut self, request: AdminRequest) -> Result<AdminResponse, String> {
+    fn request_from_any_node(&mut self, request: AdminRequest) -> Result<AdminResponse, String> {
         let mut failure = "no address was given".to_owned();
         let mut position = 0;
         while let Some(address) = self.addresses.get(position).cloned() {

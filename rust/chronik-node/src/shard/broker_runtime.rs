@@ -36,12 +36,12 @@ impl Runtime for BrokerRuntime {
         self.clock.wall_ms()
     }
 
-    fn clock_ms(&self) -> i64 {
-        self.clock.clock_ms()
+    fn coordinator_clock_ms(&self) -> i64 {
+        self.clock.monotonic_broker_ms()
     }
 
-    fn clock_advanced(&self) -> LocalFuture<()> {
-        let mut offset = self.clock.subscribe();
+    fn wait_for_clock_advance(&self) -> LocalFuture<()> {
+        let mut offset = self.clock.subscribe_to_advances();
         Box::pin(async move {
             // The clock has been dropped, so it will never be advanced again.
             if offset.changed().await.is_err() {

@@ -73,14 +73,14 @@ impl DiskThread {
             Err(TrySendError::Full(job)) => (job, "the queue of the disk thread is full"),
             Err(TrySendError::Disconnected(job)) => (job, "the disk thread has stopped"),
         };
-        self.report_sender.send(job.abandon(reason));
+        self.report_sender.send(job.into_failed_report(reason));
     }
 }
 
 /// Syncs the logs of a job on up to `threads_max` threads, including the current one.
 fn run_sync_job(job: SyncJob, threads_max: usize) -> SyncReport {
     let id = job.id();
-    let logs = job.into_logs();
+    let logs = job.into_log_syncs();
     let threads = (logs.len() / LOGS_PER_THREAD).min(threads_max);
     let waiting = Mutex::new(logs.into_iter());
     let next = || waiting.lock().next();

@@ -105,7 +105,7 @@ impl HostedNode {
         let host = Host::new(plan.host.clone(), Arc::clone(&plan.disk), Arc::clone(&counters.replica), wake);
         let host = Rc::new(RefCell::new(host));
         let hosts = if plan.shards.len() == 1 {
-            Hosts::single(Rc::clone(&host))
+            Hosts::single_shard(Rc::clone(&host))
         } else {
             let sender = |port: &Arc<ShardPort>| -> Arc<dyn ShardSender> {
                 Arc::new(HostSender { node: plan.host.node, port: Arc::clone(port) })
@@ -161,7 +161,7 @@ impl HostedNode {
     }
 
     fn process_message(&self, from: NodeId, message: PeerMessage) {
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         self.counters.io.peer_messages_received.add(1);
         match message {
             PeerMessage::Replica(key, message) => self.host.borrow_mut().on_message(from, key, message),
@@ -174,7 +174,7 @@ impl HostedNode {
         if !self.is_draining_backlog.get() {
             return false;
         }
-        let round = self.backlog.borrow_mut().take_round();
+        let round = self.backlog.borrow_mut().pop_oldest_per_sender();
         for (from, message) in round {
             self.process_message(from, message);
         }
@@ -190,23 +190,23 @@ impl HostedNode {
     /// Resumes a frozen node. The last-contact times of live peers are reset, so that the freeze does not
     /// make them appear dead.
     pub(crate) fn thaw(&self, now_ms: u64) {
-        self.state.view(|view| view.reset_contact_times(now_ms));
+        self.state.with_cluster_view(|view| view.reset_contact_times(now_ms));
         self.is_draining_backlog.set(!self.backlog.borrow().is_empty());
         self.scope.set_frozen(false);
     }
 
     /// Takes the outgoing node-level messages, which do not belong to a replica. Only shard 0 sends them.
     pub(crate) fn take_node_messages(&self) -> Vec<(NodeId, chronik_broker::NodeMessage)> {
-        if self.shard == 0 { self.state.rpc.take_messages() } else { Vec::new() }
+        if self.shard == 0 { self.state.rpc.take_outgoing_messages() } else { Vec::new() }
     }
 
     /// Runs one turn of the host, and starts the sync job, cold reads and log tasks that result from it.
     /// Returns `None` if the host has no pending work.
-    pub(crate) fn turn(&self, now_ms: u64) -> Option<TurnOutput> {
+    pub(crate) fn run_turn(&self, now_ms: u64) -> Option<TurnOutput> {
         if !self.host.borrow().needs_turn() {
             return None;
         }
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         let mut output = self.host.borrow_mut().turn(now_ms);
         self.broker.process_replica_reports();
         if let (Some(job), Some(thread)) = (output.sync.take(), &self.disk_thread) {
@@ -248,14 +248,14 @@ impl HostedNode {
 
     /// Handles the report of a log task that this incarnation started, and starts the next tasks.
     pub(crate) fn on_log_task_done(&self, report: LogTaskReport) {
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         self.broker.on_log_task_done(report);
         self.start_log_tasks();
     }
 
     /// Applies retention and starts the log tasks that have become due.
     pub(crate) fn run_retention(&self, wall_ms: i64) {
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         self.host.borrow_mut().run_retention(wall_ms);
         self.start_log_tasks();
     }
@@ -267,7 +267,7 @@ impl HostedNode {
 
     /// Checks for logs to compact, and schedules the next check `log.cleaner.backoff.ms` later.
     pub(super) fn run_compaction(&self, now_ms: u64, wall_ms: i64) {
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         self.compaction_due_ms.set(now_ms.saturating_add(self.state.settings().compaction_backoff_ms.max(1)));
         self.host.borrow_mut().run_compaction(wall_ms);
         self.start_log_tasks();
@@ -275,26 +275,26 @@ impl HostedNode {
 
     /// Handles the report of a sync job that this incarnation submitted.
     pub(crate) fn on_synced(&self, report: SyncReport) {
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         self.host.borrow_mut().on_synced(report);
     }
 
     /// Advances the Raft timers of the host's replicas by one tick.
     pub(crate) fn tick(&self, now_ms: u64) {
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         self.host.borrow_mut().on_tick(now_ms);
     }
 
     /// Checks the disk space and, on shard 0, runs the node heartbeat. `is_late` means that the shard itself
     /// was stalled, so a lack of messages from peers is no evidence that they have failed.
     pub(crate) fn run_heartbeat(&self, now_ms: u64, is_late: bool) {
-        let _scope = self.scope.log_scope();
+        let _scope = self.scope.enter_log_scope();
         self.host.borrow_mut().check_disk_space(now_ms);
         if self.shard != 0 {
             return;
         }
         if is_late {
-            self.state.view(|view| view.reset_contact_times(now_ms));
+            self.state.with_cluster_view(|view| view.reset_contact_times(now_ms));
         }
         self.broker.on_heartbeat_interval(now_ms);
     }
@@ -306,5 +306,5 @@ async fn run_cold_read(host: Rc<RefCell<Host>>, read: ColdRead) {
     // A failed read is requested again. Eventually the leader reads the entries synchronously, which surfaces
     // the error.
     let _ = tokio::task::spawn_blocking(move || read.run()).await;
-    host.borrow_mut().on_cold_read(key);
+    host.borrow_mut().on_cold_read_done(key);
 }

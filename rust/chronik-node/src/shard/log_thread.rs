@@ -74,7 +74,7 @@ impl Worker {
             let (started_at, moved_bytes) = (Instant::now(), task.processed_bytes());
             let progress = task.compaction_progress();
             if progress.is_some() {
-                self.background_tasks.note_compaction(task.key(), progress);
+                self.background_tasks.set_compaction_progress(task.key(), progress);
             }
             let report = task.step(limits::LOG_TASK_STEP_BYTES);
             let pause = throttle_pause(
@@ -85,7 +85,7 @@ impl Worker {
             let is_finished = report.is_some();
             if let Some(report) = report {
                 if progress.is_some() {
-                    self.background_tasks.note_compaction(task.key(), None);
+                    self.background_tasks.set_compaction_progress(task.key(), None);
                 }
                 let Worker { node, incarnation, .. } = *self;
                 self.port.send(ShardEvent::LogTaskDone { node, incarnation, report });

@@ -110,7 +110,7 @@ impl Shard {
     }
 
     /// Returns the given node if it is running on this shard.
-    pub(crate) fn hosted(&self, node: NodeId) -> Option<Rc<HostedNode>> {
+    pub(crate) fn hosted_node(&self, node: NodeId) -> Option<Rc<HostedNode>> {
         self.hosted_nodes.borrow().iter().find(|hosted| hosted.node == node).cloned()
     }
 
@@ -120,7 +120,7 @@ impl Shard {
     }
 
     /// Adds a node to this shard and schedules a turn.
-    pub(crate) fn add(&self, hosted: Rc<HostedNode>) {
+    pub(crate) fn add_node(&self, hosted: Rc<HostedNode>) {
         let mut hosted_nodes = self.hosted_nodes.borrow_mut();
         hosted_nodes.push(hosted);
         hosted_nodes.sort_by_key(|hosted| hosted.node);
@@ -129,22 +129,22 @@ impl Shard {
 
     /// Stops a node on this shard immediately, and waits until all of its tasks have been dropped. Returns
     /// false if the node was not running.
-    pub(crate) async fn remove(&self, node: NodeId) -> bool {
-        let Some(hosted) = self.hosted(node) else { return false };
+    pub(crate) async fn stop_node(&self, node: NodeId) -> bool {
+        let Some(hosted) = self.hosted_node(node) else { return false };
         self.hosted_nodes.borrow_mut().retain(|other| other.node != node);
-        hosted.scope.end().await;
+        hosted.scope.abort_all_and_wait().await;
         true
     }
 
     /// Removes all nodes atomically and discards delayed messages. The caller must end the nodes' tasks.
-    pub(crate) fn take_all(&self) -> Vec<Rc<HostedNode>> {
+    pub(crate) fn take_all_nodes(&self) -> Vec<Rc<HostedNode>> {
         // After a restore, a message of the discarded run would describe a state that its sender never had.
         *self.delayed.borrow_mut() = DelayQueue::default();
         self.hosted_nodes.take()
     }
 
     /// Returns the port of the shard that serves the next client connection, chosen round robin.
-    pub(crate) fn next_connection_port(&self) -> Arc<ShardPort> {
+    pub(crate) fn next_connection_shard_port(&self) -> Arc<ShardPort> {
         let next = self.next_connection_shard.replace(self.next_connection_shard.get().wrapping_add(1));
         Arc::clone(&self.config.ports[next % self.config.ports.len()])
     }
@@ -176,7 +176,7 @@ impl Shard {
     /// Sends a message from `from` to `to`, applying the faults of that link.
     fn send(&self, from: &HostedNode, to: NodeId, message: PeerMessage, now_ms: u64) {
         from.counters.io.peer_messages_sent.add(1);
-        let decision = self.links.borrow_mut().decide(from.node, to);
+        let decision = self.links.borrow_mut().decide_delivery(from.node, to);
         let delay_ms = match decision {
             LinkDecision::Drop => {
                 from.counters.io.peer_messages_dropped.add(1);

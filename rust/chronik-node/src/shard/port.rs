@@ -76,7 +76,7 @@ impl ShardPort {
     }
 
     /// Completes once `wake` has been called since the previous wait completed.
-    pub(crate) async fn woken(&self) {
+    pub(crate) async fn wait_for_wake(&self) {
         self.wakeup.notified().await;
     }
 

@@ -14,8 +14,8 @@ use crate::limits;
 /// [`limits::SHUTDOWN_TRANSFER_TIMEOUT`] holds an election after the node has stopped.
 pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFuture<()> {
     Box::pin(async move {
-        let Some(hosted) = shard.hosted(node) else { return };
-        if hosted.state.view(|view| view.live_peers()).is_empty() {
+        let Some(hosted) = shard.hosted_node(node) else { return };
+        if hosted.state.with_cluster_view(|view| view.live_peers()).is_empty() {
             return;
         }
         hosted.host.borrow_mut().step_down_all();
@@ -31,7 +31,7 @@ pub(crate) fn transfer_leaderships(shard: Rc<Shard>, node: NodeId) -> LocalFutur
 /// Writes missing index files until `deadline`, so that the next start has less of each log to scan.
 pub(crate) fn write_index_files(shard: Rc<Shard>, node: NodeId, deadline: Instant) -> LocalFuture<()> {
     Box::pin(async move {
-        if let Some(hosted) = shard.hosted(node) {
+        if let Some(hosted) = shard.hosted_node(node) {
             hosted.host.borrow_mut().write_index_files(|| Instant::now() < deadline);
         }
     })
@@ -39,10 +39,10 @@ pub(crate) fn write_index_files(shard: Rc<Shard>, node: NodeId, deadline: Instan
 
 /// Returns `Some` once the node no longer leads any partition on this shard that has followers.
 fn check_leaderships_transferred(shard: &Shard, node: NodeId) -> Option<()> {
-    let Some(hosted) = shard.hosted(node) else { return Some(()) };
+    let Some(hosted) = shard.hosted_node(node) else { return Some(()) };
     let host = hosted.host.borrow();
     let leads = host
-        .keys()
+        .partition_keys()
         .any(|key| host.view(key).is_ok_and(|view| view.role == Role::Leader && !view.followers.is_empty()));
     (!leads).then_some(())
 }

@@ -62,7 +62,7 @@ impl TaskScope {
     }
 
     /// Returns a guard that attributes log lines to this node until it is dropped.
-    pub(crate) fn log_scope(&self) -> LogScope {
+    pub(crate) fn enter_log_scope(&self) -> LogScope {
         LogScope::enter(&self.log)
     }
 
@@ -84,7 +84,7 @@ impl TaskScope {
     }
 
     /// Aborts every task, and waits until all of them have been dropped.
-    pub(crate) async fn end(&self) {
+    pub(crate) async fn abort_all_and_wait(&self) {
         loop {
             let ended = self.task_ended.notified();
             for handle in self.tasks.borrow().values() {
@@ -119,7 +119,7 @@ impl Future for ScopedTask {
             }
             return Poll::Pending;
         }
-        let _scope = this.scope.log_scope();
+        let _scope = this.scope.enter_log_scope();
         this.future.as_mut().poll(context)
     }
 }
@@ -170,7 +170,7 @@ mod tests {
                 tokio::task::yield_now().await;
             }
             assert!(steps.get() >= 1);
-            scope.end().await;
+            scope.abort_all_and_wait().await;
         });
     }
 
@@ -187,7 +187,7 @@ mod tests {
                 });
             }
             tokio::task::yield_now().await;
-            scope.end().await;
+            scope.abort_all_and_wait().await;
             assert_eq!(Rc::strong_count(&owned), 1);
             assert!(scope.tasks.borrow().is_empty());
         });

@@ -77,7 +77,7 @@ fn run(
         }
         Ok(runtime) => {
             let _ = startup_sender.send(Ok(()));
-            serve(&runtime, index, config, stopped);
+            run_until_stopped(&runtime, index, config, stopped);
         }
     }
     port.close();
@@ -90,7 +90,12 @@ fn run(
 /// The event loop is spawned as an ordinary task instead of being the runtime's main future. It is therefore
 /// scheduled after the connections that became ready before it, and waking it from this thread needs no
 /// system call.
-fn serve(runtime: &LocalRuntime, index: usize, config: ShardConfig, stopped: oneshot::Receiver<()>) {
+fn run_until_stopped(
+    runtime: &LocalRuntime,
+    index: usize,
+    config: ShardConfig,
+    stopped: oneshot::Receiver<()>,
+) {
     runtime.block_on(async {
         let shard = Shard::new(index, config);
         let mut event_loop = tokio::task::spawn_local(std::rc::Rc::clone(&shard).run());
@@ -106,7 +111,7 @@ fn serve(runtime: &LocalRuntime, index: usize, config: ShardConfig, stopped: one
             ),
         }
         for hosted in shard.hosted_nodes() {
-            shard.remove(hosted.node).await;
+            shard.stop_node(hosted.node).await;
         }
         event_loop.abort();
     });

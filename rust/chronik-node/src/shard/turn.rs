@@ -46,13 +46,13 @@ impl Shard {
         loop {
             tokio::select! {
                 biased;
-                () = self.port.woken() => {}
+                () = self.port.wait_for_wake() => {}
                 () = timer.as_mut() => {}
             }
             let now_ms = self.config.clock.now_ms();
             self.handle_events();
             self.run_timers(&mut timers, now_ms);
-            if !self.turn(now_ms) {
+            if !self.run_turn(now_ms) {
                 // Work remains. Yield first, so that a busy shard does not starve its connections.
                 self.port.wake();
                 tokio::task::yield_now().await;
@@ -72,21 +72,21 @@ impl Shard {
             match event {
                 ShardEvent::Synced { node, incarnation, report } => {
                     if let Some(hosted) =
-                        self.hosted(node).filter(|hosted| hosted.incarnation() == incarnation)
+                        self.hosted_node(node).filter(|hosted| hosted.incarnation() == incarnation)
                     {
                         hosted.on_synced(report);
                     }
                 }
                 ShardEvent::LogTaskDone { node, incarnation, report } => {
                     if let Some(hosted) =
-                        self.hosted(node).filter(|hosted| hosted.incarnation() == incarnation)
+                        self.hosted_node(node).filter(|hosted| hosted.incarnation() == incarnation)
                     {
                         hosted.on_log_task_done(report);
                     }
                 }
                 ShardEvent::HostTask(node, task) => {
-                    if let Some(hosted) = self.hosted(node) {
-                        let _scope = hosted.scope.log_scope();
+                    if let Some(hosted) = self.hosted_node(node) {
+                        let _scope = hosted.scope.enter_log_scope();
                         task(&mut hosted.host.borrow_mut());
                     }
                 }
@@ -107,13 +107,13 @@ impl Shard {
         if timers.tick_ms.is_some_and(|at_ms| at_ms <= now_ms) {
             running().for_each(|hosted| hosted.tick(now_ms));
             timers.tick_ms =
-                Some(next_due(timers.tick_ms.unwrap_or(now_ms), self.config.profile.tick_ms, now_ms));
+                Some(next_deadline_ms(timers.tick_ms.unwrap_or(now_ms), self.config.profile.tick_ms, now_ms));
         }
         if timers.peer_heartbeat_ms <= now_ms {
             let is_late = now_ms - timers.peer_heartbeat_ms > self.config.profile.peer_heartbeat_ms;
             running().for_each(|hosted| hosted.run_heartbeat(now_ms, is_late));
             timers.peer_heartbeat_ms =
-                next_due(timers.peer_heartbeat_ms, self.config.profile.peer_heartbeat_ms, now_ms);
+                next_deadline_ms(timers.peer_heartbeat_ms, self.config.profile.peer_heartbeat_ms, now_ms);
         }
         let wall_ms = self.config.clock.wall_ms();
         running().filter(|hosted| hosted.compaction_due_ms() <= now_ms).for_each(|hosted| {
@@ -122,13 +122,13 @@ impl Shard {
         if timers.retention_ms <= now_ms {
             running().for_each(|hosted| hosted.run_retention(wall_ms));
             timers.retention_ms =
-                next_due(timers.retention_ms, self.config.profile.retention_check_ms, now_ms);
+                next_deadline_ms(timers.retention_ms, self.config.profile.retention_check_ms, now_ms);
         }
         drop(hosted_nodes);
         loop {
             // This is not a `while let`, so that the borrow ends here: handling the message may add to the
             // same queue.
-            let arrived = self.delayed.borrow_mut().pop(now_ms);
+            let arrived = self.delayed.borrow_mut().pop_due(now_ms);
             let Some(delayed_message) = arrived else { break };
             self.transmit(
                 delayed_message.from,
@@ -144,7 +144,7 @@ impl Shard {
     /// Once a node has applied entries, responses are ready, so the turn ends early to let them be written.
     /// The node whose work was deferred runs first in the next turn, because a node that was always skipped
     /// would fall behind.
-    fn turn(&self, now_ms: u64) -> bool {
+    fn run_turn(&self, now_ms: u64) -> bool {
         let hosted_nodes = self.hosted_nodes.borrow();
         let first = self.next_node.take().min(hosted_nodes.len());
         let order = || (first..hosted_nodes.len()).chain(0..first);
@@ -177,7 +177,7 @@ impl Shard {
     /// Runs one node's host and sends its outgoing messages. Returns true if the node did any work.
     fn run_node_pass(&self, hosted: &HostedNode, now_ms: u64) -> bool {
         let mut made_progress = false;
-        if let Some(output) = hosted.turn(now_ms) {
+        if let Some(output) = hosted.run_turn(now_ms) {
             made_progress = true;
             hosted.counters.io.turns.add(1);
             for (to, key, message) in output.messages {
@@ -236,7 +236,7 @@ impl Shard {
         }
         let running = hosted_nodes.iter().filter(|hosted| !hosted.scope.is_frozen());
         include_deadline(running.map(|hosted| hosted.compaction_due_ms()).min());
-        include_deadline(self.delayed.borrow().next_arrival());
+        include_deadline(self.delayed.borrow().next_arrival_ms());
         let deadline = match next_ms {
             Some(at_ms) => self.config.clock.instant_at(at_ms),
             None => Instant::now() + NEVER,
@@ -249,7 +249,7 @@ impl Shard {
 
 /// Returns a timer's next deadline: one interval after the previous deadline, or one interval from now if
 /// that has already passed.
-fn next_due(due_ms: u64, interval_ms: u64, now_ms: u64) -> u64 {
+fn next_deadline_ms(due_ms: u64, interval_ms: u64, now_ms: u64) -> u64 {
     let on_schedule = due_ms + interval_ms;
     if on_schedule > now_ms { on_schedule } else { now_ms + interval_ms }
 }

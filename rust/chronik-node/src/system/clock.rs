@@ -49,7 +49,7 @@ impl Clock {
 
     /// Returns the monotonic time plus the offset, in milliseconds. This measures broker time without being
     /// affected by adjustments of the system clock.
-    pub(crate) fn clock_ms(&self) -> i64 {
+    pub(crate) fn monotonic_broker_ms(&self) -> i64 {
         i64::try_from(self.now_ms()).unwrap_or(i64::MAX).saturating_add(*self.offset_ms.borrow())
     }
 
@@ -59,7 +59,7 @@ impl Clock {
     }
 
     /// Returns a receiver that is notified when the broker time is advanced.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<i64> {
+    pub(crate) fn subscribe_to_advances(&self) -> watch::Receiver<i64> {
         self.offset_ms.subscribe()
     }
 }

@@ -81,7 +81,7 @@ pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirL
         Err(error) => return Err(failed_at("lock", &path, error.into())),
     }
     let disk = FileDisk::open(directory).map_err(|error| failed(error.to_string()))?;
-    if !disk.syncs_directories() {
+    if !disk.supports_directory_sync() {
         tracing::warn!(
             path = %directory.display(),
             "the file system of the data directory cannot sync directories, so a machine crash can lose \

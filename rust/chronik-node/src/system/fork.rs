@@ -31,7 +31,7 @@ pub struct Claims {
 impl Claims {
     /// Whether a TCP socket with this local address belongs to a node, as a listener or as an accepted
     /// connection.
-    pub fn has_socket(&self, local: SocketAddr) -> bool {
+    pub fn covers_socket(&self, local: SocketAddr) -> bool {
         let covers_address = |claimed: &SocketAddr| {
             claimed.port() == local.port() && (claimed.ip().is_unspecified() || claimed.ip() == local.ip())
         };
@@ -39,7 +39,7 @@ impl Claims {
     }
 
     /// Whether a file is inside a claimed directory.
-    pub fn has_file(&self, path: &Path) -> bool {
+    pub fn covers_file(&self, path: &Path) -> bool {
         self.directories.keys().any(|directory| path.starts_with(directory))
     }
 
@@ -122,7 +122,7 @@ pub fn lock_for_fork() -> ForkGuard {
 }
 
 /// Returns the parent's claims, for use in the child. Afterwards the child has no claims and no log feed.
-pub fn take_claims() -> Claims {
+pub fn take_inherited_claims() -> Claims {
     // Leak the sender instead of dropping it: the channel has internal locks, which another thread may have
     // held during the fork.
     std::mem::forget(logs::lock_feed().take());
@@ -139,10 +139,10 @@ mod tests {
         let claim = || PortClaim::bind(|| Ok(((), address))).unwrap().1;
         let (first, second) = (claim(), claim());
         drop(first);
-        assert!(lock_claims().has_socket(address));
-        assert!(!lock_claims().has_socket(SocketAddr::from(([127, 0, 0, 2], 7))));
+        assert!(lock_claims().covers_socket(address));
+        assert!(!lock_claims().covers_socket(SocketAddr::from(([127, 0, 0, 2], 7))));
         drop(second);
-        assert!(!lock_claims().has_socket(address));
+        assert!(!lock_claims().covers_socket(address));
     }
 
     #[test]
@@ -150,9 +150,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().canonicalize().unwrap();
         let claim = DirectoryClaim::new(directory.path()).unwrap();
-        assert!(lock_claims().has_file(&path.join("lock")));
-        assert!(!lock_claims().has_file(&path.with_extension("other")));
+        assert!(lock_claims().covers_file(&path.join("lock")));
+        assert!(!lock_claims().covers_file(&path.with_extension("other")));
         drop(claim);
-        assert!(!lock_claims().has_file(&path.join("lock")));
+        assert!(!lock_claims().covers_file(&path.join("lock")));
     }
 }

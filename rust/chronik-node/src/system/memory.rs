@@ -71,7 +71,7 @@ mod tests {
 
     const MEMINFO: (&str, &str) = ("proc/meminfo", "MemTotal:       16000000 kB\nMemFree: 1 kB\n");
 
-    fn limit_with(files: &[(&str, &str)]) -> Option<u64> {
+    fn memory_limit_from_files(files: &[(&str, &str)]) -> Option<u64> {
         let root = tempfile::tempdir().expect("create a temporary directory");
         for (path, text) in files {
             let path = root.path().join(path);
@@ -83,25 +83,25 @@ mod tests {
 
     #[test]
     fn memory_limit_is_the_minimum_of_machine_and_cgroup_limits() {
-        assert_eq!(limit_with(&[]), None);
-        assert_eq!(limit_with(&[MEMINFO]), Some(16_000_000 << 10));
+        assert_eq!(memory_limit_from_files(&[]), None);
+        assert_eq!(memory_limit_from_files(&[MEMINFO]), Some(16_000_000 << 10));
         let unlimited = [MEMINFO, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "max\n")];
-        assert_eq!(limit_with(&unlimited), Some(16_000_000 << 10));
+        assert_eq!(memory_limit_from_files(&unlimited), Some(16_000_000 << 10));
         let container = [MEMINFO, ("proc/self/cgroup", "0::/"), ("sys/fs/cgroup/memory.max", "268435456\n")];
-        assert_eq!(limit_with(&container), Some(256 << 20));
+        assert_eq!(memory_limit_from_files(&container), Some(256 << 20));
         let service = [
             MEMINFO,
             ("proc/self/cgroup", "0::/system.slice/chronik.service\n"),
             ("sys/fs/cgroup/system.slice/chronik.service/memory.max", "max\n"),
             ("sys/fs/cgroup/system.slice/memory.max", "1073741824\n"),
         ];
-        assert_eq!(limit_with(&service), Some(1 << 30));
+        assert_eq!(memory_limit_from_files(&service), Some(1 << 30));
         let version_1 = [
             MEMINFO,
             ("proc/self/cgroup", "5:cpu,cpuacct:/docker/ab\n4:memory:/docker/ab\n"),
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "536870912\n"),
         ];
-        assert_eq!(limit_with(&version_1), Some(512 << 20));
+        assert_eq!(memory_limit_from_files(&version_1), Some(512 << 20));
     }
 
     #[test]

@@ -160,7 +160,7 @@ impl<S: Subscriber> Layer<S> for NodeLogLayer {
             node: log.as_ref().and_then(|log| log.node),
             level: *event.metadata().level(),
             target: event.metadata().target(),
-            message: text.finish(),
+            message: text.into_truncated_string(),
         };
         if let Some(feed) = lock_feed().as_ref()
             && let Err(TrySendError::Full(_)) = feed.try_send(line.clone())
@@ -175,7 +175,7 @@ impl<S: Subscriber> Layer<S> for NodeLogLayer {
 
 /// Installs the capturing layer as the global subscriber, once per process. An existing subscriber is not
 /// replaced.
-pub(crate) fn install_capture() {
+pub(crate) fn install_log_capture() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
         let subscriber = tracing_subscriber::registry().with(NodeLogLayer::new(LevelFilter::INFO));
@@ -192,7 +192,7 @@ struct LineText {
 }
 
 impl LineText {
-    fn finish(mut self) -> String {
+    fn into_truncated_string(mut self) -> String {
         self.message.push_str(&self.fields);
         if self.message.len() > limits::LOG_LINE_BYTES_MAX {
             let mut end = limits::LOG_LINE_BYTES_MAX;

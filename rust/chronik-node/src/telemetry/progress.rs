@@ -16,7 +16,7 @@ pub(crate) async fn log_progress_periodically(broker: Rc<Broker>) {
     ];
     loop {
         tokio::time::sleep(limits::PROGRESS_LOG_INTERVAL).await;
-        let progress = broker.progress().await;
+        let progress = broker.background_task_progress().await;
         for (kind, description, was_active) in &mut kinds {
             let (replicas, done, total) = kind.summarize(&progress);
             if replicas > 0 {

@@ -28,7 +28,7 @@ impl Certificate {
     }
 
     /// Returns the subject, quoted and escaped for use in a message.
-    pub(super) fn subject(&self) -> String {
+    pub(super) fn quoted_subject(&self) -> String {
         format!("{:?}", self.0.subject.to_string())
     }
 
@@ -55,13 +55,13 @@ impl Certificate {
 
     /// Whether this certificate may sign others. Certificates before version 3 have no extensions and so
     /// cannot carry the CA flag; they are all allowed to.
-    pub(super) fn may_issue(&self) -> bool {
+    pub(super) fn may_sign_certificates(&self) -> bool {
         self.has_ca_flag() || self.0.version != Version::V3
     }
 
     /// Whether the extended key usage permits `purpose`. A certificate without that extension permits any
     /// purpose (RFC 5280, section 4.2.1.12).
-    pub(super) fn allows(&self, purpose: ObjectIdentifier) -> bool {
+    pub(super) fn allows_key_usage(&self, purpose: ObjectIdentifier) -> bool {
         let usage = self.0.get::<ExtendedKeyUsage>();
         usage.is_ok_and(|usage| usage.is_none_or(|(_, purposes)| purposes.0.contains(&purpose)))
     }
@@ -76,7 +76,7 @@ impl Certificate {
             "the certificate {} is X.509 version {}, and only version 3 is supported; write a line such as \
              subjectAltName=DNS:HOST to a file EXTENSIONS and sign its request again with: openssl x509 -req \
              -in REQUEST -CA CA_CERT -CAkey CA_KEY -CAcreateserial -days 365 -extfile EXTENSIONS -out FILE",
-            self.subject(),
+            self.quoted_subject(),
             self.0.version as u8 + 1
         ))
     }
@@ -93,7 +93,7 @@ impl Expiry {
     pub(super) fn earliest(certificates: &[impl AsRef<[u8]>]) -> Option<Expiry> {
         let parsed = certificates.iter().filter_map(|der| Certificate::parse(der.as_ref()));
         let first = parsed.min_by_key(|certificate| certificate.validity().not_after.to_unix_duration())?;
-        Some(Expiry { subject: first.subject(), not_after: first.validity().not_after })
+        Some(Expiry { subject: first.quoted_subject(), not_after: first.validity().not_after })
     }
 
     pub(super) fn unix_seconds(&self) -> u64 {
@@ -102,7 +102,7 @@ impl Expiry {
 
     /// Returns a warning if the certificate has expired or expires soon. `now` is the time since the Unix
     /// epoch.
-    pub(super) fn warning(&self, store: &str, now: Duration) -> Option<String> {
+    pub(super) fn warning_if_near_or_past(&self, store: &str, now: Duration) -> Option<String> {
         let Expiry { subject, not_after } = self;
         let state = match not_after.to_unix_duration().checked_sub(now) {
             None => format!("expired on {not_after}"),

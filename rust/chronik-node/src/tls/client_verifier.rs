@@ -14,7 +14,7 @@ use rustls::{
 };
 
 use super::certificate::{CLIENT_AUTH, Certificate};
-use super::provider;
+use super::crypto_provider;
 use super::trust::{RevocationLists, Trust};
 
 /// The reason for rejecting a certificate, with its remedy. rustls would print it in debug format, so
@@ -40,7 +40,7 @@ impl ClientVerifier {
         is_mandatory: bool,
     ) -> Result<ClientVerifier, VerifierBuilderError> {
         let chain_verifier = (!trust.issuers.is_empty()).then(|| {
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.issuers), provider())
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&trust.issuers), crypto_provider())
                 .with_crls(revoked.clone())
                 .allow_unknown_revocation_status()
                 .build()
@@ -50,7 +50,7 @@ impl ClientVerifier {
             chain_verifier: chain_verifier.transpose()?,
             subjects: trust.subjects(),
             is_mandatory,
-            algorithms: provider().signature_verification_algorithms,
+            algorithms: crypto_provider().signature_verification_algorithms,
         })
     }
 }
@@ -76,13 +76,13 @@ impl ClientCertVerifier for ClientVerifier {
         };
         let Err(error) = chain_result else { return chain_result };
         let Some(certificate) = Certificate::parse(end_entity) else { return Err(error) };
-        certificate.check_version().map_err(reject)?;
+        certificate.check_version().map_err(rejection_error)?;
         if error == CertificateError::Revoked.into() || !certificate.is_self_issued() {
             return Err(error);
         }
-        if !self.trust.has_self_signed(end_entity) {
-            let subject = certificate.subject();
-            return Err(reject(format!(
+        if !self.trust.trusts_self_signed(end_entity) {
+            let subject = certificate.quoted_subject();
+            return Err(rejection_error(format!(
                 "the self-signed certificate {subject} is not in the trust store (UnknownIssuer); add it there"
             )));
         }
@@ -119,14 +119,14 @@ fn verify_self_signed(certificate: &Certificate, now: UnixTime) -> Result<(), Ce
         Err(CertificateError::NotValidYet)
     } else if now.as_secs() > validity.not_after.to_unix_duration().as_secs() {
         Err(CertificateError::Expired)
-    } else if !certificate.allows(CLIENT_AUTH) {
+    } else if !certificate.allows_key_usage(CLIENT_AUTH) {
         Err(CertificateError::InvalidPurpose)
     } else {
         Ok(())
     }
 }
 
-fn reject(text: String) -> Error {
+fn rejection_error(text: String) -> Error {
     CertificateError::Other(OtherError(Arc::new(CertificateRejection(text)))).into()
 }
 

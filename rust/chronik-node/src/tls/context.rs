@@ -12,8 +12,8 @@ use rustls::{ClientConfig, ServerConfig};
 
 use super::certificate::Expiry;
 use super::client_verifier::ClientVerifier;
+use super::crypto_provider;
 use super::identity::Identity;
-use super::provider;
 use super::reloadable::Reloadable;
 use super::settings::{ClientAuth, PortRole, TlsSettings};
 use super::store::Store;
@@ -75,19 +75,20 @@ impl TlsContext {
 
     /// Returns the configuration for an inbound connection.
     pub(crate) fn server_config(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.refresh().server)
+        Arc::clone(&self.reload_and_lock_config().server)
     }
 
     /// Returns the configuration for an outbound connection to another node.
     pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, String> {
-        let current = self.refresh();
+        let current = self.reload_and_lock_config();
         let LoadedStores { identity, trust, revoked } = &current.stores;
-        let verifier = WebPkiServerVerifier::builder_with_provider(Arc::clone(&trust.issuers), provider())
-            .with_crls(revoked.iter().cloned())
-            .allow_unknown_revocation_status()
-            .build()
-            .map_err(|error| error.to_string())?;
-        let mut client = ClientConfig::builder_with_provider(provider())
+        let verifier =
+            WebPkiServerVerifier::builder_with_provider(Arc::clone(&trust.issuers), crypto_provider())
+                .with_crls(revoked.iter().cloned())
+                .allow_unknown_revocation_status()
+                .build()
+                .map_err(|error| error.to_string())?;
+        let mut client = ClientConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&self.settings.versions)
             .map_err(|error| error.to_string())?
             .with_webpki_verifier(verifier)
@@ -107,7 +108,7 @@ impl TlsContext {
     /// the Unix epoch.
     pub(crate) fn expiries(&self) -> Vec<((String, &'static str), u64)> {
         let label = self.settings.role.label();
-        let current = self.refresh();
+        let current = self.reload_and_lock_config();
         current
             .stores
             .expiries()
@@ -117,12 +118,12 @@ impl TlsContext {
 
     /// Returns one warning for each store with a certificate that has expired or expires soon.
     pub(crate) fn expiry_warnings(&self) -> Vec<String> {
-        self.refresh().stores.expiry_warnings(&self.settings.role)
+        self.reload_and_lock_config().stores.expiry_warnings(&self.settings.role)
     }
 
     /// Reloads changed files and returns the active configuration. A rebuilt server configuration has an
     /// empty session cache, so a client cannot resume a session after its certificate was revoked.
-    fn refresh(&self) -> MutexGuard<'_, ActiveConfig> {
+    fn reload_and_lock_config(&self) -> MutexGuard<'_, ActiveConfig> {
         let settings = &self.settings;
         let with_role = |text: String| settings.role.prefix_message(&text);
         let mut current = self.current.lock();
@@ -154,7 +155,7 @@ impl LoadedStores {
     }
 
     fn build_server_config(&self, settings: &TlsSettings) -> Result<Arc<ServerConfig>, String> {
-        let builder = ServerConfig::builder_with_provider(provider())
+        let builder = ServerConfig::builder_with_provider(crypto_provider())
             .with_protocol_versions(&settings.versions)
             .map_err(|error| error.to_string())?;
         let builder = match settings.client_auth {
@@ -178,7 +179,8 @@ impl LoadedStores {
 
     fn expiry_warnings(&self, role: &PortRole) -> Vec<String> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let warnings = self.expiries().filter_map(|(store, expiry)| expiry.warning(store, now));
+        let warnings =
+            self.expiries().filter_map(|(store, expiry)| expiry.warning_if_near_or_past(store, now));
         warnings.map(|text| role.prefix_message(&text)).collect()
     }
 

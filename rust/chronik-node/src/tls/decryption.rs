@@ -46,7 +46,7 @@ impl Password {
     }
 
     /// Returns the error message for `what` (a key or a store) if this password does not decrypt it.
-    pub(super) fn error_message(&self, what: &str) -> String {
+    pub(super) fn decryption_failure_message(&self, what: &str) -> String {
         if self.is_set() {
             format!("cannot decrypt the {what} with this password; check {}", self.setting)
         } else {
@@ -56,13 +56,13 @@ impl Password {
 
     /// Returns the password. An unset password is treated as empty, because tools write unprotected stores
     /// with the empty password.
-    fn text(&self) -> &str {
+    fn reveal_or_empty(&self) -> &str {
         self.value.as_ref().map_or("", Secret::reveal)
     }
 
     /// Returns the password as a null-terminated BMPString (RFC 7292, appendix B.1).
     pub(super) fn bmp_string(&self) -> Vec<u8> {
-        self.text().encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect()
+        self.reveal_or_empty().encode_utf16().chain([0]).flat_map(u16::to_be_bytes).collect()
     }
 
     pub(super) fn decrypt_key(
@@ -88,7 +88,7 @@ impl Password {
                 if let Some(kdf) = scheme.kdf.pbkdf2() {
                     check_iterations(kdf.iteration_count.into())?;
                 }
-                scheme.decrypt(self.text(), data).map_err(|_| DecryptError::WrongPassword)
+                scheme.decrypt(self.reveal_or_empty(), data).map_err(|_| DecryptError::WrongPassword)
             }
             pkcs12::PKCS_12_PBE_WITH_SHAAND3_KEY_TRIPLE_DES_CBC => {
                 self.decrypt_legacy::<TdesEde3>(24, parameters, data)

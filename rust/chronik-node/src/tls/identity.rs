@@ -10,7 +10,7 @@ use x509_cert::der::oid::ObjectIdentifier;
 use x509_cert::der::{Decode, Encode, Tag, TagNumber};
 
 use super::certificate::{CLIENT_AUTH, Certificate, Expiry, SERVER_AUTH};
-use super::provider;
+use super::crypto_provider;
 use super::settings::{PortRole, TlsSettings};
 use super::store::Store;
 
@@ -35,11 +35,11 @@ impl Identity {
         let leaf = chain.first().and_then(|der| Certificate::parse(der));
         if let Some(leaf) = &leaf {
             leaf.check_version()
-                .and_then(|()| check_purpose(leaf, &settings.role))
+                .and_then(|()| check_usable_for_peers(leaf, &settings.role))
                 .map_err(|text| fail(&text))?;
         }
-        let loader = provider().key_provider;
-        let signer = match leaf.as_ref().and_then(|leaf| with_public_key(&key, leaf)) {
+        let loader = crypto_provider().key_provider;
+        let signer = match leaf.as_ref().and_then(|leaf| add_ec_public_key(&key, leaf)) {
             Some(completed) => loader.load_private_key(completed).map_err(|_| fail(MISMATCH))?,
             None => loader.load_private_key(key).map_err(|_| fail(UNSUPPORTED_KEY))?,
         };
@@ -54,22 +54,22 @@ impl Identity {
 }
 
 /// Rejects a certificate that the other nodes would reject in every handshake.
-fn check_purpose(leaf: &Certificate, role: &PortRole) -> Result<(), String> {
+fn check_usable_for_peers(leaf: &Certificate, role: &PortRole) -> Result<(), String> {
     if *role != PortRole::Peer {
         return Ok(());
     }
-    if !(leaf.allows(SERVER_AUTH) && leaf.allows(CLIENT_AUTH)) {
+    if !(leaf.allows_key_usage(SERVER_AUTH) && leaf.allows_key_usage(CLIENT_AUTH)) {
         return Err(format!(
             "the extended key usage of the certificate {} lacks serverAuth or clientAuth, and a node both \
              accepts and opens connections; reissue it with extendedKeyUsage=serverAuth,clientAuth",
-            leaf.subject()
+            leaf.quoted_subject()
         ));
     }
     if leaf.has_ca_flag() {
         return Err(format!(
             "the certificate {} is a CA certificate, which other nodes reject; reissue it with \
              basicConstraints=CA:FALSE",
-            leaf.subject()
+            leaf.quoted_subject()
         ));
     }
     Ok(())
@@ -79,7 +79,7 @@ fn check_purpose(leaf: &Certificate, role: &PortRole) -> Result<(), String> {
 ///
 /// The public key is optional in an `ECPrivateKey` (RFC 5915), and keytool omits it. ring requires it, and verifies
 /// that it belongs to the private key.
-fn with_public_key(key: &PrivateKeyDer<'_>, leaf: &Certificate) -> Option<PrivateKeyDer<'static>> {
+fn add_ec_public_key(key: &PrivateKeyDer<'_>, leaf: &Certificate) -> Option<PrivateKeyDer<'static>> {
     let public = leaf.public_key();
     let curve: ObjectIdentifier = public.algorithm.parameters.as_ref()?.decode_as().ok()?;
     if ![P_256, P_384].contains(&curve) {

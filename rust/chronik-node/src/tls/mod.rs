@@ -36,6 +36,6 @@ pub use self::store::redacted_path;
     deprecated,
     reason = "the ring provider lacks post-quantum key exchange, which no Kafka client offers"
 )]
-pub(crate) fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn crypto_provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

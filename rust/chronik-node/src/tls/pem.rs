@@ -60,7 +60,7 @@ impl Pem {
             "ENCRYPTED PRIVATE KEY" => {
                 let encrypted = EncryptedPrivateKeyInfo::from_der(&der).map_err(|_| CORRUPT)?;
                 password.decrypt_key(&encrypted).map_err(|error| match error {
-                    DecryptError::WrongPassword => password.error_message("key"),
+                    DecryptError::WrongPassword => password.decryption_failure_message("key"),
                     DecryptError::Unsupported => UNSUPPORTED_ENCRYPTION.to_owned(),
                 })
             }

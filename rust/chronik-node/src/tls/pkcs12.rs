@@ -135,7 +135,7 @@ impl Pkcs12 {
 
 fn describe_error(error: DecryptError, password: &Password, what: &str) -> String {
     match error {
-        DecryptError::WrongPassword => password.error_message(what),
+        DecryptError::WrongPassword => password.decryption_failure_message(what),
         DecryptError::Unsupported => UNREADABLE.to_owned(),
     }
 }

@@ -40,17 +40,17 @@ enum Contents<'a> {
 }
 
 impl Store {
-    pub(crate) fn text(setting: &'static str, text: &str) -> Store {
+    pub(crate) fn from_text(setting: &'static str, text: &str) -> Store {
         Store { setting, source: Source::Text(text.to_owned()), password: None }
     }
 
     /// Creates a store for a file in PEM format.
-    pub(crate) fn file(setting: &'static str, path: &str) -> Store {
+    pub(crate) fn from_file(setting: &'static str, path: &str) -> Store {
         Store { setting, source: Source::File(path.into()), password: None }
     }
 
     /// Makes the store also accept the PKCS #12 format, with this password.
-    pub(crate) fn or_pkcs12(self, password: Password) -> Store {
+    pub(crate) fn with_pkcs12_password(self, password: Password) -> Store {
         Store { password: Some(password), ..self }
     }
 
@@ -109,10 +109,10 @@ impl Store {
     }
 
     fn with_contents<T>(&self, extract: impl FnOnce(Contents<'_>) -> Result<T, String>) -> Result<T, String> {
-        self.contents().and_then(extract).map_err(|error| self.prefix_message(&error))
+        self.read_contents().and_then(extract).map_err(|error| self.prefix_message(&error))
     }
 
-    fn contents(&self) -> Result<Contents<'_>, String> {
+    fn read_contents(&self) -> Result<Contents<'_>, String> {
         let bytes = match &self.source {
             Source::Text(text) => text.clone().into_bytes(),
             Source::File(path) => read_store_file(path)?,

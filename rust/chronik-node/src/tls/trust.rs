@@ -9,7 +9,7 @@ use x509_cert::crl::CertificateList;
 use x509_cert::der::Decode;
 
 use super::certificate::{Certificate, Expiry};
-use super::provider;
+use super::crypto_provider;
 use super::settings::{PortRole, TlsSettings};
 
 pub(super) type RevocationLists = Vec<CertificateRevocationListDer<'static>>;
@@ -39,7 +39,9 @@ impl Trust {
                 let parsed = Certificate::parse(&der);
                 // As in Java, the holder of a trusted client certificate cannot sign certificates for other users.
                 // Nodes have equal privileges, so they need no such rule.
-                if settings.role == PortRole::Peer || parsed.as_ref().is_none_or(Certificate::may_issue) {
+                if settings.role == PortRole::Peer
+                    || parsed.as_ref().is_none_or(Certificate::may_sign_certificates)
+                {
                     issuers.add(der.clone()).map_err(corrupt)?;
                 }
                 if parsed.is_some_and(|parsed| parsed.is_self_issued()) {
@@ -57,7 +59,7 @@ impl Trust {
         self.anchors.subjects()
     }
 
-    pub(super) fn has_self_signed(&self, certificate: &CertificateDer<'_>) -> bool {
+    pub(super) fn trusts_self_signed(&self, certificate: &CertificateDer<'_>) -> bool {
         self.self_signed.iter().any(|trusted| trusted.as_ref() == certificate.as_ref())
     }
 
@@ -67,7 +69,7 @@ impl Trust {
         for store in &settings.revocation_lists {
             let lists = store.revocation_lists()?;
             // rustls parses a list only when it builds a verifier.
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.anchors), provider())
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.anchors), crypto_provider())
                 .with_crls(lists.clone())
                 .build()
                 .map_err(|error| store.prefix_message(&format!("{error}; provide lists of version 2")))?;

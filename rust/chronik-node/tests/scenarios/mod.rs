@@ -156,7 +156,7 @@ pub fn killed_isolated_or_frozen_leader_is_replaced(setup: ScenarioSetup) {
     );
     eventually("another leader", || cluster.leader("t", 0).unwrap() != second);
     produce_acked(&cluster, "t", b"after a cut");
-    cluster.recover().unwrap();
+    cluster.clear_link_faults().unwrap();
     wait_until_readable_on_all_nodes(&cluster, 3);
 
     let third = cluster.leader("t", 0).unwrap();
@@ -347,8 +347,8 @@ pub fn records_stay_readable_over_slow_and_lossy_links(setup: ScenarioSetup) {
     let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
     let followers = cluster.followers("t", 0).unwrap();
-    cluster.delay(leader, followers[0], 30).unwrap();
-    cluster.drop_ratio(leader, followers[1], 0.3).unwrap();
+    cluster.delay_link(leader, followers[0], 30).unwrap();
+    cluster.set_drop_ratio(leader, followers[1], 0.3).unwrap();
     let dropped = cluster.stats()["peer_messages_dropped"];
     let mut end = 0;
     for _ in 0..30 {
@@ -356,7 +356,7 @@ pub fn records_stay_readable_over_slow_and_lossy_links(setup: ScenarioSetup) {
     }
     assert!(cluster.stats()["peer_messages_dropped"] > dropped, "no message was lost");
     wait_until_readable_on_all_nodes(&cluster, end);
-    cluster.recover().unwrap();
+    cluster.clear_link_faults().unwrap();
     wait_until_readable_on_all_nodes(&cluster, end);
 }
 
@@ -366,7 +366,7 @@ pub fn cut_off_follower_never_reports_a_stale_high_watermark(setup: ScenarioSetu
     let cluster = setup.start_cluster();
     let leader = cluster.leader("t", 0).unwrap();
     let followers = cluster.followers("t", 0).unwrap();
-    cluster.cut(leader, followers[0], true).unwrap();
+    cluster.cut_link(leader, followers[0], true).unwrap();
     let mut reader = Client::connect_to_node(&cluster, followers[0]);
     for _ in 0..5 {
         let offset = produce_acked(&cluster, "t", b"x");
@@ -374,7 +374,7 @@ pub fn cut_off_follower_never_reports_a_stale_high_watermark(setup: ScenarioSetu
         let is_error_or_current = response.error_code != ErrorCode::NONE || response.high_watermark > offset;
         assert!(is_error_or_current, "high watermark {} after an ack of {offset}", response.high_watermark);
     }
-    cluster.recover().unwrap();
+    cluster.clear_link_faults().unwrap();
 }
 
 /// The target of each leader transfer becomes the leader and accepts writes.

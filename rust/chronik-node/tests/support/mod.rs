@@ -22,7 +22,7 @@ pub const TIMEOUT: Duration = Duration::from_secs(20);
 pub struct Client(KafkaClient);
 
 /// Converts a connection failure, which a test may expect, to an I/O error. Panics on a protocol error.
-fn connection_result<T>(result: Result<T, ClientError>) -> std::io::Result<T> {
+fn into_io_result<T>(result: Result<T, ClientError>) -> std::io::Result<T> {
     result.map_err(|error| match error {
         ClientError::Send(error) | ClientError::Receive(error) => error,
         ClientError::Closed => std::io::ErrorKind::UnexpectedEof.into(),
@@ -46,15 +46,15 @@ impl Client {
     }
 
     pub fn receive_frame(&mut self) -> std::io::Result<&[u8]> {
-        connection_result(self.0.receive_frame())
+        into_io_result(self.0.receive_frame())
     }
 
     pub fn receive<R: Request>(&mut self, version: i16) -> std::io::Result<(i32, R::Response)> {
-        connection_result(self.0.receive::<R>(version))
+        into_io_result(self.0.receive::<R>(version))
     }
 
     pub fn call<R: Request>(&mut self, request: &R, version: i16) -> std::io::Result<R::Response> {
-        connection_result(self.0.call(version, request))
+        into_io_result(self.0.call(version, request))
     }
 
     pub fn stream(&self) -> &TcpStream {

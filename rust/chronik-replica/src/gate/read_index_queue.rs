@@ -108,7 +108,7 @@ impl ReadIndexQueue {
 
     /// Removes and returns the expired requests, which the caller must reject. Contexts without any remaining
     /// request are closed.
-    pub(crate) fn on_tick(&mut self, now_ms: u64) -> Vec<ReadIndexRequest> {
+    pub(crate) fn take_expired(&mut self, now_ms: u64) -> Vec<ReadIndexRequest> {
         let mut expired = Vec::new();
         let mut keep = |queued: &QueuedRequest| {
             let alive = queued.expires_ms.is_none_or(|expires_ms| expires_ms > now_ms);
@@ -131,19 +131,22 @@ impl ReadIndexQueue {
 mod tests {
     use super::*;
 
-    fn request(node: i32, request_id: u64, wait_ms: u64) -> ReadIndexRequest {
+    fn remote_request(node: i32, request_id: u64, wait_ms: u64) -> ReadIndexRequest {
         ReadIndexRequest { origin: ReadIndexOrigin::Remote(NodeId(node)), request_id, wait_ms }
     }
 
     #[test]
     fn context_serves_only_requests_queued_before_it_was_opened() {
         let mut read_index_queue = ReadIndexQueue::default();
-        read_index_queue.submit(request(1, 1, 100)).unwrap();
-        read_index_queue.submit(request(2, 1, 100)).unwrap();
+        read_index_queue.submit(remote_request(1, 1, 100)).unwrap();
+        read_index_queue.submit(remote_request(2, 1, 100)).unwrap();
         read_index_queue.open_context(7);
-        read_index_queue.submit(request(1, 2, 100)).unwrap();
+        read_index_queue.submit(remote_request(1, 2, 100)).unwrap();
         assert_eq!(read_index_queue.on_read_state(8), None, "unknown context");
-        assert_eq!(read_index_queue.on_read_state(7).unwrap(), vec![request(1, 1, 100), request(2, 1, 100)]);
+        assert_eq!(
+            read_index_queue.on_read_state(7).unwrap(),
+            vec![remote_request(1, 1, 100), remote_request(2, 1, 100)]
+        );
         assert_eq!(read_index_queue.on_read_state(7), None, "a context is confirmed only once");
         assert!(read_index_queue.needs_context());
     }
@@ -151,15 +154,18 @@ mod tests {
     #[test]
     fn expired_and_cancelled_requests_are_returned_to_the_caller() {
         let mut read_index_queue = ReadIndexQueue::default();
-        read_index_queue.submit(request(1, 1, 50)).unwrap();
-        assert!(read_index_queue.on_tick(1_000).is_empty(), "the timeout starts with the first turn");
+        read_index_queue.submit(remote_request(1, 1, 50)).unwrap();
+        assert!(read_index_queue.take_expired(1_000).is_empty(), "the timeout starts with the first turn");
         read_index_queue.start_timeouts(0);
         read_index_queue.open_context(1);
-        read_index_queue.submit(request(1, 2, 60)).unwrap();
-        read_index_queue.submit(request(2, 3, 90)).unwrap();
+        read_index_queue.submit(remote_request(1, 2, 60)).unwrap();
+        read_index_queue.submit(remote_request(2, 3, 90)).unwrap();
         read_index_queue.start_timeouts(0);
-        assert_eq!(read_index_queue.on_tick(60), vec![request(1, 2, 60), request(1, 1, 50)]);
-        assert_eq!(read_index_queue.take_all(), vec![request(2, 3, 90)]);
+        assert_eq!(
+            read_index_queue.take_expired(60),
+            vec![remote_request(1, 2, 60), remote_request(1, 1, 50)]
+        );
+        assert_eq!(read_index_queue.take_all(), vec![remote_request(2, 3, 90)]);
         assert!(read_index_queue.is_idle());
     }
 
@@ -167,15 +173,15 @@ mod tests {
     fn the_queue_is_bounded_in_requests_and_contexts() {
         let mut read_index_queue = ReadIndexQueue::default();
         for id in 0..limits::READ_INDEX_CONTEXTS_MAX as u64 {
-            read_index_queue.submit(request(1, id, 100)).unwrap();
+            read_index_queue.submit(remote_request(1, id, 100)).unwrap();
             assert!(read_index_queue.needs_context());
             read_index_queue.open_context(id);
         }
         for id in limits::READ_INDEX_CONTEXTS_MAX..limits::READ_INDEX_REQUESTS_MAX {
-            read_index_queue.submit(request(1, id as u64, 100)).unwrap();
+            read_index_queue.submit(remote_request(1, id as u64, 100)).unwrap();
         }
         assert!(!read_index_queue.needs_context(), "no further context until one is confirmed");
-        assert!(read_index_queue.submit(request(1, 0, 100)).is_err());
+        assert!(read_index_queue.submit(remote_request(1, 0, 100)).is_err());
         read_index_queue.on_read_state(0).unwrap();
         assert!(read_index_queue.needs_context());
     }

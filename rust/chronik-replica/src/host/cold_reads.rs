@@ -19,7 +19,7 @@ impl ColdRead {
     }
 
     /// Reads the bytes, blocking on the disk. Afterwards the caller must call
-    /// [`Host::on_cold_read`](super::Host::on_cold_read).
+    /// [`Host::on_cold_read_done`](super::Host::on_cold_read_done).
     pub fn run(&self) {
         self.bytes.prefetch(limits::COLD_READ_BYTES);
     }

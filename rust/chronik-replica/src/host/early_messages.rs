@@ -58,7 +58,7 @@ impl EarlyMessages {
     }
 
     /// Drops the expired messages.
-    pub(super) fn on_tick(&mut self, now_ms: u64, counters: &ReplicaCounters) {
+    pub(super) fn drop_expired(&mut self, now_ms: u64, counters: &ReplicaCounters) {
         let (mut count, mut bytes) = (self.count, self.bytes);
         self.kept.retain(|_, messages| {
             messages.retain_mut(|early| {
@@ -105,10 +105,10 @@ mod tests {
             early.take(key(1)),
             vec![(NodeId(1), read_index_request(1)), (NodeId(2), read_index_request(3))]
         );
-        early.on_tick(500, &counters);
-        early.on_tick(1_499, &counters);
+        early.drop_expired(500, &counters);
+        early.drop_expired(1_499, &counters);
         assert!(!early.is_empty());
-        early.on_tick(1_500, &counters);
+        early.drop_expired(1_500, &counters);
         assert!(early.is_empty());
         assert_eq!((early.count, early.bytes), (0, 0));
     }

@@ -30,7 +30,7 @@ impl HeldMessages {
         }
     }
 
-    pub(super) fn release(&mut self, peer: NodeId) -> VecDeque<(NodeId, PartitionKey, ReplicaMessage)> {
+    pub(super) fn release_peer(&mut self, peer: NodeId) -> VecDeque<(NodeId, PartitionKey, ReplicaMessage)> {
         self.released.insert(peer);
         let released;
         (released, self.messages) =

@@ -17,22 +17,22 @@ impl Host {
     pub fn on_tick(&mut self, now_ms: u64) {
         self.check_disk_space(now_ms);
         let shared = &mut self.replicas.shared;
-        self.early.on_tick(now_ms, &shared.env.counters);
+        self.early.drop_expired(now_ms, &shared.env.counters);
         // Skip the tick while the replicas have a backlog. Otherwise Raft's timers would expire before the
         // queued votes and heartbeats are even sent, and each election would cause the next one. The metadata
         // group takes part in every turn, so it is still ticked.
         if shared.queues.dirty.has_backlog() {
             shared.env.counters.ticks_skipped.increment();
             if shared.queues.awake.contains(PartitionKey::META) {
-                self.replicas.with(PartitionKey::META, |replica, shared| replica.tick(shared));
+                self.replicas.with_replica(PartitionKey::META, |replica, shared| replica.tick(shared));
             }
             return;
         }
         shared.queues.record_tick(&shared.env);
         self.pending_peer_events.deliver_next_batch(&mut self.replicas);
         self.grant_catch_up_slots();
-        for key in self.replicas.shared.queues.awake.take_due() {
-            self.replicas.with(key, |replica, shared| replica.tick(shared));
+        for key in self.replicas.shared.queues.awake.advance_tick() {
+            self.replicas.with_replica(key, |replica, shared| replica.tick(shared));
         }
         self.replicas.shared.queues.dirty.on_ticked();
     }
@@ -42,10 +42,10 @@ impl Host {
     pub fn check_disk_space(&mut self, now_ms: u64) {
         let env = &mut self.replicas.shared.env;
         env.advance_clock(now_ms);
-        env.disk_space.check(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
+        env.disk_space.measure_if_due(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
         let (node, space) = (env.config.node, env.disk_space.space());
         if std::mem::replace(&mut self.published_space, space) != space {
-            self.pending_peer_events.broadcast(node, PeerEvent::DiskSpaceChanged, &mut self.replicas);
+            self.pending_peer_events.deliver_or_queue(node, PeerEvent::DiskSpaceChanged, &mut self.replicas);
         }
     }
 
@@ -67,7 +67,7 @@ impl Host {
         if !self.replicas.contains(key) {
             return self.early.push(key, from, message, &self.replicas.shared.env.counters);
         }
-        self.replicas.with(key, |replica, shared| replica.on_message(from, message, shared));
+        self.replicas.with_replica(key, |replica, shared| replica.on_message(from, message, shared));
     }
 
     /// Sets whether the votes and acknowledgements of this node count. The default is `Voter`, so a node that
@@ -75,7 +75,7 @@ impl Host {
     /// new group campaigns once it becomes a voter.
     pub fn set_voter_status(&mut self, voter_status: VoterStatus) {
         if std::mem::replace(&mut self.replicas.shared.env.voter_status, voter_status) != voter_status {
-            self.replicas.with_each(|replica, shared| {
+            self.replicas.for_each_replica(|replica, shared| {
                 replica.on_voter_status_changed(&shared.env, &mut shared.queues)
             });
         }
@@ -88,13 +88,13 @@ impl Host {
         let shared = &mut self.replicas.shared;
         shared.env.down.insert(node);
         shared.queues.catch_up.forget_node(node);
-        self.pending_peer_events.broadcast(node, PeerEvent::Down { certain }, &mut self.replicas);
+        self.pending_peer_events.deliver_or_queue(node, PeerEvent::Down { certain }, &mut self.replicas);
     }
 
     /// Notifies the replicas that another node is up, or up again.
     pub fn on_peer_up(&mut self, node: NodeId) {
         self.replicas.shared.env.down.remove(&node);
-        self.pending_peer_events.broadcast(node, PeerEvent::Up, &mut self.replicas);
+        self.pending_peer_events.deliver_or_queue(node, PeerEvent::Up, &mut self.replicas);
     }
 
     /// Delivers the result of a sync job. The report is ignored unless that job is in flight.
@@ -104,8 +104,9 @@ impl Host {
 
     /// Reports that the [`ColdRead`](super::ColdRead) of a partition has finished, so that its leader resumes
     /// sending.
-    pub fn on_cold_read(&mut self, key: PartitionKey) {
-        self.replicas.with(key, |replica, shared| replica.raft_member().on_cold_read(&mut shared.queues));
+    pub fn on_cold_read_done(&mut self, key: PartitionKey) {
+        self.replicas
+            .with_replica(key, |replica, shared| replica.raft_member().on_cold_read_done(&mut shared.queues));
     }
 
     /// Whether [`take_log_task`](Self::take_log_task) may return a task of this kind.
@@ -116,7 +117,7 @@ impl Host {
     /// Starts the next background task of a kind. Returns `None` if there is no work, or if a task of that
     /// kind is already running.
     pub fn take_log_task(&mut self, kind: LogTaskKind) -> Option<LogTask> {
-        self.log_tasks.take(kind, &mut self.replicas)
+        self.log_tasks.take_task(kind, &mut self.replicas)
     }
 
     /// Delivers the result of a background task. The report is ignored if its replica has been removed since.
@@ -137,7 +138,7 @@ impl Host {
         while let Some((key, follower)) =
             replicas.shared.queues.catch_up.grant_next_slot(replicas.shared.env.now_ms)
         {
-            replicas.with(key, |replica, shared| {
+            replicas.with_replica(key, |replica, shared| {
                 replica.raft_member().resume_catch_up(follower, &shared.env, &mut shared.queues)
             });
         }

@@ -145,18 +145,18 @@ pub(super) struct LogTaskScheduler {
 
 impl LogTaskScheduler {
     /// Forgets the running tasks of a removed replica, so that their reports are ignored.
-    pub(super) fn forget(&mut self, key: PartitionKey) {
+    pub(super) fn forget_replica(&mut self, key: PartitionKey) {
         self.in_progress.retain(|_, (running, _)| *running != key);
     }
 
-    fn begin(&mut self, key: PartitionKey, job: LogJob) -> LogTask {
+    fn begin_task(&mut self, key: PartitionKey, job: LogJob) -> LogTask {
         self.last_task_id += 1;
         let task = LogTask { key, id: self.last_task_id, job };
         self.in_progress.insert(task.kind(), (key, task.id));
         task
     }
 
-    /// Whether [`take`](Self::take) may return a task of this kind.
+    /// Whether [`take_task`](Self::take_task) may return a task of this kind.
     pub(super) fn has_pending(&self, kind: LogTaskKind, queues: &WorkQueues) -> bool {
         let WorkQueues { uncompacted, closed_segments, unverified_segments, snapshotting, .. } = queues;
         let idle = match kind {
@@ -170,19 +170,22 @@ impl LogTaskScheduler {
 
     /// Starts the next task of a kind. Returns `None` if there is no work, or if a task of that kind is
     /// already running.
-    pub(super) fn take(&mut self, kind: LogTaskKind, replicas: &mut Replicas) -> Option<LogTask> {
+    pub(super) fn take_task(&mut self, kind: LogTaskKind, replicas: &mut Replicas) -> Option<LogTask> {
         match kind {
             _ if self.in_progress.contains_key(&kind) => None,
-            LogTaskKind::Long => self.take_long(replicas),
-            LogTaskKind::Short => self.take_short(replicas),
+            LogTaskKind::Long => self.take_long_task(replicas),
+            LogTaskKind::Short => self.take_short_task(replicas),
         }
     }
 
-    fn take_short(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
-        while let Some(key) = take_next(&mut replicas.shared.queues.snapshotting, self.last_snapshotted) {
+    fn take_short_task(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
+        while let Some(key) =
+            take_next_round_robin(&mut replicas.shared.queues.snapshotting, self.last_snapshotted)
+        {
             self.last_snapshotted = Some(key);
-            if let Some(job) = replicas.with(key, |replica, _| replica.take_snapshot_job()).flatten() {
-                return Some(self.begin(key, LogJob::Snapshot(job)));
+            if let Some(job) = replicas.with_replica(key, |replica, _| replica.take_snapshot_job()).flatten()
+            {
+                return Some(self.begin_task(key, LogJob::Snapshot(job)));
             }
         }
         None
@@ -190,29 +193,35 @@ impl LogTaskScheduler {
 
     /// Starts the next long task, in order of priority: compactions, then index files, then corruption
     /// checks.
-    fn take_long(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
+    fn take_long_task(&mut self, replicas: &mut Replicas) -> Option<LogTask> {
         while let Some(key) = replicas.shared.queues.uncompacted.pop_first() {
             if let Some(job) =
-                replicas.with(key, |replica, shared| replica.take_compaction_job(shared)).flatten()
+                replicas.with_replica(key, |replica, shared| replica.take_compaction_job(shared)).flatten()
             {
-                return Some(self.begin(key, LogJob::Compaction(job)));
+                return Some(self.begin_task(key, LogJob::Compaction(job)));
             }
         }
-        while let Some(key) = take_next(&mut replicas.shared.queues.closed_segments, self.last_indexed) {
+        while let Some(key) =
+            take_next_round_robin(&mut replicas.shared.queues.closed_segments, self.last_indexed)
+        {
             self.last_indexed = Some(key);
-            match replicas.with(key, |replica, shared| replica.take_segment_job(shared.env.level)).flatten() {
+            match replicas
+                .with_replica(key, |replica, shared| replica.take_segment_job(shared.env.level))
+                .flatten()
+            {
                 Some(job) if job.is_verification() => {
                     replicas.shared.queues.unverified_segments.insert(key);
                 }
-                Some(job) => return Some(self.begin(key, LogJob::Segment(job))),
+                Some(job) => return Some(self.begin_task(key, LogJob::Segment(job))),
                 None => {}
             }
         }
         while let Some(key) = replicas.shared.queues.unverified_segments.pop_first() {
-            if let Some(job) =
-                replicas.with(key, |replica, shared| replica.take_segment_job(shared.env.level)).flatten()
+            if let Some(job) = replicas
+                .with_replica(key, |replica, shared| replica.take_segment_job(shared.env.level))
+                .flatten()
             {
-                return Some(self.begin(key, LogJob::Segment(job)));
+                return Some(self.begin_task(key, LogJob::Segment(job)));
             }
         }
         None
@@ -226,7 +235,8 @@ impl LogTaskScheduler {
             if !should_continue() {
                 return;
             }
-            replicas.with(key, |replica, shared| replica.write_missing_indexes(should_continue, shared));
+            replicas
+                .with_replica(key, |replica, shared| replica.write_missing_indexes(should_continue, shared));
         }
     }
 
@@ -238,7 +248,7 @@ impl LogTaskScheduler {
             return;
         }
         self.in_progress.remove(&kind);
-        replicas.with(key, |replica, shared| match result {
+        replicas.with_replica(key, |replica, shared| match result {
             Ok(LogJobOutput::Compaction(done)) => replica.on_compaction_done(Ok(done), shared),
             Ok(LogJobOutput::Segment(report)) => replica.on_segment_job_done(report, shared),
             Ok(LogJobOutput::Snapshot(report)) => replica.on_snapshot_job_done(report, shared),
@@ -250,7 +260,10 @@ impl LogTaskScheduler {
 }
 
 /// Removes and returns the first key after `last`, wrapping around to the smallest key.
-fn take_next(keys: &mut BTreeSet<PartitionKey>, last: Option<PartitionKey>) -> Option<PartitionKey> {
+fn take_next_round_robin(
+    keys: &mut BTreeSet<PartitionKey>,
+    last: Option<PartitionKey>,
+) -> Option<PartitionKey> {
     let after_last = last.and_then(|last| keys.range((Bound::Excluded(last), Bound::Unbounded)).next());
     let next = *after_last.or(keys.first())?;
     keys.take(&next)

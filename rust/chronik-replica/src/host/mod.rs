@@ -136,7 +136,7 @@ impl Host {
             Err(ReplicaError::Stopped { key, reason: panic_stop_reason(panic.as_ref()) })
         };
         let replica = opened.unwrap_or_else(stopped).inspect_err(|error| {
-            self.replicas.shared.forget(key);
+            self.replicas.shared.forget_replica(key);
             self.early.take(key);
             self.unopened.insert(key, dir, error);
         })?;
@@ -153,7 +153,8 @@ impl Host {
     /// directory, or `None` if the partition was not hosted here.
     pub fn close_replica(&mut self, key: PartitionKey) -> Option<String> {
         let unopened = self.unopened.forget(key);
-        self.replicas.with(key, |replica, shared| replica.on_removed(&shared.env, &mut shared.outbox));
+        self.replicas
+            .with_replica(key, |replica, shared| replica.on_removed(&shared.env, &mut shared.outbox));
         let Some(replica) = self.replicas.remove(key) else { return unopened };
         self.replicas.shared.env.counters.replicas_removed.increment();
         self.forget_jobs(key);
@@ -163,8 +164,8 @@ impl Host {
     /// Forgets the jobs in flight for a partition, so that their results are not applied to a later replica
     /// of the same partition.
     fn forget_jobs(&mut self, key: PartitionKey) {
-        self.sync.forget(key);
-        self.log_tasks.forget(key);
+        self.sync.forget_replica(key);
+        self.log_tasks.forget_replica(key);
         self.tails.forget(key);
     }
 
@@ -187,7 +188,7 @@ impl Host {
     ///
     /// # Errors
     /// The disk cannot be read.
-    pub fn directories(&self) -> Result<Vec<String>, DiskError> {
+    pub fn list_disk_directories(&self) -> Result<Vec<String>, DiskError> {
         self.replicas.shared.env.disk.list_dirs()
     }
 
@@ -198,7 +199,7 @@ impl Host {
     /// The disk cannot be read.
     pub fn unused_directories(&self) -> Result<Vec<String>, DiskError> {
         let used: BTreeSet<&str> = self.replicas.dirs().chain(self.unopened.dirs()).collect();
-        let mut directories = self.directories()?;
+        let mut directories = self.list_disk_directories()?;
         directories.retain(|dir| !used.contains(dir.as_str()));
         Ok(directories)
     }
@@ -209,7 +210,7 @@ impl Host {
     }
 
     /// Returns the partitions whose replicas are open on this host, in key order.
-    pub fn keys(&self) -> impl Iterator<Item = PartitionKey> + '_ {
+    pub fn partition_keys(&self) -> impl Iterator<Item = PartitionKey> + '_ {
         self.replicas.keys()
     }
 
@@ -242,15 +243,15 @@ impl Host {
         self.grant_catch_up_slots();
         let mut cold_reads = Vec::new();
         for key in self.replicas.shared.queues.begin_turn() {
-            self.replicas.with(key, |replica, shared| replica.turn(shared));
-            self.replicas.with(key, |replica, _| {
-                self.tails.record(key, replica.log().tail_bytes());
+            self.replicas.with_replica(key, |replica, shared| replica.turn(shared));
+            self.replicas.with_replica(key, |replica, _| {
+                self.tails.set_tail_size(key, replica.log().tail_cache_bytes());
                 cold_reads
                     .extend(replica.raft_member().take_cold_read().map(|bytes| ColdRead::new(key, bytes)));
             });
         }
-        self.tails.enforce(&mut self.replicas);
-        let sync = self.sync.start(&mut self.replicas);
+        self.tails.evict_if_over_budget(&mut self.replicas);
+        let sync = self.sync.start_next_job(&mut self.replicas);
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }
 

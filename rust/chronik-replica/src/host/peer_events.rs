@@ -34,7 +34,7 @@ impl PendingPeerEvents {
         self.0.is_empty()
     }
 
-    pub(super) fn broadcast(&mut self, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
+    pub(super) fn deliver_or_queue(&mut self, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
         // The new event supersedes undelivered events about the same node.
         self.0.retain(|(_, other), _| *other != node);
         for key in replicas.keys().collect::<Vec<_>>() {
@@ -57,7 +57,7 @@ impl PendingPeerEvents {
 }
 
 fn deliver(key: PartitionKey, node: NodeId, event: PeerEvent, replicas: &mut Replicas) {
-    replicas.with(key, |replica, shared| match event {
+    replicas.with_replica(key, |replica, shared| match event {
         PeerEvent::Up => replica.on_peer_up(node, &shared.env, &mut shared.queues),
         PeerEvent::Down { certain } => replica.on_peer_down(node, certain, &shared.env, &mut shared.queues),
         PeerEvent::DiskSpaceChanged => replica.on_space_changed(shared),

@@ -45,13 +45,13 @@ impl Replicas {
     /// Removes a replica, including its entries in the work queues and its pending reports.
     pub(super) fn remove(&mut self, key: PartitionKey) -> Option<Box<Replica>> {
         let replica = self.by_key.remove(&key)?;
-        self.shared.forget(key);
+        self.shared.forget_replica(key);
         Some(replica)
     }
 
     /// Runs `f` on a replica. Returns `None` if there is no such replica or if `f` panics. A panic stops only
     /// that replica: Raft asserts its invariants, and one broken group must not take down the others.
-    pub(super) fn with<R>(
+    pub(super) fn with_replica<R>(
         &mut self,
         key: PartitionKey,
         f: impl FnOnce(&mut Replica, &mut Shared) -> R,
@@ -73,10 +73,10 @@ impl Replicas {
         }
     }
 
-    /// Runs `f` on every replica, isolating panics as [`with`](Self::with) does.
-    pub(super) fn with_each(&mut self, mut f: impl FnMut(&mut Replica, &mut Shared)) {
+    /// Runs `f` on every replica, isolating panics as [`with_replica`](Self::with_replica) does.
+    pub(super) fn for_each_replica(&mut self, mut f: impl FnMut(&mut Replica, &mut Shared)) {
         for key in self.keys().collect::<Vec<_>>() {
-            self.with(key, &mut f);
+            self.with_replica(key, &mut f);
         }
     }
 }

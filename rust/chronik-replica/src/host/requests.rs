@@ -44,15 +44,17 @@ impl Host {
     }
 
     /// Checks whether a client's transactional batch must first be verified with its transaction coordinator
-    /// (KIP-890). If so, returns the guard to pass to [`Host::append_verified`] afterwards. `None` means that
+    /// (KIP-890). If so, returns the guard to pass to [`Host::append_transactional`] afterwards. `None` means that
     /// the batch can be submitted immediately.
-    pub fn begin_verification(
+    pub fn begin_transaction_verification(
         &mut self,
         key: PartitionKey,
         producer: i64,
         epoch: i16,
     ) -> Option<VerificationGuard> {
-        self.replicas.with(key, |replica, shared| replica.begin_verification(producer, epoch, &shared.env))?
+        self.replicas.with_replica(key, |replica, shared| {
+            replica.begin_transaction_verification(producer, epoch, &shared.env)
+        })?
     }
 
     /// Whether the producer's transaction is open on this partition, or `guard` is still valid. If so, a
@@ -72,7 +74,7 @@ impl Host {
     /// [`AppendError::Unverified`] unless its transaction is already open on this partition or `guard` is
     /// still valid. `requires_sequence_zero` is set for transaction version 2, in which a producer's first
     /// sequence number must be 0.
-    pub fn append_verified(
+    pub fn append_transactional(
         &mut self,
         key: PartitionKey,
         batch: BytesMut,
@@ -105,7 +107,7 @@ impl Host {
         append: impl FnOnce(&mut Replica, &mut Shared) -> AppendReceiver,
     ) -> AppendReceiver {
         let hosted = self.replicas.contains(key) || self.unopened.contains(key);
-        self.replicas.with(key, append).unwrap_or_else(|| {
+        self.replicas.with_replica(key, append).unwrap_or_else(|| {
             let error = if hosted { AppendError::Storage } else { AppendError::NotHosted(key) };
             resolved_receiver(Err(error))
         })
@@ -119,9 +121,9 @@ impl Host {
         key: PartitionKey,
         deadline_ms: u64,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
-        let entered = self
-            .replicas
-            .with(key, |replica, shared| replica.enter_gate(deadline_ms, &shared.env, &mut shared.queues));
+        let entered = self.replicas.with_replica(key, |replica, shared| {
+            replica.enter_gate(deadline_ms, &shared.env, &mut shared.queues)
+        });
         entered.unwrap_or_else(|| {
             let stopped = self.unopened.contains(key);
             let kind = if stopped { GateErrorKind::Stopped } else { GateErrorKind::Removed };
@@ -137,7 +139,7 @@ impl Host {
     /// # Errors
     /// The replica is not hosted here, or could not be opened.
     pub fn view(&self, key: PartitionKey) -> Result<ReadView, ReplicaError> {
-        let replica = self.replicas.get(key).ok_or_else(|| self.unopened.error(key))?;
+        let replica = self.replicas.get(key).ok_or_else(|| self.unopened.request_error(key))?;
         Ok(replica.view(&self.replicas.shared.env))
     }
 
@@ -156,7 +158,8 @@ impl Host {
         at_least_one: bool,
     ) -> Result<Vec<Bytes>, ReadError> {
         self.replica_for_read(key)?;
-        let read = self.replicas.with(key, |replica, _| replica.read(from, up_to, max_bytes, at_least_one));
+        let read =
+            self.replicas.with_replica(key, |replica, _| replica.read(from, up_to, max_bytes, at_least_one));
         let read = read.unwrap_or(Err(ReadError::Stopped(key)));
         self.check_for_corruption(key, read)
     }
@@ -173,7 +176,9 @@ impl Host {
             && let Some(file) = error.corrupt_file()
         {
             self.replicas.shared.env.counters.damage_refusals.increment();
-            self.replicas.with(key, |replica, shared| replica.recheck_segment(file, &mut shared.queues));
+            self.replicas.with_replica(key, |replica, shared| {
+                replica.schedule_segment_verification(file, &mut shared.queues)
+            });
         }
         read
     }
@@ -228,7 +233,7 @@ impl Host {
         from: Offset,
         up_to: Offset,
     ) -> Result<Option<FoundBatch>, ReadError> {
-        let found = self.replica_for_read(key)?.offset_for_timestamp(timestamp_ms, from, up_to);
+        let found = self.replica_for_read(key)?.batch_for_timestamp(timestamp_ms, from, up_to);
         self.check_for_corruption(key, found)
     }
 
@@ -241,7 +246,7 @@ impl Host {
         key: PartitionKey,
         up_to: Offset,
     ) -> Result<Option<FoundBatch>, ReadError> {
-        let found = self.replica_for_read(key)?.max_timestamp(up_to);
+        let found = self.replica_for_read(key)?.batch_with_max_timestamp(up_to);
         self.check_for_corruption(key, found)
     }
 
@@ -261,13 +266,13 @@ impl Host {
     /// Registers a long poll on a partition. The waiter is woken when the high watermark, log start offset,
     /// role or leader changes, and when the replica stops or is removed. Returns false if the replica is not
     /// open here or has too many waiters.
-    pub fn park(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) -> bool {
-        self.replicas.with(key, |replica, _| replica.park(waiter)).unwrap_or(false)
+    pub fn park_waiter(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) -> bool {
+        self.replicas.with_replica(key, |replica, _| replica.park_waiter(waiter)).unwrap_or(false)
     }
 
     /// Removes a parked waiter.
-    pub fn unpark(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) {
-        self.replicas.with(key, |replica, _| replica.unpark(waiter));
+    pub fn unpark_waiter(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) {
+        self.replicas.with_replica(key, |replica, _| replica.unpark_waiter(waiter));
     }
 
     /// Starts a leadership transfer to the voter `to`, unless that is this node. Appends are rejected until
@@ -277,7 +282,9 @@ impl Host {
     /// The replica is not hosted here, has stopped or is not the leader, or `to` is not a voter or its disk
     /// is full while the leader's has more space.
     pub fn transfer_leader(&mut self, key: PartitionKey, to: NodeId) -> Result<(), ReplicaError> {
-        self.run_command(key, |replica, shared| replica.transfer_leader(to, &shared.env, &mut shared.queues))
+        self.run_on_replica(key, |replica, shared| {
+            replica.transfer_leader(to, &shared.env, &mut shared.queues)
+        })
     }
 
     /// Starts a leadership transfer to the live voter that is closest to the log end, preferring voters with
@@ -286,12 +293,12 @@ impl Host {
     /// # Errors
     /// The replica is not hosted here, has stopped or is not the leader.
     pub fn step_down(&mut self, key: PartitionKey) -> Result<(), ReplicaError> {
-        self.run_command(key, |replica, shared| replica.step_down(&shared.env, &mut shared.queues))
+        self.run_on_replica(key, |replica, shared| replica.step_down(&shared.env, &mut shared.queues))
     }
 
     /// Starts a leadership transfer for every group that this host leads, before a graceful shutdown.
     pub fn step_down_all(&mut self) {
-        self.replicas.with_each(|replica, shared| {
+        self.replicas.for_each_replica(|replica, shared| {
             // This fails for groups that are not led here, which have nothing to transfer.
             let _ = replica.step_down(&shared.env, &mut shared.queues);
         });
@@ -303,29 +310,31 @@ impl Host {
     /// # Errors
     /// The replica is not hosted here, has stopped or is not the leader, or `to` is above the high watermark.
     pub fn move_log_start(&mut self, key: PartitionKey, to: Offset) -> Result<(), ReplicaError> {
-        self.run_command(key, |replica, shared| replica.move_log_start(to, &shared.env, &mut shared.queues))
+        self.run_on_replica(key, |replica, shared| {
+            replica.move_log_start(to, &shared.env, &mut shared.queues)
+        })
     }
 
     /// Makes every leader on this host propose the retention, producer expiry and compaction that are due at
     /// this wall-clock time.
     pub fn run_retention(&mut self, now_wall_ms: i64) {
-        self.replicas.with_each(|replica, shared| replica.run_retention(now_wall_ms, shared));
+        self.replicas.for_each_replica(|replica, shared| replica.run_retention(now_wall_ms, shared));
     }
 
     /// Starts the retention and compaction that are due for one replica at this wall-clock time.
     ///
     /// Returns true if the replica has no cleanup left to do; call it again until it does. A follower is up to date
     /// only after it has also applied what its leader had applied when the leader returned true.
-    pub fn clean_up(&mut self, key: PartitionKey, now_wall_ms: i64, cleanup: Cleanup) -> bool {
+    pub fn run_cleanup_step(&mut self, key: PartitionKey, now_wall_ms: i64, cleanup: Cleanup) -> bool {
         let clean_up = |replica: &mut Replica, shared: &mut Shared| {
-            replica.stop_reason().is_some() || replica.clean_up(now_wall_ms, cleanup, shared)
+            replica.stop_reason().is_some() || replica.run_cleanup_step(now_wall_ms, cleanup, shared)
         };
-        self.replicas.with(key, clean_up).unwrap_or(true)
+        self.replicas.with_replica(key, clean_up).unwrap_or(true)
     }
 
     /// Returns the total and the free size of the volume that holds the logs, in bytes. Returns `None` for
     /// in-memory logs, or if the disk cannot be queried.
-    pub fn volume_bytes(&self) -> Option<(u64, u64)> {
+    pub fn total_and_free_disk_bytes(&self) -> Option<(u64, u64)> {
         let disk = &self.replicas.shared.env.disk;
         Some((disk.volume_bytes().ok()??, disk.available_bytes().ok()??))
     }
@@ -333,33 +342,35 @@ impl Host {
     /// Makes every leader on this host propose the compaction that is due, without waiting for the next
     /// retention check. All replicas also schedule their pending background tasks.
     pub fn run_compaction(&mut self, now_wall_ms: i64) {
-        self.replicas.with_each(|replica, shared| replica.run_compaction(now_wall_ms, shared));
+        self.replicas.for_each_replica(|replica, shared| replica.run_compaction(now_wall_ms, shared));
     }
 
     /// Sets the target membership of a group; unknown partitions are ignored. The leader moves the group
     /// there one change at a time, and [`Replica::has_reached_target`] reports when it is done.
-    pub fn set_target(&mut self, key: PartitionKey, target: Vec<TargetMember>) {
-        self.replicas
-            .with(key, |replica, shared| replica.set_target(target, &shared.env, &mut shared.queues));
+    pub fn set_target_members(&mut self, key: PartitionKey, target: Vec<TargetMember>) {
+        self.replicas.with_replica(key, |replica, shared| {
+            replica.set_target_members(target, &shared.env, &mut shared.queues)
+        });
     }
 
     /// Makes the leader report again through [`Host::take_completed_reassignments`] once its group has
     /// reached its target. This is needed when the target is unchanged for the leader, because it never saw
     /// an intermediate one.
     pub fn request_completion_report(&mut self, key: PartitionKey) {
-        self.replicas
-            .with(key, |replica, shared| replica.request_completion_report(&shared.env, &mut shared.queues));
+        self.replicas.with_replica(key, |replica, shared| {
+            replica.request_completion_report(&shared.env, &mut shared.queues)
+        });
     }
 
     /// Replaces the topic settings of a replica; unknown partitions are ignored.
-    pub fn set_settings(&mut self, key: PartitionKey, settings: TopicSettings) {
-        self.replicas.with(key, |replica, shared| replica.set_settings(settings, shared));
+    pub fn set_topic_settings(&mut self, key: PartitionKey, settings: TopicSettings) {
+        self.replicas.with_replica(key, |replica, shared| replica.set_topic_settings(settings, shared));
     }
 
     /// Replaces the log settings of a replica; unknown partitions are ignored. The host's
     /// [`SyncMode`](crate::SyncMode) overrides the `fsync` flag.
     pub fn set_log_config(&mut self, key: PartitionKey, config: Arc<chronik_log::LogConfig>) {
-        self.replicas.with(key, |replica, shared| replica.set_log_config(config, shared));
+        self.replicas.with_replica(key, |replica, shared| replica.set_log_config(config, shared));
     }
 
     fn replica_for_read(&self, key: PartitionKey) -> Result<&Replica, ReadError> {
@@ -369,15 +380,15 @@ impl Host {
         self.replicas.get(key).ok_or_else(missing)
     }
 
-    fn run_command(
+    fn run_on_replica(
         &mut self,
         key: PartitionKey,
         f: impl FnOnce(&mut Replica, &mut Shared) -> Result<(), ReplicaError>,
     ) -> Result<(), ReplicaError> {
         if !self.replicas.contains(key) {
-            return Err(self.unopened.error(key));
+            return Err(self.unopened.request_error(key));
         }
-        let done = self.replicas.with(key, f);
+        let done = self.replicas.with_replica(key, f);
         done.unwrap_or_else(|| {
             let reason = self.replicas.get(key).and_then(|replica| replica.stop_reason());
             Err(ReplicaError::Stopped { key, reason: reason.unwrap_or("broken invariant").to_owned() })

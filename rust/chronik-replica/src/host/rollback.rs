@@ -13,15 +13,15 @@ use crate::replica::Replica;
 use crate::shared::DiskActivity;
 
 impl Host {
-    /// Buffers the messages from every peer until [`Host::release_peer`] is called for it.
-    pub fn hold_peers(&mut self) {
+    /// Buffers the messages from every peer until [`Host::release_peer_messages`] is called for it.
+    pub fn hold_peer_messages(&mut self) {
         self.held = Some(HeldMessages::default());
     }
 
     /// Delivers the buffered messages from a peer, and stops buffering its later ones.
-    pub fn release_peer(&mut self, peer: NodeId) {
+    pub fn release_peer_messages(&mut self, peer: NodeId) {
         let Some(held) = &mut self.held else { return };
-        for (from, key, message) in held.release(peer) {
+        for (from, key, message) in held.release_peer(peer) {
             self.on_message(from, key, message);
         }
     }
@@ -35,25 +35,27 @@ impl Host {
     /// [`Host::try_finish_rollback_recovery`] succeeds.
     pub fn suspend_votes(&mut self) {
         self.replicas.shared.env.is_suspended = true;
-        self.replicas.with_each(|replica, shared| replica.suspend(&shared.env, &mut shared.queues));
+        self.replicas
+            .for_each_replica(|replica, shared| replica.suspend_voting(&shared.env, &mut shared.queues));
     }
 
     /// Lets one suspended replica vote again. The caller must have checked that this is safe, usually by
     /// passing the read gate (see `replica/suspension`).
     pub fn end_suspension(&mut self, key: PartitionKey) {
-        self.replicas.with(key, |replica, shared| replica.end_suspension(shared));
+        self.replicas.with_replica(key, |replica, shared| replica.end_suspension(shared));
     }
 
     /// Wakes the leader of a partition, so that it contacts the replica on this host.
     pub fn wake_leader(&mut self, key: PartitionKey, leader: NodeId) {
-        self.replicas
-            .with(key, |replica, shared| replica.wake_leader(Some(leader), &shared.env, &mut shared.outbox));
+        self.replicas.with_replica(key, |replica, shared| {
+            replica.wake_leader(Some(leader), &shared.env, &mut shared.outbox)
+        });
     }
 
     /// Stops suspending newly opened replicas (see [`Host::suspend_votes`]), unless a replica is still
     /// suspended. Returns true if none is.
     pub fn try_finish_rollback_recovery(&mut self) -> bool {
-        let is_over = !self.keys().any(|key| self.replica(key).is_some_and(Replica::is_suspended));
+        let is_over = !self.partition_keys().any(|key| self.replica(key).is_some_and(Replica::is_suspended));
         self.replicas.shared.env.is_suspended &= !is_over;
         is_over
     }

@@ -61,13 +61,13 @@ impl SyncJob {
 
     /// Splits the job so that several threads can sync its logs concurrently, which lets the file system
     /// combine them into one journal commit. Pass the results to [`SyncReport::new`].
-    pub fn into_logs(self) -> Vec<LogSync> {
+    pub fn into_log_syncs(self) -> Vec<LogSync> {
         self.logs
     }
 
     /// Returns a report in which every log has failed, for a job that cannot be run. The affected replicas
     /// stop when they receive it.
-    pub fn abandon(self, reason: &str) -> SyncReport {
+    pub fn into_failed_report(self, reason: &str) -> SyncReport {
         let abandoned = |LogSync { key, batch }| LogSyncResult {
             key,
             result: Err(sync_error(batch.dir().to_owned(), reason.to_owned())),
@@ -124,7 +124,7 @@ impl SyncState {
     }
 
     /// Discards the result that the job in flight will report for a removed replica.
-    pub(super) fn forget(&mut self, key: PartitionKey) {
+    pub(super) fn forget_replica(&mut self, key: PartitionKey) {
         if self.in_flight.is_some() {
             self.removed.insert(key);
         }
@@ -132,14 +132,15 @@ impl SyncState {
 
     /// Starts a job for the logs that were written since the last one. Returns `None` if a job is in flight,
     /// there is nothing to sync, or syncs are not deferred.
-    pub(super) fn start(&mut self, replicas: &mut Replicas) -> Option<SyncJob> {
+    pub(super) fn start_next_job(&mut self, replicas: &mut Replicas) -> Option<SyncJob> {
         if replicas.shared.env.config.sync != SyncMode::Deferred || self.in_flight.is_some() {
             return None;
         }
         let keys = take_unsynced(replicas);
         let mut logs = Vec::with_capacity(keys.len());
         for key in keys {
-            if let Some(batch) = replicas.with(key, |replica, _| replica.take_sync()).flatten() {
+            if let Some(batch) = replicas.with_replica(key, |replica, _| replica.take_sync_batch()).flatten()
+            {
                 logs.push(LogSync { key, batch });
             }
         }
@@ -164,7 +165,7 @@ impl SyncState {
         let removed = std::mem::take(&mut self.removed);
         for LogSyncResult { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key))
         {
-            replicas.with(key, |replica, shared| replica.on_synced(result, shared));
+            replicas.with_replica(key, |replica, shared| replica.on_synced(result, shared));
         }
         schedule_next_job(&mut replicas.shared.queues);
     }

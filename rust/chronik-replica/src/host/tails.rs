@@ -25,7 +25,7 @@ pub(super) struct TailBudget {
 
 impl TailBudget {
     /// Records the size of a log's tail after its replica's turn.
-    pub(super) fn record(&mut self, key: PartitionKey, bytes: usize) {
+    pub(super) fn set_tail_size(&mut self, key: PartitionKey, bytes: usize) {
         if bytes == 0 {
             return self.forget(key);
         }
@@ -39,7 +39,7 @@ impl TailBudget {
 
     /// Called at the end of a turn. If the budget is exceeded, clears the tails of the least recently used
     /// logs until a quarter of the budget is free. That margin keeps this scan from running in every turn.
-    pub(super) fn enforce(&mut self, replicas: &mut Replicas) {
+    pub(super) fn evict_if_over_budget(&mut self, replicas: &mut Replicas) {
         self.turn += 1;
         let max_bytes = replicas.shared.env.config.tail_bytes_max;
         if self.bytes <= max_bytes || is_injected(Mutant::TailsUnbounded) {
@@ -51,7 +51,7 @@ impl TailBudget {
             if self.bytes <= max_bytes / 4 * 3 {
                 break;
             }
-            replicas.with(key, |replica, _| replica.raft_member().log_mut().clear_tail());
+            replicas.with_replica(key, |replica, _| replica.raft_member().log_mut().clear_tail_cache());
             self.forget(key);
         }
     }

@@ -42,7 +42,7 @@ impl UnopenedReplicas {
     }
 
     /// Returns the error for a request to a replica that is not open on this host.
-    pub(super) fn error(&self, key: PartitionKey) -> ReplicaError {
+    pub(super) fn request_error(&self, key: PartitionKey) -> ReplicaError {
         match self.failures.get(&key) {
             Some(failure) => ReplicaError::Stopped { key, reason: failure.reason.clone() },
             None => ReplicaError::NotHosted(key),

@@ -108,7 +108,7 @@ fn encode(message: &ReplicaMessage, mut header: BytesMut) -> Vec<Bytes> {
         ReplicaMessage::ReadIndexResponse { request_id, outcome } => {
             header.put_u8(READ_INDEX_RESPONSE);
             put_unsigned_varlong(&mut header, *request_id);
-            encode_outcome(outcome, &mut header);
+            encode_read_index_outcome(outcome, &mut header);
         }
         ReplicaMessage::SnapshotOffer { message, id } => {
             encode_raft(SNAPSHOT_OFFER, message, &mut header, &mut buffers);
@@ -178,7 +178,7 @@ fn decode_snapshot_id(reader: &mut Reader) -> Result<SnapshotId, DecodeError> {
     reader.set_context("snapshot id");
     Ok(SnapshotId {
         index: Index(reader.read_unsigned_varlong()?),
-        length: reader.read_bounded(SENT_SNAPSHOT_BYTES_MAX as usize)?,
+        length: reader.read_bounded_varint(SENT_SNAPSHOT_BYTES_MAX as usize)?,
         crc: reader.read_u32()?,
     })
 }
@@ -192,10 +192,14 @@ fn encode_chunk_header(id: &SnapshotId, position: usize, length: usize, header: 
 fn decode_chunk_header(reader: &mut Reader) -> Result<(SnapshotId, usize, usize), DecodeError> {
     let id = decode_snapshot_id(reader)?;
     reader.set_context("snapshot chunk");
-    Ok((id, reader.read_bounded(id.length)?, reader.read_bounded(limits::SNAPSHOT_CHUNK_BYTES_MAX)?))
+    Ok((
+        id,
+        reader.read_bounded_varint(id.length)?,
+        reader.read_bounded_varint(limits::SNAPSHOT_CHUNK_BYTES_MAX)?,
+    ))
 }
 
-fn decode_offer(reader: &mut Reader) -> Result<ReplicaMessage, DecodeError> {
+fn decode_snapshot_offer(reader: &mut Reader) -> Result<ReplicaMessage, DecodeError> {
     let (message, id) = (decode_raft(reader)?, decode_snapshot_id(reader)?);
     let snapshot = message.get_snapshot();
     let is_offer = message.get_msg_type() == MessageType::MsgSnapshot
@@ -234,7 +238,7 @@ fn decode_checkpoint(reader: &mut Reader) -> Result<Checkpoint, DecodeError> {
     Ok(Checkpoint { index: Index(reader.read_unsigned_varlong()?), checksum: reader.read_u64()? })
 }
 
-fn encode_outcome(outcome: &ReadIndexOutcome, header: &mut BytesMut) {
+fn encode_read_index_outcome(outcome: &ReadIndexOutcome, header: &mut BytesMut) {
     match outcome {
         ReadIndexOutcome::Ok { index, term, checkpoint } => {
             header.put_u8(if checkpoint.is_some() { OK_WITH_CHECKPOINT } else { OK });
@@ -325,9 +329,9 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
         },
         READ_INDEX_RESPONSE => ReplicaMessage::ReadIndexResponse {
             request_id: reader.read_unsigned_varlong()?,
-            outcome: decode_outcome(&mut reader)?,
+            outcome: decode_read_index_outcome(&mut reader)?,
         },
-        SNAPSHOT_OFFER => decode_offer(&mut reader)?,
+        SNAPSHOT_OFFER => decode_snapshot_offer(&mut reader)?,
         SNAPSHOT_REQUEST => {
             let (id, position, length) = decode_chunk_header(&mut reader)?;
             ReplicaMessage::SnapshotRequest { id, position, length }
@@ -339,7 +343,7 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
         PREFIX_REQUEST => ReplicaMessage::PrefixRequest { position: decode_prefix_position(&mut reader)? },
         PREFIX_CHUNK => {
             let prefix_position = decode_prefix_position(&mut reader)?;
-            let length = reader.read_bounded(PREFIX_CHUNK_BYTES_MAX)?;
+            let length = reader.read_bounded_varint(PREFIX_CHUNK_BYTES_MAX)?;
             ReplicaMessage::PrefixChunk { position: prefix_position, bytes: reader.take(length)? }
         }
         CHECKSUM => ReplicaMessage::Checksum {
@@ -370,7 +374,7 @@ fn decode(bytes: Bytes) -> Result<ReplicaMessage, DecodeError> {
     Ok(message)
 }
 
-fn decode_outcome(reader: &mut Reader) -> Result<ReadIndexOutcome, DecodeError> {
+fn decode_read_index_outcome(reader: &mut Reader) -> Result<ReadIndexOutcome, DecodeError> {
     match reader.read_u8()? {
         kind @ (OK | OK_WITH_CHECKPOINT) => Ok(ReadIndexOutcome::Ok {
             index: Index(reader.read_unsigned_varlong()?),
@@ -413,7 +417,7 @@ fn decode_raft(reader: &mut Reader) -> Result<Message, DecodeError> {
         *number = reader.read_unsigned_varlong()?;
     }
     message.priority = reader.read_varlong()?;
-    let context_bytes = reader.read_bounded(limits::MESSAGE_CONTEXT_BYTES_MAX)?;
+    let context_bytes = reader.read_bounded_varint(limits::MESSAGE_CONTEXT_BYTES_MAX)?;
     message.context = reader.take(context_bytes)?;
     let mut entries = decode_entry_headers(reader, message.index)?;
     let snapshot = if flags & SNAPSHOT != 0 { Some(decode_snapshot_header(reader)?) } else { None };
@@ -446,7 +450,7 @@ fn decode_entry_headers(
         entry.term = reader.read_unsigned_varlong()?;
         let index = previous_index.checked_add(1 + position);
         entry.index = index.ok_or(DecodeError::unknown("index before the entries", previous_index))?;
-        let len = reader.read_bounded(limits::MESSAGE_BYTES_MAX)?;
+        let len = reader.read_bounded_varint(limits::MESSAGE_BYTES_MAX)?;
         entries.push((entry, len));
     }
     Ok(entries)
@@ -464,7 +468,7 @@ fn decode_snapshot_header(reader: &mut Reader) -> Result<(Snapshot, usize), Deco
         }
     }
     snapshot.mut_metadata().set_conf_state(state);
-    let len = reader.read_bounded(limits::MESSAGE_BYTES_MAX)?;
+    let len = reader.read_bounded_varint(limits::MESSAGE_BYTES_MAX)?;
     Ok((snapshot, len))
 }
 
@@ -473,7 +477,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn round_trip(message: ReplicaMessage) {
+    fn assert_round_trip(message: ReplicaMessage) {
         let buffers = message.encode();
         let encoded: Vec<u8> = buffers.iter().flat_map(|buffer| buffer.to_vec()).collect();
         assert_eq!(ReplicaMessage::decode(Bytes::from(encoded.clone())).unwrap(), message);
@@ -506,50 +510,59 @@ mod tests {
 
     #[test]
     fn every_message_round_trips_and_truncated_ones_are_rejected() {
-        round_trip(ReplicaMessage::Raft(append_message()));
+        assert_round_trip(ReplicaMessage::Raft(append_message()));
         let mut reply = Message::default();
         reply.set_msg_type(MessageType::MsgHeartbeatResponse);
         (reply.reject, reply.reject_hint, reply.priority) = (true, 7, -3);
         reply.context = Bytes::from_static(&[9; 24]);
-        round_trip(ReplicaMessage::LearnerResponse(reply.clone()));
-        round_trip(ReplicaMessage::Raft(reply));
+        assert_round_trip(ReplicaMessage::LearnerResponse(reply.clone()));
+        assert_round_trip(ReplicaMessage::Raft(reply));
         let mut install = Message::default();
         install.set_msg_type(MessageType::MsgSnapshot);
         install.mut_snapshot().data = Bytes::from_static(b"state");
         install.mut_snapshot().mut_metadata().index = 77;
         install.mut_snapshot().mut_metadata().mut_conf_state().set_voters(vec![1, 2, 3]);
         install.mut_snapshot().mut_metadata().mut_conf_state().set_learners(vec![1 << 32 | 4]);
-        round_trip(ReplicaMessage::Raft(install.clone()));
+        assert_round_trip(ReplicaMessage::Raft(install.clone()));
         let id = SnapshotId { index: Index(77), length: 1 << 30, crc: u32::MAX };
         install.mut_snapshot().data.clear();
-        round_trip(ReplicaMessage::SnapshotOffer { message: install, id });
-        round_trip(ReplicaMessage::SnapshotRequest { id, position: 1 << 20, length: 300 });
-        round_trip(ReplicaMessage::SnapshotChunk { id, position: 5, bytes: Bytes::from_static(b"chunk") });
-        round_trip(ReplicaMessage::ReadIndexRequest { request_id: u64::MAX, wait_ms: 5_000 });
+        assert_round_trip(ReplicaMessage::SnapshotOffer { message: install, id });
+        assert_round_trip(ReplicaMessage::SnapshotRequest { id, position: 1 << 20, length: 300 });
+        assert_round_trip(ReplicaMessage::SnapshotChunk {
+            id,
+            position: 5,
+            bytes: Bytes::from_static(b"chunk"),
+        });
+        assert_round_trip(ReplicaMessage::ReadIndexRequest { request_id: u64::MAX, wait_ms: 5_000 });
         let checkpoint = Checkpoint { index: Index(4), checksum: u64::MAX };
         let outcome = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: Some(checkpoint) };
-        round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
-        round_trip(ReplicaMessage::Checksum { term: Term(6), checkpoint, wants_reply: true });
+        assert_round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
+        assert_round_trip(ReplicaMessage::Checksum { term: Term(6), checkpoint, wants_reply: true });
         for result in [ChecksumComparison::Match, ChecksumComparison::Mismatch, ChecksumComparison::Unknown] {
-            round_trip(ReplicaMessage::ChecksumReply { term: Term(6), member: 2, index: Index(4), result });
+            assert_round_trip(ReplicaMessage::ChecksumReply {
+                term: Term(6),
+                member: 2,
+                index: Index(4),
+                result,
+            });
         }
-        round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: Some(7) });
-        round_trip(ReplicaMessage::Diverged { member: 1 << 32 | 4 });
+        assert_round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: Some(7) });
+        assert_round_trip(ReplicaMessage::Diverged { member: 1 << 32 | 4 });
         let ok = ReadIndexOutcome::Ok { index: Index(5), term: Term(6), checkpoint: None };
         let with_hint = ReadIndexOutcome::NotLeader { hint: Some(NodeId(0)) };
         for outcome in [ok, with_hint, ReadIndexOutcome::NotLeader { hint: None }, ReadIndexOutcome::NotReady]
         {
-            round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
+            assert_round_trip(ReplicaMessage::ReadIndexResponse { request_id: 3, outcome });
         }
         let prefix_position =
             PrefixPosition { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 1 << 33 };
-        round_trip(ReplicaMessage::PrefixRequest { position: prefix_position });
-        round_trip(ReplicaMessage::PrefixChunk {
+        assert_round_trip(ReplicaMessage::PrefixRequest { position: prefix_position });
+        assert_round_trip(ReplicaMessage::PrefixChunk {
             position: prefix_position,
             bytes: Bytes::from_static(b"bytes of a file"),
         });
-        round_trip(ReplicaMessage::PrefixChunk { position: prefix_position, bytes: Bytes::new() });
-        round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None });
+        assert_round_trip(ReplicaMessage::PrefixChunk { position: prefix_position, bytes: Bytes::new() });
+        assert_round_trip(ReplicaMessage::Hibernate { term: Term(4), index: Index(9), checksum: None });
     }
 
     #[test]

@@ -156,7 +156,7 @@ pub enum DurableResponse {
 
 impl ReplicaMessage {
     /// Returns the lowest cluster level at which this message may be sent.
-    pub fn level(&self) -> Level {
+    pub fn required_level(&self) -> Level {
         match self {
             ReplicaMessage::Checksum { .. }
             | ReplicaMessage::ChecksumReply { .. }
@@ -198,9 +198,11 @@ impl ReplicaMessage {
 
     /// Moves the entries of `next` into this message if the two are consecutive appends. Otherwise returns
     /// false and changes neither. The caller must limit the resulting size.
-    pub fn merge(&mut self, next: &mut ReplicaMessage) -> bool {
+    pub fn try_merge_append(&mut self, next: &mut ReplicaMessage) -> bool {
         match (self, next) {
-            (ReplicaMessage::Raft(first), ReplicaMessage::Raft(next)) => split::merge(first, next),
+            (ReplicaMessage::Raft(first), ReplicaMessage::Raft(next)) => {
+                split::try_merge_appends(first, next)
+            }
             _ => false,
         }
     }

@@ -50,7 +50,7 @@ fn next_chunk(template: &mut Message, entries: Vec<Entry>) -> Message {
 /// Moves the entries of `next` into `first` if both are appends with the same sender, receiver and term, and
 /// `next` starts where `first` ends. Returns whether it did. The result is an append that the leader could
 /// have sent instead of `next`.
-pub(super) fn merge(first: &mut Message, next: &mut Message) -> bool {
+pub(super) fn try_merge_appends(first: &mut Message, next: &mut Message) -> bool {
     let is_append = |message: &Message| message.get_msg_type() == MessageType::MsgAppend;
     let follows = is_append(first)
         && is_append(next)
@@ -116,7 +116,7 @@ mod tests {
         let [first, next] = <[Message; 2]>::try_from(split_append(original.clone())).unwrap();
         let merged = |first: &Message, mut next: Message| {
             let mut first = first.clone();
-            merge(&mut first, &mut next).then_some(first)
+            try_merge_appends(&mut first, &mut next).then_some(first)
         };
         let later = Message { commit: 10, ..next.clone() };
         assert_eq!(merged(&first, later), Some(Message { commit: 10, ..original }));

@@ -62,14 +62,14 @@ pub(crate) enum BatchRejection {
 impl PendingProducers {
     /// Validates a batch against the applied state and the entries in flight. `Err` means that the batch is
     /// invalid or a duplicate.
-    pub(crate) fn check(
+    pub(crate) fn check_batch(
         &self,
         applied: &AppliedProducers,
         batch: &ProducerBatch,
     ) -> Result<(), BatchRejection> {
         let pending = self.pending_entries(batch.producer);
         let decision = match pending.and_then(VecDeque::back) {
-            None => applied.check(batch),
+            None => applied.check_batch(batch),
             Some(newest) => {
                 let has_latest_epoch = |status: Option<ProducerStatus>| {
                     status.is_some_and(|it| it.epoch == newest.status_after.epoch)
@@ -77,7 +77,7 @@ impl PendingProducers {
                 let in_flight =
                     pending.into_iter().flatten().filter(|it| has_latest_epoch(Some(it.status_after)));
                 let recent: Vec<&AcceptedBatch> = applied
-                    .batches(batch.producer)
+                    .recent_batches(batch.producer)
                     .filter(|_| has_latest_epoch(applied.status(batch.producer)))
                     .chain(in_flight.filter_map(|proposed| proposed.accepted.as_ref()))
                     .collect();
@@ -103,19 +103,23 @@ impl PendingProducers {
         marker: &TransactionMarker,
         bumps_epoch: bool,
     ) -> MarkerDecision {
-        check_marker(marker, bumps_epoch, self.status(applied, marker.producer))
+        check_marker(marker, bumps_epoch, self.projected_status(applied, marker.producer))
     }
 
     /// Returns the status that a producer will have once all entries in flight are applied.
-    pub(crate) fn status(&self, applied: &AppliedProducers, producer: i64) -> Option<ProducerStatus> {
+    pub(crate) fn projected_status(
+        &self,
+        applied: &AppliedProducers,
+        producer: i64,
+    ) -> Option<ProducerStatus> {
         let newest =
             self.pending_entries(producer).and_then(VecDeque::back).map(|proposed| proposed.status_after);
         newest.or_else(|| applied.status(producer))
     }
 
     /// Returns an upper bound for the number of open transactions once all entries in flight are applied.
-    pub(crate) fn open_count(&self, applied: &AppliedProducers) -> usize {
-        applied.open_count() + self.opening_count
+    pub(crate) fn open_transaction_upper_bound(&self, applied: &AppliedProducers) -> usize {
+        applied.open_transaction_count() + self.opening_count
     }
 
     /// Records a proposed batch.
@@ -126,7 +130,9 @@ impl PendingProducers {
         base_offset: Offset,
         index: Index,
     ) {
-        let before = self.status(applied, batch.producer).unwrap_or_else(|| ProducerStatus::new(batch.epoch));
+        let before = self
+            .projected_status(applied, batch.producer)
+            .unwrap_or_else(|| ProducerStatus::new(batch.epoch));
         let status_after = before.after_batch(batch, base_offset);
         let accepted = batch.sequences.map(|sequences| AcceptedBatch { sequences, base_offset });
         let opens_transaction =
@@ -141,8 +147,9 @@ impl PendingProducers {
         marker: &TransactionMarker,
         index: Index,
     ) {
-        let before =
-            self.status(applied, marker.producer).unwrap_or_else(|| ProducerStatus::new(marker.epoch));
+        let before = self
+            .projected_status(applied, marker.producer)
+            .unwrap_or_else(|| ProducerStatus::new(marker.epoch));
         let status_after = before.after_marker(marker);
         self.push(
             marker.producer,
@@ -218,10 +225,10 @@ mod tests {
         let mut pending = PendingProducers::default();
         apply(&mut applied, &batch(0, 0), 0, 2);
         for (first, index) in [(2, 3), (4, 4)] {
-            assert_eq!(pending.check(&applied, &batch(0, first)), Ok(()));
+            assert_eq!(pending.check_batch(&applied, &batch(0, first)), Ok(()));
             pending.push_batch(&applied, &batch(0, first), Offset(i64::from(first)), Index(index));
         }
-        let check_sequence = |first| pending.check(&applied, &batch(0, first));
+        let check_sequence = |first| pending.check_batch(&applied, &batch(0, first));
         assert_eq!(check_sequence(0), Err(BatchRejection::Duplicate(OriginalBatch::Applied(Offset(0)))));
         assert_eq!(check_sequence(2), Err(BatchRejection::Duplicate(OriginalBatch::InFlight(Index(3)))));
         assert_eq!(check_sequence(8), Err(BatchRejection::OutOfOrder(5)));
@@ -229,11 +236,11 @@ mod tests {
         apply(&mut applied, &batch(0, 2), 2, 3);
         pending.on_applied(7, Index(3));
         assert_eq!(
-            pending.check(&applied, &batch(0, 2)),
+            pending.check_batch(&applied, &batch(0, 2)),
             Err(BatchRejection::Duplicate(OriginalBatch::Applied(Offset(2))))
         );
         pending.clear();
-        assert_eq!(pending.check(&applied, &batch(0, 4)), Ok(()));
+        assert_eq!(pending.check_batch(&applied, &batch(0, 4)), Ok(()));
     }
 
     #[test]
@@ -241,10 +248,10 @@ mod tests {
         let mut applied = AppliedProducers::default();
         let mut pending = PendingProducers::default();
         apply(&mut applied, &batch(0, 0), 0, 2);
-        assert_eq!(pending.check(&applied, &batch(1, 0)), Ok(()));
+        assert_eq!(pending.check_batch(&applied, &batch(1, 0)), Ok(()));
         pending.push_batch(&applied, &batch(1, 0), Offset(2), Index(3));
-        assert_eq!(pending.check(&applied, &batch(0, 2)), Err(BatchRejection::Fenced(1)));
-        assert_eq!(pending.check(&applied, &batch(1, 2)), Ok(()));
+        assert_eq!(pending.check_batch(&applied, &batch(0, 2)), Err(BatchRejection::Fenced(1)));
+        assert_eq!(pending.check_batch(&applied, &batch(1, 2)), Ok(()));
     }
 
     #[test]
@@ -253,25 +260,25 @@ mod tests {
         let mut pending = PendingProducers::default();
         let marker = |epoch| TransactionMarker { producer: 7, epoch, commit: true, coordinator_epoch: 1 };
         pending.push_batch(&applied, &transactional_batch(0, 0), Offset(0), Index(2));
-        assert_eq!(pending.open_count(&applied), 1);
-        assert!(pending.status(&applied, 7).is_some_and(|status| status.has_open_transaction(0)));
-        assert_eq!(pending.check(&applied, &batch(0, 2)), Err(BatchRejection::NotTransactional));
+        assert_eq!(pending.open_transaction_upper_bound(&applied), 1);
+        assert!(pending.projected_status(&applied, 7).is_some_and(|status| status.has_open_transaction(0)));
+        assert_eq!(pending.check_batch(&applied, &batch(0, 2)), Err(BatchRejection::NotTransactional));
         assert_eq!(pending.check_marker(&applied, &marker(0), false), MarkerDecision::Append);
         pending.push_marker(&applied, &marker(0), Index(3));
         assert_eq!(pending.check_marker(&applied, &marker(0), false), MarkerDecision::AlreadyEnded);
         assert_eq!(
-            pending.check(&applied, &transactional_batch(0, 2)),
+            pending.check_batch(&applied, &transactional_batch(0, 2)),
             Ok(()),
             "the next transaction continues the sequence"
         );
         pending.push_marker(&applied, &marker(1), Index(4));
-        assert_eq!(pending.check(&applied, &transactional_batch(0, 2)), Err(BatchRejection::Fenced(1)));
-        assert_eq!(pending.check(&applied, &transactional_batch(1, 0)), Ok(()));
+        assert_eq!(pending.check_batch(&applied, &transactional_batch(0, 2)), Err(BatchRejection::Fenced(1)));
+        assert_eq!(pending.check_batch(&applied, &transactional_batch(1, 0)), Ok(()));
         apply(&mut applied, &transactional_batch(0, 0), 0, 2);
         pending.on_applied(7, Index(2));
-        assert_eq!(pending.open_count(&applied), 1, "the transaction is not counted twice");
+        assert_eq!(pending.open_transaction_upper_bound(&applied), 1, "the transaction is not counted twice");
         applied.apply_marker(&marker(0), 0, Index(3));
         pending.on_applied(7, Index(3));
-        assert_eq!(pending.open_count(&applied), 0);
+        assert_eq!(pending.open_transaction_upper_bound(&applied), 0);
     }
 }

@@ -103,8 +103,8 @@ fn encode_status(out: &mut BytesMut, status: ProducerStatus) {
 
 fn decode_status(reader: &mut Reader) -> Result<ProducerStatus, DecodeError> {
     Ok(ProducerStatus {
-        epoch: read_narrow(reader)?,
-        coordinator_epoch: read_narrow(reader)?,
+        epoch: read_varlong_as(reader)?,
+        coordinator_epoch: read_varlong_as(reader)?,
         transaction_start: read_optional(reader)?.map(Offset),
     })
 }
@@ -117,7 +117,7 @@ fn decode_producer(reader: &mut Reader) -> Result<ProducerEntry, DecodeError> {
     let count = reader.read_count(limits::PRODUCER_BATCHES_MAX, 3)?;
     let mut batches = VecDeque::with_capacity(count);
     for _ in 0..count {
-        let sequences = SequenceRange { first: read_narrow(reader)?, last: read_narrow(reader)? };
+        let sequences = SequenceRange { first: read_varlong_as(reader)?, last: read_varlong_as(reader)? };
         batches.push_back(AcceptedBatch { sequences, base_offset: Offset(reader.read_varlong()?) });
     }
     Ok(ProducerEntry { status, batches, timestamp_ms, last_used_index, last_used_ms })
@@ -139,7 +139,7 @@ fn read_optional(reader: &mut Reader) -> Result<Option<i64>, DecodeError> {
 }
 
 /// Reads a varlong that must fit into a narrower type, such as an epoch or a sequence number.
-fn read_narrow<T: TryFrom<i64>>(reader: &mut Reader) -> Result<T, DecodeError> {
+fn read_varlong_as<T: TryFrom<i64>>(reader: &mut Reader) -> Result<T, DecodeError> {
     let value = reader.read_varlong()?;
     T::try_from(value).map_err(|_| DecodeError::unknown("epoch or sequence of a producer", value as u64))
 }
@@ -164,11 +164,11 @@ mod tests {
                 producers.apply_batch(&batch, Offset(offset), 5, Index(offset as u64));
             }
         }
-        producers.apply_clock(100, 0);
+        producers.advance_clock_and_expire(100, 0);
         let marker = TransactionMarker { producer: 6, epoch: 2, commit: false, coordinator_epoch: 9 };
         producers.apply_marker(&marker, 7, Index(998));
         producers.apply_batch(&batch(3, 1, 3), Offset(99), 8, Index(999));
-        assert!(producers.open_count() > 0);
+        assert!(producers.open_transaction_count() > 0);
         let mut out = BytesMut::new();
         producers.encode(&mut out);
         let mut reader = Reader::new(out.freeze());

@@ -50,7 +50,7 @@ impl AppliedProducers {
     }
 
     /// Validates a batch against the applied state only. Any batch of an unknown producer is accepted.
-    pub(crate) fn check(&self, batch: &ProducerBatch) -> BatchDecision {
+    pub(crate) fn check_batch(&self, batch: &ProducerBatch) -> BatchDecision {
         if let Some(producer) = self.by_id.get(&batch.producer) {
             return check_batch(batch, producer.status, producer.batches.iter());
         }
@@ -68,7 +68,7 @@ impl AppliedProducers {
     }
 
     /// Returns the recent batches of a producer's current epoch, oldest first.
-    pub(super) fn batches(&self, producer: i64) -> impl Iterator<Item = &AcceptedBatch> {
+    pub(super) fn recent_batches(&self, producer: i64) -> impl Iterator<Item = &AcceptedBatch> {
         self.by_id.get(&producer).into_iter().flat_map(|producer| &producer.batches)
     }
 
@@ -115,19 +115,19 @@ impl AppliedProducers {
     }
 
     /// Returns the start offset of the oldest open transaction.
-    pub(crate) fn first_open(&self) -> Option<Offset> {
+    pub(crate) fn first_unstable_offset(&self) -> Option<Offset> {
         self.open.first_key_value().map(|(offset, _)| *offset)
     }
 
     /// Returns the number of open transactions.
-    pub(crate) fn open_count(&self) -> usize {
+    pub(crate) fn open_transaction_count(&self) -> usize {
         self.open.len()
     }
 
     /// Applies a `ProducerClock` entry. Producers that were used since the previous such entry get `now_ms`
     /// as their time of last use. Producers last used before `forget_before_ms` are removed, unless they have
     /// an open transaction.
-    pub(crate) fn apply_clock(&mut self, now_ms: i64, forget_before_ms: i64) {
+    pub(crate) fn advance_clock_and_expire(&mut self, now_ms: i64, forget_before_ms: i64) {
         self.clock_ms = self.clock_ms.max(now_ms);
         let before = self.by_id.len();
         let by_last_use = &mut self.by_last_use;
@@ -217,14 +217,14 @@ mod tests {
     fn five_batches_are_remembered() {
         let mut producers = AppliedProducers::default();
         for sequence in 0..6 {
-            assert_eq!(producers.check(&batch(1, sequence)), BatchDecision::Append);
+            assert_eq!(producers.check_batch(&batch(1, sequence)), BatchDecision::Append);
             apply(&mut producers, &batch(1, sequence), i64::from(sequence) * 10, sequence as u64 + 1);
         }
         let original =
             AcceptedBatch { sequences: SequenceRange { first: 1, last: 1 }, base_offset: Offset(10) };
-        assert_eq!(producers.check(&batch(1, 1)), BatchDecision::Duplicate(original));
+        assert_eq!(producers.check_batch(&batch(1, 1)), BatchDecision::Duplicate(original));
         assert_eq!(
-            producers.check(&batch(1, 0)),
+            producers.check_batch(&batch(1, 0)),
             BatchDecision::OutOfOrder(5),
             "only the last five batches are kept"
         );
@@ -235,12 +235,12 @@ mod tests {
         let mut producers = AppliedProducers::default();
         assert!(!producers.has_removed_producers());
         apply(&mut producers, &batch(1, 0), 0, 1);
-        producers.apply_clock(1_000, 0);
+        producers.advance_clock_and_expire(1_000, 0);
         apply(&mut producers, &batch(2, 0), 1, 3);
-        producers.apply_clock(5_000, 2_000);
+        producers.advance_clock_and_expire(5_000, 2_000);
         assert_eq!(producers.len(), 1, "producer 1 was last used at 1000, producer 2 at 5000");
         assert!(producers.has_removed_producers());
-        assert_eq!(producers.check(&batch(1, 3)), BatchDecision::Append);
+        assert_eq!(producers.check_batch(&batch(1, 3)), BatchDecision::Append);
         assert_eq!(producers.clock_ms(), 5_000);
     }
 
@@ -266,25 +266,28 @@ mod tests {
         apply(&mut producers, &transactional_batch(1, 0), 10, 1);
         apply(&mut producers, &transactional_batch(2, 0), 20, 2);
         apply(&mut producers, &transactional_batch(1, 1), 30, 3);
-        assert_eq!((producers.first_open(), producers.open_count()), (Some(Offset(10)), 2));
+        assert_eq!(
+            (producers.first_unstable_offset(), producers.open_transaction_count()),
+            (Some(Offset(10)), 2)
+        );
         assert_eq!(producers.apply_marker(&commit_marker(1), 1_000, Index(4)), Some(Offset(10)));
-        assert_eq!(producers.first_open(), Some(Offset(20)));
+        assert_eq!(producers.first_unstable_offset(), Some(Offset(20)));
         assert_eq!(
             producers.apply_marker(&commit_marker(1), 1_000, Index(5)),
             None,
             "nothing is open any more"
         );
         assert_eq!(
-            producers.check(&transactional_batch(1, 2)),
+            producers.check_batch(&transactional_batch(1, 2)),
             BatchDecision::Append,
             "sequences continue after a marker"
         );
         let bumped = TransactionMarker { epoch: 1, ..commit_marker(2) };
         assert_eq!(producers.apply_marker(&bumped, 1_000, Index(6)), Some(Offset(20)));
-        assert_eq!(producers.check(&transactional_batch(2, 1)), BatchDecision::Fenced(1));
+        assert_eq!(producers.check_batch(&transactional_batch(2, 1)), BatchDecision::Fenced(1));
         let next = ProducerBatch { epoch: 1, ..transactional_batch(2, 0) };
-        assert_eq!(producers.check(&next), BatchDecision::Append, "a new epoch restarts at sequence 0");
-        assert_eq!((producers.first_open(), producers.open_count()), (None, 0));
+        assert_eq!(producers.check_batch(&next), BatchDecision::Append, "a new epoch restarts at sequence 0");
+        assert_eq!((producers.first_unstable_offset(), producers.open_transaction_count()), (None, 0));
     }
 
     #[test]
@@ -295,13 +298,13 @@ mod tests {
             apply(&mut producers, &batch(id, 0), id, id as u64 + 1);
         }
         assert!(producers.status(0).is_some() && producers.status(1).is_none());
-        producers.apply_clock(1_000, 0);
-        producers.apply_clock(9_000, 5_000);
-        assert_eq!((producers.len(), producers.open_count()), (1, 1));
+        producers.advance_clock_and_expire(1_000, 0);
+        producers.advance_clock_and_expire(9_000, 5_000);
+        assert_eq!((producers.len(), producers.open_transaction_count()), (1, 1));
         assert!(producers.by_last_use.is_empty());
         producers.apply_marker(&commit_marker(0), 1_000, Index(1 << 20));
-        producers.apply_clock(9_001, 5_000);
-        producers.apply_clock(99_000, 50_000);
+        producers.advance_clock_and_expire(9_001, 5_000);
+        producers.advance_clock_and_expire(99_000, 50_000);
         assert_eq!(producers.len(), 0, "the producer expires once its transaction has ended");
     }
 }

@@ -27,7 +27,11 @@ pub(crate) struct Verifications {
 impl Verifications {
     /// Returns the producer's guard, after registering `fresh` if it has none. At the limit, the smallest
     /// guard is evicted; guards are issued in ascending order, so that is the oldest.
-    pub(crate) fn begin(&mut self, producer: i64, fresh: VerificationGuard) -> VerificationGuard {
+    pub(crate) fn get_or_insert_guard(
+        &mut self,
+        producer: i64,
+        fresh: VerificationGuard,
+    ) -> VerificationGuard {
         if let Some(guard) = self.by_producer.get(&producer) {
             return *guard;
         }
@@ -48,7 +52,7 @@ impl Verifications {
     }
 
     /// Invalidates the producer's guard, because a marker is being appended or its transaction is now open.
-    pub(crate) fn end(&mut self, producer: i64) {
+    pub(crate) fn invalidate_guard(&mut self, producer: i64) {
         if let Some(guard) = self.by_producer.remove(&producer) {
             self.by_guard.remove(&guard);
         }
@@ -62,12 +66,12 @@ mod tests {
     #[test]
     fn verifications_of_a_producer_share_one_guard_until_a_marker() {
         let mut verifications = Verifications::default();
-        let guard = verifications.begin(7, VerificationGuard(1));
-        assert_eq!(verifications.begin(7, VerificationGuard(2)), guard);
+        let guard = verifications.get_or_insert_guard(7, VerificationGuard(1));
+        assert_eq!(verifications.get_or_insert_guard(7, VerificationGuard(2)), guard);
         assert!(verifications.is_valid(7, guard) && !verifications.is_valid(8, guard));
-        verifications.end(7);
+        verifications.invalidate_guard(7);
         assert!(!verifications.is_valid(7, guard));
-        assert_ne!(verifications.begin(7, VerificationGuard(3)), guard);
+        assert_ne!(verifications.get_or_insert_guard(7, VerificationGuard(3)), guard);
     }
 
     #[test]
@@ -75,7 +79,7 @@ mod tests {
         let mut verifications = Verifications::default();
         let count = limits::VERIFICATIONS_MAX as i64;
         for producer in 0..=count {
-            verifications.begin(producer, VerificationGuard(producer as u64));
+            verifications.get_or_insert_guard(producer, VerificationGuard(producer as u64));
         }
         assert!(!verifications.is_valid(0, VerificationGuard(0)));
         assert!(verifications.is_valid(1, VerificationGuard(1)));

@@ -33,7 +33,7 @@ impl Replica {
         for entry in entries {
             assert_eq!(
                 entry.index,
-                self.applied().0 + 1,
+                self.applied_index().0 + 1,
                 "entries must be applied in order, each exactly once"
             );
             // A segment is closed only when the next entry does not fit, which may be after its last entry
@@ -56,7 +56,7 @@ impl Replica {
 
     fn apply_entry(&mut self, raft_entry: &Entry, shared: &mut Shared) -> Result<(), String> {
         let (index, term) = (Index(raft_entry.index), Term(raft_entry.term));
-        let stored = entry::to_log(raft_entry);
+        let stored = entry::to_log_entry(raft_entry);
         self.member.checksum.add(&stored);
         match stored.kind {
             EntryKind::Noop => {}
@@ -73,7 +73,7 @@ impl Replica {
             }
         }
         self.member.set_applied(index, term);
-        let required = self.required_in_sync();
+        let required = self.effective_min_isr();
         self.appends.on_entry_applied((index, term), required, &self.member, &shared.env);
         Ok(())
     }
@@ -112,7 +112,7 @@ impl Replica {
         let first_offset = state.producers.apply_marker(marker, timestamp_ms, index);
         self.appends.on_producer_applied(marker.producer, index);
         if let Some(first) = first_offset.filter(|_| !marker.commit) {
-            let last_stable = state.producers.first_open().unwrap_or(Offset(marker_offset.0 + 1));
+            let last_stable = state.producers.first_unstable_offset().unwrap_or(Offset(marker_offset.0 + 1));
             state.aborted.push(AbortedRange {
                 producer: marker.producer,
                 first,
@@ -131,13 +131,13 @@ impl Replica {
         let state = &mut self.state;
         match Control::decode(data).map_err(|error| error.to_string())? {
             Control::ProducerClock { now_ms, forget_before_ms } => {
-                state.producers.apply_clock(now_ms, forget_before_ms);
+                state.producers.advance_clock_and_expire(now_ms, forget_before_ms);
             }
             Control::Compact { plan, now_ms } => {
-                state.compaction.apply(plan, now_ms);
+                state.compaction.apply_plan(plan, now_ms);
                 self.request_compaction_job(queues);
             }
-            Control::RestartChecksum => self.member.checksum.restart(),
+            Control::RestartChecksum => self.member.checksum.reset_to_zero(),
             Control::LogStart(offset) => {
                 state.aborted.forget_below(offset);
                 self.unwritten_log_start = self.unwritten_log_start.max(Some(offset));
@@ -172,7 +172,7 @@ impl Replica {
     pub(super) fn build_snapshot(&self, level: Level) -> Snapshot {
         let member = &self.member;
         Snapshot {
-            index: member.applied(),
+            index: member.applied_index(),
             term: member.applied_term(),
             next_offset: self.high_watermark,
             log_start: member.log().log_start(),
@@ -189,7 +189,7 @@ impl Replica {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
-        let applied = self.applied();
+        let applied = self.applied_index();
         if self.log().next_snapshot_boundary(applied) != Some(applied) {
             return Ok(());
         }
@@ -208,7 +208,7 @@ impl Replica {
             }
             return Ok(());
         }
-        match self.member.log_mut().save_snapshot(&snapshot) {
+        match self.member.log_mut().queue_snapshot(&snapshot) {
             Err(error) if !is_disk_full_or_transient(&error) => return Err(error),
             _ => snapshots::schedule_snapshot_job(&mut self.member, env, queues)?,
         }
@@ -229,7 +229,7 @@ impl Replica {
         let member = &mut self.member;
         member.log_mut().install_snapshot(&stored)?;
         match self.state.restore(stored.state_machine.clone()) {
-            Ok(checksum) => member.checksum = LogChecksum::restored(stored.index, checksum),
+            Ok(checksum) => member.checksum = LogChecksum::from_snapshot(stored.index, checksum),
             Err(error) => {
                 let error = convert_restore_error(member.key(), error);
                 self.stop(error.to_string(), shared);

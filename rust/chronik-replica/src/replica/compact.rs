@@ -71,7 +71,7 @@ impl Replica {
             // The log may have dropped the file since the job began. Verify the file only if it still belongs
             // to the log.
             Err(LogError::Disk(DiskError::NotFound { file })) => {
-                self.recheck_segment(&file, &mut shared.queues)
+                self.schedule_segment_verification(&file, &mut shared.queues)
             }
             Err(error) if is_disk_full_or_transient(&error) => {
                 member.disk_budget.record_disk_full(&shared.env)

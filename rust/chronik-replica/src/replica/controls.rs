@@ -35,7 +35,7 @@ pub(super) struct PendingControls {
 
 impl PendingControls {
     /// Queues an entry. It replaces a waiting one of the same kind, except that the log start never moves back.
-    pub(super) fn request(&mut self, control: Control) {
+    pub(super) fn enqueue(&mut self, control: Control) {
         let slot = match control {
             Control::LogStart(_) => &mut self.log_start,
             Control::ProducerClock { .. } => &mut self.producer_clock,

@@ -43,24 +43,24 @@ impl DiskBudget {
 
     /// Returns the disk space as it affects this partition. A partition without a state machine cannot use
     /// the reserves, so it sees `Exhausted` as `Full`.
-    pub(super) fn space(&self, env: &Environment) -> DiskSpace {
+    pub(super) fn effective_space(&self, env: &Environment) -> DiskSpace {
         let space = env.disk_space.space();
         if self.has_state_machine { space } else { space.max(DiskSpace::Full) }
     }
 
     /// Returns the disk space for a response to the leader, and remembers it as reported.
     pub(super) fn report_space(&mut self, env: &Environment) -> DiskSpace {
-        self.reported = self.space(env);
+        self.reported = self.effective_space(env);
         self.reported
     }
 
     pub(super) fn is_space_reported(&self, env: &Environment) -> bool {
-        self.reported == self.space(env)
+        self.reported == self.effective_space(env)
     }
 
     /// Whether a leader may append `bytes` of records.
     pub(super) fn has_space_to_append(&self, bytes: usize, env: &Environment) -> bool {
-        env.has_free_space(bytes, self.reserve_bytes(env))
+        env.try_claim_free_space(bytes, self.reserve_bytes(env))
             || self.may_use_preallocated_reserve(bytes, false, env)
     }
 
@@ -71,13 +71,13 @@ impl DiskBudget {
         let is_housekeeping = entries.iter().all(is_housekeeping_entry);
         let reserve_bytes = if is_housekeeping { 0 } else { self.reserve_bytes(env) / 2 };
         bytes == 0
-            || env.has_free_space(bytes, reserve_bytes)
+            || env.try_claim_free_space(bytes, reserve_bytes)
             || self.may_use_preallocated_reserve(bytes, is_housekeeping, env)
     }
 
     /// Whether a follower may write a chunk of a compacted file.
     pub(super) fn has_space_for_chunk(&self, bytes: usize, env: &Environment) -> bool {
-        env.has_free_space(bytes, self.reserve_bytes(env) / 2)
+        env.try_claim_free_space(bytes, self.reserve_bytes(env) / 2)
     }
 
     /// Whether this partition may use `bytes` of the preallocated reserve. Coordinator partitions may use

@@ -90,7 +90,7 @@ impl Divergence {
 
     /// Whether this leader knows that the log of a member differs from its own.
     pub(super) fn differs_from(&self, member: u64) -> bool {
-        self.tally.differs(member)
+        self.tally.has_mismatch(member)
     }
 }
 
@@ -132,13 +132,13 @@ impl Replica {
         outbox: &mut Outbox,
     ) {
         // The checkpoint of a probe arrives before the append from which Raft learns the leader's id.
-        let is_following = self.member.other_leader() == Some(from);
-        let id = if is_following { self.member.leader_id() } else { self.member.id_of(from) };
+        let is_following = self.member.remote_leader() == Some(from);
+        let id = if is_following { self.member.leader_id() } else { self.member.raft_id_of(from) };
         if term < self.term() || id == raft::INVALID_ID {
             return;
         }
         let check = ChecksumCheck { leader: LeaderTerm { id, term }, checkpoint, wants_reply };
-        if checkpoint.index <= self.applied() {
+        if checkpoint.index <= self.applied_index() {
             return self.compare_checksum(check, env, outbox);
         }
         // Keep the oldest checks, so that a follower that always lags still reaches one of them.
@@ -148,7 +148,7 @@ impl Replica {
 
     /// Runs the checks that waited for the entry that was just applied.
     pub(super) fn run_due_checksum_checks(&mut self, env: &Environment, outbox: &mut Outbox) {
-        let applied = self.applied();
+        let applied = self.applied_index();
         let is_due = |check: &ChecksumCheck| check.checkpoint.index <= applied;
         while let Some(position) = self.divergence.pending.iter().position(is_due) {
             let check = self.divergence.pending.remove(position);
@@ -195,7 +195,7 @@ impl Replica {
         outbox: &mut Outbox,
     ) {
         if let Some(to) = node_of(leader.id).filter(|_| env.level >= Level::V2) {
-            let (term, member) = (leader.term, self.member.id());
+            let (term, member) = (leader.term, self.member.raft_id());
             outbox.send(
                 to,
                 self.key(),
@@ -217,7 +217,7 @@ impl Replica {
                  from a copy; the replica serves no reads until a majority decides which log to keep, so start all \
                  nodes of the partition"
             );
-            self.read_index.fail_all(GateErrorKind::Stopped, &self.member, env);
+            self.read_index.fail_all_reads(GateErrorKind::Stopped, &self.member, env);
         }
         self.send_comparison(leader, index, ChecksumComparison::Mismatch, env, outbox);
     }
@@ -238,7 +238,7 @@ impl Replica {
             return;
         }
         if self.member.checksum.current().is_none() && self.member.other_members().next().is_some() {
-            self.request_checksum_restart(self.applied(), &shared.env, &mut shared.queues);
+            self.request_checksum_restart(self.applied_index(), &shared.env, &mut shared.queues);
         }
         let ticks_left = &mut self.divergence.ticks_until_check;
         *ticks_left = ticks_left.saturating_sub(1);
@@ -254,8 +254,9 @@ impl Replica {
             if wants_reply { config.heartbeat_ticks } else { config.election_ticks };
         // Unless a conflict is undecided, wait until more than one entry is applied. The first entry is
         // always the same no-op, and thousands of new groups may elect a leader at the same time.
-        let is_useful = env.level >= Level::V2 && (wants_reply || self.applied() > Index(1));
-        let Some(checkpoint) = self.member.checksum.checkpoint(self.applied()).filter(|_| is_useful) else {
+        let is_useful = env.level >= Level::V2 && (wants_reply || self.applied_index() > Index(1));
+        let Some(checkpoint) = self.member.checksum.checkpoint(self.applied_index()).filter(|_| is_useful)
+        else {
             return;
         };
         for node in self.member.other_members() {
@@ -268,7 +269,7 @@ impl Replica {
     /// checksum at `index`.
     fn request_checksum_restart(&mut self, index: Index, env: &Environment, queues: &mut WorkQueues) {
         if !self.controls.is_checksum_restart_pending(index) {
-            self.controls.request(Control::RestartChecksum);
+            self.controls.enqueue(Control::RestartChecksum);
             self.member.wake_up(env, queues);
             self.member.mark_dirty(queues);
         }
@@ -283,7 +284,7 @@ impl Replica {
         result: ChecksumComparison,
         shared: &mut Shared,
     ) {
-        if !self.member.is_leader() || term != self.term() || member != self.member.id_of(from) {
+        if !self.member.is_leader() || term != self.term() || member != self.member.raft_id_of(from) {
             return;
         }
         match result {
@@ -322,7 +323,7 @@ impl Replica {
         let Replica { member, divergence, .. } = self;
         let (tally, voters) = (&mut divergence.tally, member.members().voters());
         if tally.is_leader_outvoted(voters) {
-            return self.stop_diverged(shared);
+            return self.stop_as_diverged(shared);
         }
         for outvoted in tally.take_outvoted(voters) {
             if let Some(node) = node_of(outvoted) {
@@ -336,7 +337,7 @@ impl Replica {
         }
         let is_supported = |conflict: LogConflict| {
             member.is_established_leader()
-                && tally.is_leader_supported(voters, conflict.index.min(member.applied()))
+                && tally.majority_matches_leader(voters, conflict.index.min(member.applied_index()))
         };
         if divergence.conflict.is_some_and(is_supported) {
             self.end_conflict();
@@ -346,8 +347,8 @@ impl Replica {
     /// Handles the notification that the member with Raft id `diverged`, either this replica or the sender,
     /// is in the minority.
     pub(super) fn on_diverged(&mut self, from: NodeId, diverged: u64, shared: &mut Shared) {
-        if diverged == self.member.id() {
-            self.stop_diverged(shared);
+        if diverged == self.member.raft_id() {
+            self.stop_as_diverged(shared);
         } else if node_of(diverged) == Some(from) {
             self.on_voter_diverged(diverged, shared);
         }
@@ -369,14 +370,14 @@ impl Replica {
                 outbox.send(
                     node,
                     self.key(),
-                    ReplicaMessage::Diverged { member: self.member.id() },
+                    ReplicaMessage::Diverged { member: self.member.raft_id() },
                     env.level,
                 );
             }
         }
     }
 
-    fn stop_diverged(&mut self, shared: &mut Shared) {
+    fn stop_as_diverged(&mut self, shared: &mut Shared) {
         shared.env.counters.replicas_diverged.increment();
         self.divergence.has_diverged = true;
         let marked = mark_diverged(&*shared.env.disk, &self.dir);

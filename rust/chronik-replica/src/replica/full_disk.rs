@@ -16,7 +16,7 @@ impl Replica {
     /// Returns the voter that should replace this leader because it has more disk space.
     pub(super) fn successor_with_space(&self, env: &Environment, queues: &WorkQueues) -> Option<NodeId> {
         let Replica { member, followers, reassignment, settings, .. } = self;
-        let own = member.disk_budget.space(env);
+        let own = member.disk_budget.effective_space(env);
         if own == DiskSpace::Available
             || !member.is_established_leader()
             || is_injected(Mutant::FullDiskKeepsLeadership)
@@ -25,10 +25,10 @@ impl Replica {
         }
         let has_more_space = |node: &NodeId| {
             member.reported_space_of(*node) > own
-                && followers.may_lead(*node, env)
+                && followers.is_eligible_leader(*node, env)
                 // A new leader assumes that all followers are in sync, but has space reports only from those
                 // that have responded.
-                && member.matched(*node).0 > 0
+                && member.matched_index(*node).0 > 0
                 && followers.isr.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
         };
         if 2 * member.other_voters().filter(has_more_space).count() <= member.members().voters().len() {
@@ -36,7 +36,7 @@ impl Replica {
         }
         let is_eligible = |node: &NodeId| {
             followers.isr.contains(*node, settings.replica_lag_max_ms, env.now_ms)
-                && reassignment.keeps_voter(member.id_of(*node))
+                && reassignment.is_target_voter(member.raft_id_of(*node))
         };
         best_successor(member.other_voters().filter(has_more_space).filter(is_eligible), member)
     }

@@ -36,7 +36,7 @@ impl Replica {
     /// quiet ticks and schedules hibernation when it is due.
     pub(super) fn tick_hibernation(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.may_reduce_tick_rate(env) {
-            queues.awake.slow_down(self.key(), &env.config);
+            queues.awake.reduce_tick_rate(self.key(), &env.config);
         }
         if env.config.hibernate_after_ticks == 0 || !self.member.is_leader() {
             return;
@@ -44,7 +44,7 @@ impl Replica {
         if !self.is_quiet(env, queues) {
             return self.member.hibernation.reset_quiet_ticks();
         }
-        let quiet_ticks = self.member.hibernation.count_quiet_tick(env.now_ms);
+        let quiet_ticks = self.member.hibernation.record_quiet_tick(env.now_ms);
         if quiet_ticks >= env.config.hibernate_after_ticks || self.may_hibernate_early(env) {
             self.member.hibernation.set_due();
             self.member.mark_dirty(queues);
@@ -71,7 +71,7 @@ impl Replica {
         !hibernation.is_in_use()
             && hibernation.quiet_ticks() > env.config.heartbeat_ticks
             && isr
-                .iter(self.settings.replica_lag_max_ms, env.now_ms)
+                .in_sync_followers(self.settings.replica_lag_max_ms, env.now_ms)
                 .all(|node| isr.has_responded_within(node, quiet_ms, env.now_ms))
     }
 
@@ -84,9 +84,10 @@ impl Replica {
         }
         let Replica { member, followers, settings, .. } = self;
         let (lag_max_ms, now_ms) = (settings.replica_lag_max_ms, shared.env.now_ms);
-        followers.isr.pause(lag_max_ms, now_ms);
+        followers.isr.pause_lag_timers(lag_max_ms, now_ms);
         let checksum = member.checksum.current().filter(|_| shared.env.level >= Level::V2);
-        let message = ReplicaMessage::Hibernate { term: member.term(), index: member.applied(), checksum };
+        let message =
+            ReplicaMessage::Hibernate { term: member.term(), index: member.applied_index(), checksum };
         // A voter outside the ISR stays awake. If its responses were lost, its pre-vote wakes this leader again.
         for node in member
             .other_members()
@@ -143,7 +144,7 @@ impl Replica {
                 }
                 if !member.is_voter(node) {
                     // A joining member that responds but lags needs heartbeats to catch up.
-                    let progress = member.progress(member.id_of(node));
+                    let progress = member.progress(member.raft_id_of(node));
                     return progress
                         .is_none_or(|progress| !progress.recent_active || progress.matched == last.0);
                 }
@@ -155,7 +156,7 @@ impl Replica {
                     // lag has passed.
                     !isr.is_in_sync_or_suspected(node, lag_max_ms, env.now_ms)
                 } else {
-                    member.matched(node) == last
+                    member.matched_index(node) == last
                 }
             })
     }
@@ -165,8 +166,8 @@ impl Replica {
     fn is_drained_at(&self, last: Index) -> bool {
         let member = &self.member;
         member.last_index() == last
-            && member.committed() == last
-            && member.applied() == last
+            && member.commit_index() == last
+            && member.applied_index() == last
             && self.readies.is_idle()
             && self.read_index.is_idle()
             && self.appends.is_idle()

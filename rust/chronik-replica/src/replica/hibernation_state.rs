@@ -36,7 +36,7 @@ impl HibernationState {
     }
 
     /// Counts a tick without activity. Returns the number of consecutive quiet ticks.
-    pub(super) fn count_quiet_tick(&mut self, now_ms: u64) -> usize {
+    pub(super) fn record_quiet_tick(&mut self, now_ms: u64) -> usize {
         if self.quiet_ticks == 0 {
             self.quiet_since_ms = now_ms;
         }

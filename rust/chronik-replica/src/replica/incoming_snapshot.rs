@@ -40,7 +40,7 @@ struct SnapshotDownload {
 impl SnapshotDownload {
     fn request_chunks(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         self.active_ms = env.now_ms;
-        for range in self.chunks.take_requests() {
+        for range in self.chunks.take_ranges_to_request() {
             let request =
                 ReplicaMessage::SnapshotRequest { id: self.id, position: range.start, length: range.len() };
             outbox.send(self.from, member.key(), request, env.level);
@@ -63,7 +63,7 @@ impl IncomingSnapshot {
         env: &Environment,
         outbox: &mut Outbox,
     ) -> Option<Message> {
-        if id.index <= member.committed() {
+        if id.index <= member.commit_index() {
             return Some(empty_append_after(&offer));
         }
         let is_newer =
@@ -95,7 +95,7 @@ impl IncomingSnapshot {
         outbox: &mut Outbox,
     ) -> Option<(NodeId, Message)> {
         let transfer = self.0.as_mut().filter(|transfer| transfer.id == id)?;
-        transfer.chunks.add(position, bytes);
+        transfer.chunks.add_chunk(position, bytes);
         if !transfer.chunks.is_complete() {
             // A duplicate restarts the timeout too: on a slow link, more requests would only lengthen the queue.
             transfer.retries = 0;
@@ -110,7 +110,7 @@ impl IncomingSnapshot {
     /// Requests lost chunks again, and discards a transfer that is obsolete or has stalled.
     pub(super) fn tick(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         let Some(transfer) = &mut self.0 else { return };
-        if transfer.id.index <= member.committed() || transfer.retries >= limits::SNAPSHOT_RETRIES_MAX {
+        if transfer.id.index <= member.commit_index() || transfer.retries >= limits::SNAPSHOT_RETRIES_MAX {
             return self.clear();
         }
         if env.now_ms.saturating_sub(transfer.active_ms) >= env.config.election_timeout_ms() {

@@ -61,7 +61,7 @@ impl Followers {
 
     /// Returns the ISR, including the leader, sorted by node id.
     pub(super) fn isr_members(&self, lag_max_ms: u64, member: &RaftMember, now_ms: u64) -> Vec<NodeId> {
-        let mut isr: Vec<NodeId> = self.isr.iter(lag_max_ms, now_ms).collect();
+        let mut isr: Vec<NodeId> = self.isr.in_sync_followers(lag_max_ms, now_ms).collect();
         isr.push(member.node());
         isr.sort_unstable();
         isr
@@ -77,7 +77,7 @@ impl Followers {
         let (last, now_ms) = (member.last_index(), env.now_ms);
         let active_ms = env.config.election_timeout_ms();
         let progress = |node| {
-            let matched = self.learners.last_index_of(node).unwrap_or_else(|| member.matched(node));
+            let matched = self.learners.last_index_of(node).unwrap_or_else(|| member.matched_index(node));
             let is_learner_active = self.learners.has_responded_within(node, active_ms, now_ms);
             let is_active =
                 is_learner_active.unwrap_or_else(|| self.isr.has_responded_within(node, active_ms, now_ms));
@@ -122,7 +122,7 @@ impl Followers {
             return;
         }
         // This runs in every turn, so the comparison does not allocate.
-        let isr_followers = || self.isr.iter(lag_max_ms, env.now_ms);
+        let isr_followers = || self.isr.in_sync_followers(lag_max_ms, env.now_ms);
         let is_current = |isr: &Vec<NodeId>| {
             isr.len() == 1 + isr_followers().count() && isr_followers().all(|node| isr.contains(&node))
         };
@@ -158,7 +158,7 @@ impl Followers {
         queues: &mut WorkQueues,
     ) {
         if member.is_leader() {
-            let matched = member.matched(from);
+            let matched = member.matched_index(from);
             self.isr.on_progress(from, matched, member.last_index(), env.now_ms);
         }
         self.learners.end_catch_up_if_done(from, member, queues);
@@ -184,7 +184,7 @@ impl Followers {
     }
 
     /// Whether `node` can take over leadership: it is not known to be down and is not a learner.
-    pub(super) fn may_lead(&self, node: NodeId, env: &Environment) -> bool {
+    pub(super) fn is_eligible_leader(&self, node: NodeId, env: &Environment) -> bool {
         !env.down.contains(&node) && self.learners.last_index_of(node).is_none()
     }
 
@@ -204,7 +204,7 @@ impl Followers {
         if to == member.node() {
             return Ok(());
         }
-        if member.reported_space_of(to) < member.disk_budget.space(env) {
+        if member.reported_space_of(to) < member.disk_budget.effective_space(env) {
             // The member's latest space report may have been lost. Waking the group sends a heartbeat, whose
             // response updates the report before the caller retries.
             member.wake_up(env, queues);
@@ -223,7 +223,7 @@ impl Followers {
         queues: &mut WorkQueues,
     ) -> Result<(), ReplicaError> {
         member.require_leader()?;
-        let live = member.other_voters().filter(|node| self.may_lead(*node, env));
+        let live = member.other_voters().filter(|node| self.is_eligible_leader(*node, env));
         // Even a successor with a full disk is better than none, because it can serve reads.
         if let Some(successor) = best_successor(live, member) {
             member.transfer_leader(successor, env, queues);
@@ -249,5 +249,5 @@ pub(super) fn report_leader_change(
 /// Returns the node with the most disk space. Ties go to the node with the most entries, and then to the
 /// lowest node id.
 pub(super) fn best_successor(nodes: impl Iterator<Item = NodeId>, member: &RaftMember) -> Option<NodeId> {
-    nodes.max_by_key(|node| (member.reported_space_of(*node), member.matched(*node), Reverse(*node)))
+    nodes.max_by_key(|node| (member.reported_space_of(*node), member.matched_index(*node), Reverse(*node)))
 }

@@ -6,7 +6,7 @@
 //! configuration and responds normally (see `members`).
 //!
 //! Raft's configuration may still list a learner as a voter. The leader therefore keeps the learner's
-//! `matched` index in Raft at 0, uses Raft's progress only to decide what to send next, and tracks the real
+//! `matched_index` index in Raft at 0, uses Raft's progress only to decide what to send next, and tracks the real
 //! position here. Commits, the ISR, ReadIndex confirmations and the leader's quorum check thus depend on real
 //! voters only.
 
@@ -75,7 +75,7 @@ impl Learners {
         let last_index = accepted.then(|| Index(message.index).min(member.last_index()));
         self.record_response(from, last_index, env.now_ms);
         member.reset_matched(from, env);
-        member.set_active(from, true);
+        member.set_recently_active(from, true);
         match (message.get_msg_type(), last_index) {
             (MessageType::MsgAppendResponse, Some(last_index)) => {
                 member.send_entries_after(from, last_index, env, queues)
@@ -96,12 +96,12 @@ impl Learners {
         self.end_catch_up_if_done(from, member, queues);
         // The learner was marked active above, because Raft sends snapshots only to active members. Undo
         // that, because Raft's quorum check counts the active members.
-        member.set_active(from, false);
+        member.set_recently_active(from, false);
     }
 
     /// Whether a learner has the leader's whole log and its commit index.
     fn is_caught_up(&self, node: NodeId, response: &Message, member: &RaftMember) -> bool {
-        self.last_index_of(node) == Some(member.last_index()) && response.commit == member.committed().0
+        self.last_index_of(node) == Some(member.last_index()) && response.commit == member.commit_index().0
     }
 
     /// Releases a follower's catch-up slot if it has the whole log, so that another follower can use the
@@ -112,9 +112,9 @@ impl Learners {
         member: &RaftMember,
         queues: &mut WorkQueues,
     ) {
-        let last_index = self.last_index_of(follower).unwrap_or_else(|| member.matched(follower));
+        let last_index = self.last_index_of(follower).unwrap_or_else(|| member.matched_index(follower));
         if last_index >= member.last_index() {
-            queues.catch_up.release(member.key(), follower);
+            queues.catch_up.release_follower(member.key(), follower);
         }
     }
 }
@@ -130,7 +130,7 @@ pub(super) fn reset_progress_if_entries_lost(
 ) {
     let is_rejection = message.get_msg_type() == MessageType::MsgAppendResponse && message.reject;
     let is_current = member.is_leader() && message.term == member.term().0 && message.request_snapshot == 0;
-    if is_rejection && is_current && message.reject_hint < member.matched(from).0 {
+    if is_rejection && is_current && message.reject_hint < member.matched_index(from).0 {
         member.reset_matched(from, env);
         member.restart_probe(from, message.index);
     }

@@ -56,7 +56,7 @@ impl Replica {
             return;
         }
         let settings = &self.settings;
-        let candidate = self.log().retention_candidate(
+        let candidate = self.log().log_start_after_retention(
             now_wall_ms,
             settings.retention_ms,
             settings.retention_bytes,
@@ -67,7 +67,10 @@ impl Replica {
         let interval_ms = (expiry_ms / 24).max(1);
         let producers = &self.state.producers;
         let clock_is_due = now_wall_ms.saturating_sub(producers.clock_ms()) >= interval_ms;
-        if producers.len() > 0 && clock_is_due && !self.controls.is_producer_clock_pending(self.applied()) {
+        if producers.len() > 0
+            && clock_is_due
+            && !self.controls.is_producer_clock_pending(self.applied_index())
+        {
             let may_expire = self.log().config().can_reach_age(self.settings.producer_expiry_ms, now_wall_ms);
             let forget_before_ms = if may_expire { now_wall_ms.saturating_sub(expiry_ms) } else { 0 };
             self.propose_control(
@@ -85,13 +88,13 @@ impl Replica {
         if limit_bytes.is_none() || !self.member.is_established_leader() {
             return;
         }
-        let candidate = self.log().retention_candidate(0, None, limit_bytes, self.high_watermark);
+        let candidate = self.log().log_start_after_retention(0, None, limit_bytes, self.high_watermark);
         self.propose_log_start(candidate, env, queues);
     }
 
     fn propose_log_start(&mut self, candidate: Option<Offset>, env: &Environment, queues: &mut WorkQueues) {
         if let Some(to) = candidate.filter(|to| *to > self.log().log_start())
-            && !self.controls.is_log_start_pending(self.applied())
+            && !self.controls.is_log_start_pending(self.applied_index())
         {
             self.propose_control(Control::LogStart(to), env, queues);
         }
@@ -122,7 +125,7 @@ impl Replica {
 
     /// Whether a compaction is proposed but not applied, or applied but not yet executed on this replica.
     fn has_unfinished_compaction(&self) -> bool {
-        self.controls.is_compaction_pending(self.applied())
+        self.controls.is_compaction_pending(self.applied_index())
             || !self.state.compaction.is_plan_executed(self.log())
     }
 
@@ -138,15 +141,15 @@ impl Replica {
 
     /// Whether no control entry and no compaction is in flight.
     fn is_cleanup_idle(&self) -> bool {
-        !self.controls.is_any_pending(self.applied()) && !self.has_unfinished_compaction()
+        !self.controls.is_any_pending(self.applied_index()) && !self.has_unfinished_compaction()
     }
 
     /// Runs one step of a cleanup that a test waits for, and returns whether it is complete; see
-    /// [`Host::clean_up`](crate::Host::clean_up).
+    /// [`Host::run_cleanup_step`](crate::Host::run_cleanup_step).
     ///
     /// Unlike the periodic cleanup, it waits neither for a pause in the appends nor for a lagging follower,
     /// which may be frozen. Such a follower catches up from a snapshot.
-    pub(crate) fn clean_up(
+    pub(crate) fn run_cleanup_step(
         &mut self,
         now_wall_ms: i64,
         Cleanup { end, is_forced }: Cleanup,
@@ -171,7 +174,7 @@ impl Replica {
         }
         self.save_boundary_snapshot_or_stop(shared);
         // A closed segment can be compacted only after its last entry is applied.
-        if !self.is_cleanup_idle() || self.log().next_snapshot_boundary(self.applied()).is_some() {
+        if !self.is_cleanup_idle() || self.log().next_snapshot_boundary(self.applied_index()).is_some() {
             return false;
         }
         let limit = self.last_stable_offset();
@@ -197,7 +200,7 @@ impl Replica {
     /// an idle partition can be compacted.
     fn close_idle_segment(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         let Some(age_ms) = self.log().config().segment_ms else { return };
-        if self.applied() != self.log().last_index() {
+        if self.applied_index() != self.log().last_index() {
             return;
         }
         self.member.log_mut().roll_older_than(now_wall_ms, age_ms);
@@ -214,12 +217,12 @@ impl Replica {
     /// suspected of being down. The periodic compaction stops there, so that a follower that lags slightly
     /// can still catch up from entries instead of a snapshot.
     fn isr_replicated_offset(&self, env: &Environment) -> Offset {
-        let (member, applied) = (&self.member, self.applied());
+        let (member, applied) = (&self.member, self.applied_index());
         let lag_max_ms = self.settings.replica_lag_max_ms;
         let in_sync = member
             .other_members()
             .filter(|node| self.followers.isr.is_in_sync_or_suspected(*node, lag_max_ms, env.now_ms));
-        let slowest = in_sync.map(|node| member.matched(node)).min().unwrap_or(applied).min(applied);
+        let slowest = in_sync.map(|node| member.matched_index(node)).min().unwrap_or(applied).min(applied);
         self.log().offset_after_index(slowest).unwrap_or_else(|_| self.log().log_start())
     }
 
@@ -229,7 +232,7 @@ impl Replica {
             return;
         }
         self.member.wake_up(env, queues);
-        self.controls.request(control);
+        self.controls.enqueue(control);
         self.member.mark_dirty(queues);
     }
 }

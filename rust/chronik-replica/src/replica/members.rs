@@ -45,7 +45,7 @@ pub(super) fn change_to_entry(change: MemberChange) -> Entry {
 
 impl Replica {
     /// Sets the target members of the group.
-    pub(crate) fn set_target(
+    pub(crate) fn set_target_members(
         &mut self,
         target: Vec<TargetMember>,
         env: &Environment,
@@ -90,7 +90,7 @@ impl Replica {
         shared: &mut Shared,
     ) -> Result<(), String> {
         let member = &mut self.member;
-        if !member.change_members(change) {
+        if !member.change_stored_members(change) {
             return Ok(());
         }
         shared.env.counters.member_changes.increment();
@@ -108,13 +108,13 @@ impl Replica {
             key = ?member.key(),
             node = %member.node(),
             ?change,
-            index = member.applied().0 + 1,
+            index = member.applied_index().0 + 1,
             "Raft group membership changed"
         );
         match change {
-            _ if id != member.id() => self.update_follower_tracking(change, changed.node, shared),
+            _ if id != member.raft_id() => self.update_follower_tracking(change, changed.node, shared),
             MemberChange::Remove(_) if !ignored => self.leave_group(&shared.env),
-            _ => member.set_has_left(false),
+            _ => member.set_has_left_group(false),
         }
         Ok(())
     }

@@ -55,7 +55,8 @@ impl Replica {
             }
             ReplicaMessage::Diverged { member } => self.on_diverged(from, member, shared),
             // Ignore the request, because a follower whose log differs must not serve reads.
-            ReplicaMessage::ReadIndexRequest { .. } if self.divergence.differs_from(member.id_of(from)) => {}
+            ReplicaMessage::ReadIndexRequest { .. }
+                if self.divergence.differs_from(member.raft_id_of(from)) => {}
             ReplicaMessage::ReadIndexRequest { request_id, wait_ms } => {
                 member.wake_for_client(&shared.env, &mut shared.queues);
                 shared.queues.catch_up.prioritize(member.key(), from);
@@ -136,7 +137,7 @@ impl Replica {
         wake_for_message(member, &message, &shared.env, &mut shared.queues);
         if !is_valid_for_member(member, from, &message, &shared.env)
             || readies.is_stalled()
-            || !can_accept(member, &message, &shared.env)
+            || !check_disk_space_and_snapshot(member, &message, &shared.env)
         {
             return;
         }
@@ -180,11 +181,11 @@ impl Replica {
     fn on_learner_response(&mut self, from: NodeId, message: Message, shared: &mut Shared) {
         let Replica { member, readies, .. } = self;
         wake_for_message(member, &message, &shared.env, &mut shared.queues);
-        let is_valid =
-            is_valid_for_member(member, from, &message, &shared.env) && message.from == member.id_of(from);
+        let is_valid = is_valid_for_member(member, from, &message, &shared.env)
+            && message.from == member.raft_id_of(from);
         if is_valid
             && !readies.is_stalled()
-            && can_accept(member, &message, &shared.env)
+            && check_disk_space_and_snapshot(member, &message, &shared.env)
             && self.screen_for_conflicts(&message, shared)
         {
             self.followers.on_learner_response(
@@ -223,12 +224,12 @@ fn wake_for_message(member: &mut RaftMember, message: &Message, env: &Environmen
 fn is_valid_for_member(member: &mut RaftMember, from: NodeId, message: &Message, env: &Environment) -> bool {
     node_of(message.from) == Some(from)
         && is_sendable(message.get_msg_type())
-        && member.is_recipient(message, env)
+        && member.adopt_id_and_check_recipient(message, env)
 }
 
 /// Whether Raft may process this message. The disk must have space for an append, a snapshot must be valid,
 /// and a leadership transfer must not assume more disk space than there is.
-fn can_accept(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
+fn check_disk_space_and_snapshot(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppend => {
             let has_space = member.disk_budget.has_space_to_replicate(message.get_entries(), env);
@@ -245,7 +246,7 @@ fn can_accept(member: &mut RaftMember, message: &Message, env: &Environment) -> 
                     && stored.term.0 == metadata.term
                     && Members::decode(stored.conf_state)
                         .is_ok_and(|members| members.conf_state(None) == *metadata.get_conf_state())
-                    && snapshot::is_valid(stored.state_machine)
+                    && snapshot::is_valid_snapshot(stored.state_machine)
             })
         }
         _ => !member.lacks_space_for_transfer(message, env),
@@ -259,7 +260,7 @@ fn add_self_to_snapshot_members(member: &RaftMember, message: &mut Message) {
         && let Ok(stored) = Snapshot::decode(&message.get_snapshot().data)
         && let Ok(members) = Members::decode(stored.conf_state)
     {
-        let state = members.conf_state(Some(member.id()));
+        let state = members.conf_state(Some(member.raft_id()));
         message.mut_snapshot().mut_metadata().set_conf_state(state);
     }
 }

@@ -140,8 +140,8 @@ impl Replica {
     }
 
     /// Returns the index of the last applied entry.
-    pub fn applied(&self) -> Index {
-        self.member.applied()
+    pub fn applied_index(&self) -> Index {
+        self.member.applied_index()
     }
 
     /// Returns the leader epoch that clients see, which is the term of the last applied entry.
@@ -175,11 +175,11 @@ impl Replica {
     pub fn can_commit_without(&self, follower: NodeId) -> bool {
         let member = &self.member;
         let majority = member.members().voters().len() / 2 + 1;
-        let rank = |node| (member.matched(node), Reverse(node));
+        let rank = |node| (member.matched_index(node), Reverse(node));
         let ahead = member.other_voters().filter(|other| rank(*other) > rank(follower)).count();
         member.is_leader()
             && member.transferee().is_none()
-            && 1 + ahead >= majority.max(self.required_in_sync())
+            && 1 + ahead >= majority.max(self.effective_min_isr())
     }
 
     /// Returns the partition's log.
@@ -204,7 +204,7 @@ impl Replica {
     }
 
     /// Returns the number of aborted transactions that this replica remembers.
-    pub fn aborted_count(&self) -> usize {
+    pub fn aborted_transaction_count(&self) -> usize {
         self.state.aborted.len()
     }
 
@@ -222,18 +222,23 @@ impl Replica {
         queues: &mut WorkQueues,
     ) -> AppendReceiver {
         let is_stalled = self.readies.is_stalled();
-        self.appends.append(request, is_stalled, &self.state.producers, &mut self.member, env, queues)
+        self.appends.enqueue(request, is_stalled, &self.state.producers, &mut self.member, env, queues)
     }
 
     /// Returns a guard if the producer's transaction must be verified with its coordinator before a batch is
     /// appended (KIP-890). The caller passes the guard with the append.
-    pub(crate) fn begin_verification(
+    pub(crate) fn begin_transaction_verification(
         &mut self,
         producer: i64,
         epoch: i16,
         env: &Environment,
     ) -> Option<VerificationGuard> {
-        self.appends.begin_verification((producer, epoch), &self.state.producers, &self.member, env)
+        self.appends.begin_transaction_verification(
+            (producer, epoch),
+            &self.state.producers,
+            &self.member,
+            env,
+        )
     }
 
     /// Whether the producer's transaction is open on this partition, or `guard` is still valid.
@@ -256,7 +261,7 @@ impl Replica {
         if self.divergence.is_in_conflict() {
             return read_index::reject_read(&self.member, env);
         }
-        self.read_index.enter(deadline_ms, &mut self.member, env, queues)
+        self.read_index.enter_gate(deadline_ms, &mut self.member, env, queues)
     }
 
     /// Starts a leadership transfer to another voter.
@@ -279,11 +284,11 @@ impl Replica {
         self.followers.step_down(&mut self.member, env, queues)
     }
 
-    pub(crate) fn park(&mut self, waiter: &Arc<Waiter>) -> bool {
+    pub(crate) fn park_waiter(&mut self, waiter: &Arc<Waiter>) -> bool {
         self.parked.park(waiter)
     }
 
-    pub(crate) fn unpark(&mut self, waiter: &Arc<Waiter>) {
+    pub(crate) fn unpark_waiter(&mut self, waiter: &Arc<Waiter>) {
         self.parked.unpark(waiter);
     }
 
@@ -291,7 +296,7 @@ impl Replica {
         self.parked.wake_all(self.key());
     }
 
-    pub(crate) fn set_settings(&mut self, settings: TopicSettings, shared: &mut Shared) {
+    pub(crate) fn set_topic_settings(&mut self, settings: TopicSettings, shared: &mut Shared) {
         self.settings = settings;
         if !self.member.is_stopped() {
             self.complete_ready_appends();
@@ -318,13 +323,13 @@ impl Replica {
     /// Returns the number of replicas that must have persisted an `acks=all` batch: `min.insync.replicas`,
     /// capped at the number of members, including non-voters. The cap keeps a topic with one replica writable
     /// whatever the cluster default is.
-    fn required_in_sync(&self) -> usize {
+    fn effective_min_isr(&self) -> usize {
         self.settings.min_insync_replicas.min(self.member.members().ids().count())
     }
 
     /// Completes the appends that have reached their `acks` level.
     fn complete_ready_appends(&mut self) {
-        let required = self.required_in_sync();
+        let required = self.effective_min_isr();
         self.appends.complete_ready_appends(required, &self.member);
     }
 }

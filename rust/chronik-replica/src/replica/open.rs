@@ -45,7 +45,7 @@ impl Replica {
         validate_spec(&spec, env)?;
         let key = spec.key;
         let log_error = |source| ReplicaError::Log { key, source };
-        count_repairs(&opened, &env.counters);
+        record_recovery_counters(&opened, &env.counters);
         let mut log = opened?;
         // The settings may have changed while the log was being opened.
         log.set_config(env.config.sync.apply_to_log_config(spec.log)).map_err(log_error)?;
@@ -56,7 +56,7 @@ impl Replica {
         if let Some(stored) = log.newest_snapshot().map_err(log_error)? {
             let restored =
                 state.restore(stored.state_machine).map_err(|error| convert_restore_error(key, error))?;
-            checksum = LogChecksum::restored(stored.index, restored);
+            checksum = LogChecksum::from_snapshot(stored.index, restored);
             members = Members::decode(stored.conf_state)
                 .map_err(|source| ReplicaError::Snapshot { key, source })?;
             applied = stored.index;
@@ -102,7 +102,7 @@ impl Replica {
             last_leadership: Leadership::at_start(&member),
             readies: PendingReadies::default(),
             appends: Appends::default(),
-            read_index: ReadIndexExchange::new(env.config.round_timeout_ms()),
+            read_index: ReadIndexExchange::new(env.config.round_trip_timeout_ms()),
             followers: Followers::default(),
             reassignment: Reassignment::default(),
             controls: PendingControls::default(),
@@ -129,7 +129,7 @@ impl Replica {
     }
 }
 
-fn count_repairs(opened: &Result<PartitionLog, ReplicaError>, counters: &ReplicaCounters) {
+fn record_recovery_counters(opened: &Result<PartitionLog, ReplicaError>, counters: &ReplicaCounters) {
     match opened {
         Ok(log) => {
             let recovery = log.recovery_report();

@@ -119,7 +119,7 @@ impl PendingReadies {
             if member.log().needs_sync() {
                 queues.unsynced.insert(member.key());
             }
-            self.release_synced(member, env, outbox);
+            self.send_synced_messages(member, env, outbox);
         }
         if let Some(index) = installed {
             member.advance_apply(Index(index));
@@ -134,12 +134,12 @@ impl PendingReadies {
                 unsynced.needs_sync = false;
             }
         }
-        self.release_synced(member, env, outbox);
+        self.send_synced_messages(member, env, outbox);
     }
 
     /// Sends the messages of each `Ready` at the front of the queue that needs no further sync, and reports
     /// it to Raft as persisted.
-    fn release_synced(&mut self, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
+    fn send_synced_messages(&mut self, member: &mut RaftMember, env: &Environment, outbox: &mut Outbox) {
         let mut newest = None;
         while self.unsynced.front().is_some_and(|unsynced| !unsynced.needs_sync) {
             let Some(unsynced) = self.unsynced.pop_front() else { break };
@@ -152,8 +152,8 @@ impl PendingReadies {
     }
 
     /// Returns this replica's part of the host's next sync job, if it has anything to sync.
-    pub(super) fn take_sync(&mut self, member: &mut RaftMember) -> Option<SyncBatch> {
-        let batch = member.log_mut().take_sync()?;
+    pub(super) fn take_sync_batch(&mut self, member: &mut RaftMember) -> Option<SyncBatch> {
+        let batch = member.log_mut().take_sync_batch()?;
         self.syncing = self.unsynced.back().map(|unsynced| unsynced.number);
         Some(batch)
     }
@@ -182,7 +182,7 @@ pub(super) fn write_entries_and_state(
     outbox: &mut Outbox,
 ) -> Result<(), LogError> {
     if !ready.entries().is_empty() {
-        let entries: Vec<_> = ready.entries().iter().map(entry::to_log).collect();
+        let entries: Vec<_> = ready.entries().iter().map(entry::to_log_entry).collect();
         let truncates = entries.first().is_some_and(|first| first.index <= member.log().last_index());
         member.log_mut().append(&entries)?;
         env.counters.log_truncations.add(u64::from(truncates));
@@ -199,7 +199,7 @@ pub(super) fn write_entries_and_state(
         write_hard_state(member.log_mut(), state)?;
     }
     if ready.entries().iter().any(entry::is_member_change) {
-        let committed = member.committed();
+        let committed = member.commit_index();
         persist_commit_index(member.log_mut(), committed)?;
     }
     Ok(())
@@ -235,7 +235,7 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
 /// Writes the applied index as the commit index, without a sync. Called on every tick. A full disk is ignored
 /// here, because the next regular write detects it.
 pub(super) fn write_commit_index(member: &mut RaftMember) -> Result<(), LogError> {
-    let (written, applied) = (member.log().hard_state(), member.applied());
+    let (written, applied) = (member.log().hard_state(), member.applied_index());
     if applied <= written.commit {
         return Ok(());
     }

@@ -28,7 +28,7 @@ pub(super) fn send_prefix_chunk(
     env: &Environment,
     outbox: &mut Outbox,
 ) -> Result<(), LogError> {
-    match member.log().read_prefix_chunk(position) {
+    match member.log().read_compacted_chunk(position) {
         Ok(chunk) => {
             let bytes = chunk.unwrap_or_default();
             env.counters.prefix_pieces_sent.increment();
@@ -77,11 +77,11 @@ impl PrefixTransfer {
             return Ok(false);
         }
         let stored = Snapshot::decode(&message.get_snapshot().data).ok();
-        let new = stored.filter(|stored| stored.index > member.committed());
+        let new = stored.filter(|stored| stored.index > member.commit_index());
         let Some(prefix) = new.map(|stored| stored.prefix).filter(|prefix| !prefix.is_empty()) else {
             return Ok(false);
         };
-        let received = member.log_mut().receive_prefix(&prefix);
+        let received = member.log_mut().begin_receiving_compacted_prefix(&prefix);
         if matches!(received, Ok(None)) {
             self.clear();
             return Ok(false);
@@ -139,7 +139,7 @@ impl PrefixTransfer {
             member.disk_budget.record_disk_full(env);
             return Ok(None);
         }
-        let received = member.log_mut().receive_prefix_chunk(position, bytes);
+        let received = member.log_mut().receive_compacted_chunk(position, bytes);
         let is_complete = matches!(received, Ok(None));
         if let Some(requested) = next_position(received, member, env)? {
             self.request_chunk(from, transfer.message, (requested, 0), member, env, outbox);
@@ -150,7 +150,7 @@ impl PrefixTransfer {
 
     /// Requests a chunk again after a timeout. The retries are limited, because the leader may have changed.
     pub(super) fn tick(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
-        let timeout_ms = env.config.round_timeout_ms();
+        let timeout_ms = env.config.round_trip_timeout_ms();
         let is_timed_out = |transfer: &mut Box<PrefixDownload>| {
             env.now_ms.saturating_sub(transfer.requested_ms) >= timeout_ms
         };

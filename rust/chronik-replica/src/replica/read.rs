@@ -90,7 +90,7 @@ impl Replica {
             leader: self.leader(),
             leader_epoch: self.leader_epoch(),
             is_established_leader: self.member.is_established_leader(),
-            applied: self.applied(),
+            applied: self.applied_index(),
             high_watermark: self.visible_end(),
             last_stable_offset: self.last_stable_offset(),
             log_start: self.log().log_start(),
@@ -114,7 +114,7 @@ impl Replica {
         if is_injected(Mutant::OpenTransactionsVisible) {
             return end;
         }
-        let first_unstable = self.state.producers.first_open().unwrap_or(end);
+        let first_unstable = self.state.producers.first_unstable_offset().unwrap_or(end);
         // An open transaction may begin below the log start offset, but those records are deleted.
         first_unstable.max(self.log().log_start()).min(end)
     }
@@ -159,7 +159,7 @@ impl Replica {
         }
     }
 
-    pub(crate) fn offset_for_timestamp(
+    pub(crate) fn batch_for_timestamp(
         &self,
         timestamp_ms: i64,
         from: Offset,
@@ -170,7 +170,7 @@ impl Replica {
         self.log().find_batch_by_timestamp(timestamp_ms, from, up_to).map_err(ReadError::Storage)
     }
 
-    pub(crate) fn max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, ReadError> {
+    pub(crate) fn batch_with_max_timestamp(&self, up_to: Offset) -> Result<Option<FoundBatch>, ReadError> {
         self.require_running()?;
         self.log().find_batch_with_max_timestamp(up_to.min(self.high_watermark)).map_err(ReadError::Storage)
     }
@@ -178,7 +178,8 @@ impl Replica {
     pub(crate) fn epoch_end_offset(&self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>, ReadError> {
         self.require_running()?;
         let Ok(term) = u64::try_from(epoch.0) else { return Ok(None) };
-        let end = self.log().epoch_end_offset(Term(term), self.applied()).map_err(ReadError::Storage)?;
+        let end =
+            self.log().epoch_end_offset(Term(term), self.applied_index()).map_err(ReadError::Storage)?;
         Ok(end.map(|end| EpochEnd { epoch: epoch_of(end.epoch), end_offset: end.end_offset }))
     }
 

@@ -77,7 +77,7 @@ impl ReadIndexExchange {
     }
 
     /// Adds a read to the gate. The receiver always gets a result, at the latest at `deadline_ms`.
-    pub(super) fn enter(
+    pub(super) fn enter_gate(
         &mut self,
         deadline_ms: u64,
         member: &mut RaftMember,
@@ -87,15 +87,15 @@ impl ReadIndexExchange {
         let (sender, receiver) = oneshot::channel();
         if member.is_stopped() {
             complete_read(sender, Err(GateErrorKind::Stopped), member, env);
-        } else if member.has_left() {
+        } else if member.has_left_group() {
             complete_read(sender, Err(GateErrorKind::Removed), member, env);
         } else if env.config.faults.gate == GateMode::Off || is_bypassed_by_mutant(member) {
             env.counters.read_gate_bypasses.increment();
-            complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
+            complete_read(sender, Ok(GatePass { waited: false, index: member.applied_index() }), member, env);
         } else if member.is_up_to_date_sole_voter() {
             // No other replica can become leader, so a sole voter needs no confirmation.
             env.counters.read_gate_rounds.increment();
-            complete_read(sender, Ok(GatePass { waited: false, index: member.applied() }), member, env);
+            complete_read(sender, Ok(GatePass { waited: false, index: member.applied_index() }), member, env);
         } else {
             member.wake_for_client(env, queues);
             env.counters.read_gate_waits.increment();
@@ -140,7 +140,7 @@ impl ReadIndexExchange {
         if is_injected(Mutant::OwnTermNotAwaited) && self.queue.needs_context() && member.is_leader() {
             let request_ctx = self.open_context(member, env);
             self.on_read_state(
-                &ReadState { index: member.committed().0, request_ctx },
+                &ReadState { index: member.commit_index().0, request_ctx },
                 member,
                 env,
                 outbox,
@@ -163,7 +163,7 @@ impl ReadIndexExchange {
         let target = if member.is_leader() {
             RoundTarget::Local
         } else {
-            match member.other_leader() {
+            match member.remote_leader() {
                 Some(leader) => RoundTarget::Remote(leader),
                 None => return,
             }
@@ -263,9 +263,9 @@ impl ReadIndexExchange {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        let mut reached = member.applied();
+        let mut reached = member.applied_index();
         if is_injected(Mutant::CommittedNotApplied) {
-            reached = member.committed();
+            reached = member.commit_index();
         }
         match self.gate.on_response(id, index, reached) {
             Some(passed) => {
@@ -312,7 +312,7 @@ impl ReadIndexExchange {
 
     /// Releases the reads whose read index is now applied.
     pub(super) fn on_applied(&mut self, member: &RaftMember, env: &Environment) {
-        complete_reads(self.gate.on_applied(member.applied()), member, env);
+        complete_reads(self.gate.on_applied(member.applied_index()), member, env);
     }
 
     /// Expires queued requests, the round in flight and waiting reads, and schedules a turn if a new round is
@@ -324,7 +324,7 @@ impl ReadIndexExchange {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        for request in self.queue.on_tick(env.now_ms) {
+        for request in self.queue.take_expired(env.now_ms) {
             reject_request(request, ReadIndexOutcome::NotReady, member, env, outbox);
         }
         let (expired, round_timed_out) = self.gate.on_tick(env.now_ms, member.leader().is_some());
@@ -339,7 +339,7 @@ impl ReadIndexExchange {
     }
 
     /// Fails all reads that wait in the gate.
-    pub(super) fn fail_all(&mut self, kind: GateErrorKind, member: &RaftMember, env: &Environment) {
+    pub(super) fn fail_all_reads(&mut self, kind: GateErrorKind, member: &RaftMember, env: &Environment) {
         complete_reads(self.gate.fail_all(kind), member, env);
     }
 

@@ -94,8 +94,9 @@ impl Reassignment {
     /// exactly the target members, and a majority knows that the last change is committed.
     pub(super) fn is_complete(&self, member: &RaftMember) -> bool {
         let members = member.members();
-        let matches_target =
-            member.is_established_leader() && members.contains(member.id()) && members.matches(&self.target);
+        let matches_target = member.is_established_leader()
+            && members.contains(member.raft_id())
+            && members.matches_target(&self.target);
         matches_target && self.majority_knows_last_change(member)
     }
 
@@ -105,7 +106,7 @@ impl Reassignment {
         let voters = member.members().voters();
         let knows = |id: &&u64| {
             let known = |progress: &raft::Progress| progress.committed_index >= self.last_change.0;
-            **id == member.id() || member.progress(**id).is_some_and(known)
+            **id == member.raft_id() || member.progress(**id).is_some_and(known)
         };
         2 * voters.iter().filter(knows).count() > voters.len()
     }
@@ -136,7 +137,7 @@ impl Reassignment {
     }
 
     /// Whether the member with this Raft id is a voter in the target. True if no target is set.
-    pub(super) fn keeps_voter(&self, id: u64) -> bool {
+    pub(super) fn is_target_voter(&self, id: u64) -> bool {
         self.target.is_empty() || self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
     }
 
@@ -152,22 +153,22 @@ impl Reassignment {
         let is_catching_up = |node| {
             self.target.iter().any(|target| target.id.node == node && !members.is_voter(raft_id(target.id)))
         };
-        queues.new_member_slots.retain(key, is_catching_up);
+        queues.new_member_slots.release_except(key, is_catching_up);
 
         let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
         let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));
         let (down, adding_members) = (&env.down, &mut queues.new_member_slots);
         let is_in_sync = |id: u64| {
             let in_sync = |node| !down.contains(&node) && followers.isr.contains(node, lag_max_ms, now_ms);
-            id == member.id() || node_of(id).is_some_and(in_sync)
+            id == member.raft_id() || node_of(id).is_some_and(in_sync)
         };
         let is_live = |id: u64| {
             let responds =
                 |node| within_ms.is_some_and(|ms| followers.isr.has_responded_within(node, ms, now_ms));
-            id == member.id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
+            id == member.raft_id() || (is_in_sync(id) && node_of(id).is_some_and(responds))
         };
         let is_unchecked = is_injected(Mutant::RemovalIgnoresMajority);
-        members.next_step(&self.target, member.id(), |change| match change {
+        members.next_step(&self.target, member.raft_id(), |change| match change {
             MemberChange::Add(new) => adding_members.try_take(key, new.node, down),
             // An additional live voter cannot cost the majority, so a promotion need not wait for new responses.
             MemberChange::Promote(new) => {
@@ -183,7 +184,7 @@ impl Reassignment {
     }
 
     /// Logs the target members that this group waits for because they are down or do not respond.
-    fn log_wait(&self, member: &RaftMember, env: &Environment, queues: &mut WorkQueues) {
+    fn log_awaited_members(&self, member: &RaftMember, env: &Environment, queues: &mut WorkQueues) {
         let since_ms = self.progress.since_ms.unwrap_or(env.now_ms);
         let is_overdue = env.now_ms >= since_ms + limits::REASSIGNMENT_LOG_DELAY_MS;
         let is_unresponsive =
@@ -228,7 +229,7 @@ impl Reassignment {
                 None
             }
             MembershipStep::Wait => {
-                self.log_wait(member, env, queues);
+                self.log_awaited_members(member, env, queues);
                 None
             }
             // Wait for a tick, because a successor that has not applied the last change would not campaign.
@@ -253,10 +254,10 @@ impl Reassignment {
         queues: &mut WorkQueues,
     ) {
         let is_target = |node: NodeId| {
-            let id = member.id_of(node);
+            let id = member.raft_id_of(node);
             self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
         };
-        let may_lead = |node: &NodeId| is_target(*node) && followers.may_lead(*node, env);
+        let may_lead = |node: &NodeId| is_target(*node) && followers.is_eligible_leader(*node, env);
         if let Some(successor) = best_successor(member.other_voters().filter(may_lead), member) {
             env.counters.leaders_leaving.increment();
             member.transfer_leader(successor, env, queues);

@@ -80,7 +80,7 @@ impl Replica {
         self.reset_leader_state();
         let member = &self.member;
         shared.queues.new_member_slots.release(member.key());
-        shared.queues.catch_up.forget(member.key());
+        shared.queues.catch_up.forget_partition(member.key());
         report_leader_change(
             hint.filter(|leader| *leader != member.node()),
             Vec::new(),
@@ -95,7 +95,7 @@ impl Replica {
         self.controls = PendingControls::default();
         self.reassignment.on_leader_change();
         self.divergence.on_leader_change();
-        self.member.forget_snapshots();
+        self.member.abandon_snapshot_transfers();
         self.member.forget_space_reports();
     }
 

@@ -53,7 +53,7 @@ impl Replica {
     /// Returns the next indexing or verification job, if there is one.
     pub(crate) fn take_segment_job(&self, level: Level) -> Option<SegmentJob> {
         let mut job = self.log().begin_segment_job().filter(|_| !self.member.is_stopped())?;
-        if job.needs_snapshot() && self.applied() > Index::ZERO {
+        if job.needs_snapshot() && self.applied_index() > Index::ZERO {
             job.set_snapshot(self.build_snapshot(level));
         }
         Some(job)
@@ -106,7 +106,7 @@ impl Replica {
 
     /// Schedules the verification of a file that a read found corrupt or missing, if the file still belongs
     /// to the log.
-    pub(crate) fn recheck_segment(&mut self, file: &str, queues: &mut WorkQueues) {
+    pub(crate) fn schedule_segment_verification(&mut self, file: &str, queues: &mut WorkQueues) {
         if !self.member.is_stopped() && self.member.log_mut().schedule_verification(file) {
             queues.closed_segments.insert(self.key());
         }
@@ -117,7 +117,7 @@ impl Replica {
     pub(super) fn stop_on_log_error(&mut self, failure: &str, error: &LogError, shared: &mut Shared) {
         let reason = format!("{failure}: {error}");
         if error.corrupt_file().is_some() {
-            self.stop_corrupt(&reason, shared);
+            self.stop_as_corrupt(&reason, shared);
         } else {
             self.stop(reason, shared);
         }
@@ -125,7 +125,7 @@ impl Replica {
 
     /// Stops the replica permanently because acknowledged data cannot be read, and requests its replacement.
     /// The index files are deleted, so that the next recovery scans every segment.
-    pub(super) fn stop_corrupt(&mut self, error: &impl Display, shared: &mut Shared) {
+    pub(super) fn stop_as_corrupt(&mut self, error: &impl Display, shared: &mut Shared) {
         if self.member.is_stopped() {
             return;
         }

@@ -21,7 +21,7 @@ impl Replica {
         tracing::error!(key = ?member.key(), node = %member.node(), reason, "replica stopped");
         shared.env.counters.replicas_stopped.increment();
         // Read the leader first, because a stopped member reports none.
-        let leader = member.other_leader();
+        let leader = member.remote_leader();
         member.stop(reason);
         self.stop_notices_left = limits::STOP_NOTICES_MAX;
         if member.hibernation.is_hibernating() {
@@ -56,7 +56,7 @@ impl Replica {
 
     /// Fails all waiting reads and appends, because the replica is being removed from this node.
     pub(crate) fn on_removed(&mut self, env: &Environment, outbox: &mut Outbox) {
-        let hint = self.member.other_leader();
+        let hint = self.member.remote_leader();
         self.fail_waiters(GateErrorKind::Removed, &AppendError::NotLeader { hint }, hint, env, outbox);
     }
 
@@ -69,7 +69,7 @@ impl Replica {
         outbox: &mut Outbox,
     ) {
         let Replica { member, state, read_index, appends, .. } = self;
-        read_index.fail_all(gate_error, member, env);
+        read_index.fail_all_reads(gate_error, member, env);
         read_index.reject_all_requests(hint, member, env, outbox);
         appends.fail_all(queued_error, &state.producers, env);
         self.wake_parked_fetches();
@@ -79,9 +79,9 @@ impl Replica {
     /// elsewhere. The replica stays on the host until the broker removes it.
     pub(super) fn leave_group(&mut self, env: &Environment) {
         let Replica { member, read_index, .. } = self;
-        member.set_has_left(true);
+        member.set_has_left_group(true);
         env.counters.members_left.increment();
-        read_index.fail_all(GateErrorKind::Removed, member, env);
+        read_index.fail_all_reads(GateErrorKind::Removed, member, env);
         if member.is_leader() {
             // This replica was elected with its own removal in its log. It steps down, and the others elect a
             // new leader.

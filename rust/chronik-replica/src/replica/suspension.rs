@@ -13,13 +13,13 @@ use crate::shared::{Environment, Outbox, Shared, WorkQueues};
 
 impl Replica {
     /// Stops the replica from voting and leading, and its acknowledgements from counting toward a quorum.
-    pub(crate) fn suspend(&mut self, env: &Environment, queues: &mut WorkQueues) {
+    pub(crate) fn suspend_voting(&mut self, env: &Environment, queues: &mut WorkQueues) {
         let member = &mut self.member;
         if member.is_stopped() || member.is_suspended() {
             return;
         }
         member.set_suspended(true);
-        if member.other_leader().is_none() {
+        if member.remote_leader().is_none() {
             member.forget_leader(env);
         }
         member.wake_up(env, queues);
@@ -30,7 +30,7 @@ impl Replica {
     pub(crate) fn end_suspension(&mut self, shared: &mut Shared) {
         if self.member.is_suspended() {
             self.member.set_suspended(false);
-            self.wake_leader(self.member.other_leader(), &shared.env, &mut shared.outbox);
+            self.wake_leader(self.member.remote_leader(), &shared.env, &mut shared.outbox);
             self.on_voter_status_changed(&shared.env, &mut shared.queues);
         }
     }
@@ -78,6 +78,6 @@ impl Replica {
         );
         shared.env.counters.acknowledged_entries_lost.increment();
         shared.outbox.disk_activity.has_lost_entries = true;
-        self.suspend(&shared.env, &mut shared.queues);
+        self.suspend_voting(&shared.env, &mut shared.queues);
     }
 }

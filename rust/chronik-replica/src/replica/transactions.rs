@@ -36,7 +36,7 @@ impl EndMarker {
         let kind = if self.commit { ControlMarker::Commit } else { ControlMarker::Abort };
         let batch = BatchBuilder::new()
             .producer(self.producer, self.epoch, -1)
-            .end_transaction(self.timestamp_ms, kind, self.coordinator_epoch)
+            .end_txn_marker(self.timestamp_ms, kind, self.coordinator_epoch)
             .build_mut()
             .expect("a batch with one small uncompressed record can always be built");
         let condition = AppendCondition::Marker { bumps_epoch: self.bumps_epoch };

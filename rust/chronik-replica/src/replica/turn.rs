@@ -77,7 +77,7 @@ impl Replica {
         self.prefix_transfer.tick(&self.member, &shared.env, &mut shared.outbox);
         self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
         self.read_index.tick(&self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
-        self.appends.tick(&self.member, &shared.env);
+        self.appends.fail_expired(&self.member, &shared.env);
         self.tick_hibernation(&shared.env, &mut shared.queues);
     }
 
@@ -94,14 +94,17 @@ impl Replica {
     /// because the host's time is not updated while all its replicas hibernate.
     fn resume_isr_timers(&mut self, env: &Environment) {
         if !self.member.hibernation.is_hibernating() {
-            self.followers.isr.resume(env.now_ms);
+            self.followers.isr.resume_lag_timers(env.now_ms);
         }
     }
 
     fn drain_readies(&mut self, shared: &mut Shared) {
         self.member.storage().clear_postponed_read();
         for _ in 0..limits::READIES_PER_TURN_MAX {
-            if self.member.is_stopped() || self.stop_if_unreadable(shared) || !self.retry_stalled(shared) {
+            if self.member.is_stopped()
+                || self.stop_if_unreadable(shared)
+                || !self.retry_stalled_ready(shared)
+            {
                 return;
             }
             self.observe_leadership(shared);
@@ -111,7 +114,7 @@ impl Replica {
                 &mut shared.outbox,
                 &mut shared.queues,
             );
-            self.propose(shared);
+            self.propose_pending_entries(shared);
             if !self.member.has_ready() {
                 return;
             }
@@ -129,14 +132,14 @@ impl Replica {
     /// Stops the replica if one of Raft's log reads has failed, because Raft's output may be based on that
     /// read. Returns whether a read has failed.
     fn stop_if_unreadable(&mut self, shared: &mut Shared) -> bool {
-        let Some(error) = self.member.storage().fault() else { return false };
+        let Some(error) = self.member.storage().fatal_read_error() else { return false };
         self.stop_on_log_error("log read failed", &error, shared);
         true
     }
 
     /// Retries the `Ready` that could not be written, if there is one. Returns false if Raft is still paused
     /// or the retry stopped the replica.
-    fn retry_stalled(&mut self, shared: &mut Shared) -> bool {
+    fn retry_stalled_ready(&mut self, shared: &mut Shared) -> bool {
         let Some(ready) = self.readies.take_stalled() else { return true };
         self.persist_and_apply(ready, shared);
         !self.readies.is_stalled() && !self.member.is_stopped()
@@ -144,7 +147,7 @@ impl Replica {
 
     /// Proposes the queued batches up to the limits per `Ready`, the pending control entries and at most one
     /// membership change.
-    fn propose(&mut self, shared: &mut Shared) {
+    fn propose_pending_entries(&mut self, shared: &mut Shared) {
         let lag_max_ms = self.settings.replica_lag_max_ms;
         let change = self.reassignment.take_next_step(
             &mut self.member,
@@ -156,7 +159,7 @@ impl Replica {
         if let Some(change) = change.filter(|_| is_injected(Mutant::MembersBeforeCommit)) {
             let _ = self.update_membership(change, shared);
         }
-        let required = self.required_in_sync();
+        let required = self.effective_min_isr();
         let Replica { member, state, appends, controls, followers, settings, .. } = self;
         if (appends.is_queue_empty() && controls.is_queue_empty() && change.is_none())
             || !member.is_established_leader()
@@ -171,10 +174,11 @@ impl Replica {
             && !member.disk_budget.has_space_to_append(appends.queued_bytes(), &shared.env)
         {
             member.disk_budget.record_disk_full(&shared.env);
-            shared.env.disk_space.on_rejected(appends.queued_bytes());
+            shared.env.disk_space.on_append_rejected(appends.queued_bytes());
             appends.fail_queued(&AppendError::Storage, &state.producers, &shared.env);
         }
-        let isr_size = 1 + followers.isr.iter(settings.replica_lag_max_ms, shared.env.now_ms).count();
+        let isr_size =
+            1 + followers.isr.in_sync_followers(settings.replica_lag_max_ms, shared.env.now_ms).count();
         let context = ProposalContext { member, state, isr_size, required, env: &shared.env };
         let mut prepared = appends.prepare_proposals(&context);
         let mut entries = std::mem::take(&mut prepared.entries);
@@ -254,8 +258,8 @@ impl Replica {
     }
 
     /// Returns this replica's part of the host's next sync job, if it has anything to sync.
-    pub(crate) fn take_sync(&mut self) -> Option<SyncBatch> {
-        if self.member.is_stopped() { None } else { self.readies.take_sync(&mut self.member) }
+    pub(crate) fn take_sync_batch(&mut self) -> Option<SyncBatch> {
+        if self.member.is_stopped() { None } else { self.readies.take_sync_batch(&mut self.member) }
     }
 
     /// Handles the result of the sync in flight. A failed sync stops the replica and is never retried.

@@ -63,7 +63,7 @@ impl Environment {
     ) -> Environment {
         let ids = IdGenerator::for_incarnation(config.incarnation);
         let mut disk_space = DiskSpaceMonitor::default();
-        disk_space.check(&*disk, config.disk_reserve_bytes, 0);
+        disk_space.measure_if_due(&*disk, config.disk_reserve_bytes, 0);
         Environment {
             config,
             disk,
@@ -91,7 +91,7 @@ impl Environment {
 
     /// Whether the disk has space for `bytes` while leaving `reserve_bytes` free. While there is plenty of
     /// space, this uses a cached measurement and deducts `bytes` from it.
-    pub(crate) fn has_free_space(&self, bytes: usize, reserve_bytes: u64) -> bool {
+    pub(crate) fn try_claim_free_space(&self, bytes: usize, reserve_bytes: u64) -> bool {
         let required_bytes = reserve_bytes.saturating_add(bytes as u64);
         let cached = self.free_space.get();
         if self.now_ms < cached.until_ms && cached.usable_bytes >= required_bytes {

@@ -58,8 +58,8 @@ impl Shared {
     }
 
     /// Drops the queued work and the pending reports of a removed replica.
-    pub(crate) fn forget(&mut self, key: PartitionKey) {
-        self.queues.forget(key);
-        self.outbox.forget(key);
+    pub(crate) fn forget_replica(&mut self, key: PartitionKey) {
+        self.queues.forget_replica(key);
+        self.outbox.drop_reports_of(key);
     }
 }

@@ -61,7 +61,7 @@ impl Outbox {
     // Inlined because a message is large, and a call copies it twice.
     #[inline]
     pub(crate) fn send(&mut self, to: NodeId, key: PartitionKey, message: ReplicaMessage, level: Level) {
-        if message.level() > level {
+        if message.required_level() > level {
             tracing::debug!(?key, peer = to.0, "dropping a message above this node's cluster level");
             return;
         }
@@ -94,7 +94,7 @@ impl Outbox {
     }
 
     /// Drops the reports of a replica that was removed. Its messages are still sent.
-    pub(super) fn forget(&mut self, key: PartitionKey) {
+    pub(super) fn drop_reports_of(&mut self, key: PartitionKey) {
         self.completed_reassignments.remove(&key);
         self.corrupt_replicas.retain(|corrupt_key| *corrupt_key != key);
         self.leader_changes.remove(&key);

@@ -95,7 +95,7 @@ impl WorkQueues {
         self.stop_ticking(key);
         self.unsynced.remove(&key);
         self.new_member_slots.release(key);
-        self.catch_up.forget(key);
+        self.catch_up.forget_partition(key);
         self.snapshotting.remove(&key);
         self.uncompacted.remove(&key);
         self.closed_segments.remove(&key);
@@ -117,7 +117,7 @@ impl WorkQueues {
     }
 
     /// Removes a replica from all queues.
-    pub(super) fn forget(&mut self, key: PartitionKey) {
+    pub(super) fn forget_replica(&mut self, key: PartitionKey) {
         self.cancel_work(key);
         self.dirty.remove(key);
     }

@@ -8,9 +8,9 @@ use super::{KEY, World};
 /// Ends the previous fault and draws new rates of message loss, delay and duplication. Then usually injects
 /// another fault, a leadership transfer or a move of the log start.
 pub fn inject_random(world: &mut World) {
-    world.drop_percent = [0, 0, 5, 30][world.random(4) as usize];
-    world.delay_percent = [0, 0, 10, 40][world.random(4) as usize];
-    world.duplicate_percent = [0, 20][world.random(2) as usize];
+    world.drop_percent = [0, 0, 5, 30][world.random_below(4) as usize];
+    world.delay_percent = [0, 0, 10, 40][world.random_below(4) as usize];
+    world.duplicate_percent = [0, 20][world.random_below(2) as usize];
     world.heal_network();
     world.no_ticks.clear();
     for node in 1..=3 {
@@ -21,20 +21,20 @@ pub fn inject_random(world: &mut World) {
         }
     }
     let leader = world.established_leader(KEY).map_or(1, |node| node.0);
-    let victim = if world.random(2) == 0 { leader } else { 1 + world.random(3) as i32 };
-    match world.random(9) {
+    let victim = if world.random_below(2) == 0 { leader } else { 1 + world.random_below(3) as i32 };
+    match world.random_below(9) {
         0 => world.isolate(victim),
-        1 => world.cut(victim, 1 + victim % 3),
+        1 => world.cut_link_one_way(victim, 1 + victim % 3),
         2 => {
             world.isolate(victim);
             world.no_ticks.insert(NodeId(victim));
         }
         3 => world.node(victim).frozen = true,
         4 => {
-            let seed = world.random(1_000);
+            let seed = world.random_below(1_000);
             world
                 .crash(victim, if seed < 500 { UnsyncedPolicy::Drop } else { UnsyncedPolicy::Torn { seed } });
-            match world.random(3) {
+            match world.random_below(3) {
                 0 => world.notify_peer_down(victim, true),
                 1 => world.notify_peer_down(victim, false),
                 _ => {}

@@ -155,8 +155,8 @@ impl World {
             random_state: 0x1234_5678,
             queue: VecDeque::new(),
         };
-        for node in world.ids() {
-            world.start(node);
+        for node in world.node_ids() {
+            world.start_node(node);
         }
         world
     }
@@ -164,12 +164,12 @@ impl World {
     /// Returns a cluster of three nodes with one partition, led by node 1.
     pub fn with_leader() -> World {
         let mut world = World::new(3);
-        world.create_all(KEY, TopicSettings::default());
+        world.create_on_all_nodes(KEY, TopicSettings::default());
         world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
         world
     }
 
-    pub fn ids(&self) -> Vec<NodeId> {
+    pub fn node_ids(&self) -> Vec<NodeId> {
         self.nodes.keys().copied().collect()
     }
 
@@ -177,7 +177,7 @@ impl World {
         self.random_state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     }
 
-    pub fn random(&mut self, below: u64) -> u64 {
+    pub fn random_below(&mut self, below: u64) -> u64 {
         self.random_state ^= self.random_state << 13;
         self.random_state ^= self.random_state >> 7;
         self.random_state ^= self.random_state << 17;
@@ -204,7 +204,7 @@ impl World {
         self.nodes[&NodeId(node)].host.as_ref().unwrap().view(KEY).unwrap()
     }
 
-    fn start(&mut self, id: NodeId) {
+    fn start_node(&mut self, id: NodeId) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.config.incarnation = node.config.incarnation.wrapping_mul(31).wrapping_add(id.0 as u64 + 7);
         let mut host = Host::new(
@@ -222,8 +222,8 @@ impl World {
         }
     }
 
-    pub fn spec(&self, key: PartitionKey, settings: TopicSettings) -> ReplicaSpec {
-        let voters: Vec<NodeId> = self.ids().into_iter().take(self.initial_members).collect();
+    pub fn replica_spec(&self, key: PartitionKey, settings: TopicSettings) -> ReplicaSpec {
+        let voters: Vec<NodeId> = self.node_ids().into_iter().take(self.initial_members).collect();
         let designated = voters[key.partition.0 as usize % voters.len()];
         let dir = format!("t-{}", key.partition.0);
         ReplicaSpec {
@@ -241,7 +241,7 @@ impl World {
     }
 
     pub fn open_replica(&mut self, id: NodeId, key: PartitionKey, settings: TopicSettings) {
-        let mut spec = self.spec(key, settings.clone());
+        let mut spec = self.replica_spec(key, settings.clone());
         let node = self.nodes.get_mut(&id).unwrap();
         node.partitions.insert(key, settings);
         if let Some(generation) = node.generations.get(&key) {
@@ -252,7 +252,7 @@ impl World {
         let host = node.host.as_mut().unwrap();
         host.create_replica(spec).unwrap();
         if let Some(target) = node.targets.get(&key) {
-            host.set_target(key, target.clone());
+            host.set_target_members(key, target.clone());
         }
     }
 
@@ -266,7 +266,7 @@ impl World {
         }
         self.node(node).generations.insert(KEY, generation);
         if let Some(host) = &mut self.node(node).host {
-            remove_with_data(host);
+            remove_replica_and_data(host);
             self.open_replica(NodeId(node), KEY, TopicSettings::default());
         } else {
             self.node(node).partitions.insert(KEY, TopicSettings::default());
@@ -275,15 +275,15 @@ impl World {
 
     /// Sets the group's target voters, given as `(node, generation)`, on every node, and lets the cluster
     /// settle.
-    pub fn set_target(&mut self, members: &[(i32, u32)]) {
-        for node in self.ids() {
-            self.set_target_at(node.0, members);
+    pub fn set_target_voters(&mut self, members: &[(i32, u32)]) {
+        for node in self.node_ids() {
+            self.set_target_voters_at(node.0, members);
         }
         self.settle();
     }
 
     /// Sets the group's target voters on one node.
-    pub fn set_target_at(&mut self, node: i32, members: &[(i32, u32)]) {
+    pub fn set_target_voters_at(&mut self, node: i32, members: &[(i32, u32)]) {
         let to_voter = |(node, generation): &(i32, u32)| TargetMember {
             id: MemberId { node: NodeId(*node), generation: *generation },
             is_voter: true,
@@ -292,7 +292,7 @@ impl World {
         let node = self.node(node);
         node.targets.insert(KEY, target.clone());
         if let Some(host) = &mut node.host {
-            host.set_target(KEY, target);
+            host.set_target_members(KEY, target);
         }
     }
 
@@ -301,7 +301,7 @@ impl World {
         self.node(node).partitions.remove(&KEY);
         self.node(node).generations.remove(&KEY);
         if let Some(host) = &mut self.node(node).host {
-            remove_with_data(host);
+            remove_replica_and_data(host);
         }
     }
 
@@ -318,8 +318,8 @@ impl World {
     }
 
     /// Opens a replica of the partition on every node and lets the cluster settle.
-    pub fn create_all(&mut self, key: PartitionKey, settings: TopicSettings) {
-        for id in self.ids() {
+    pub fn create_on_all_nodes(&mut self, key: PartitionKey, settings: TopicSettings) {
+        for id in self.node_ids() {
             self.open_replica(id, key, settings.clone());
         }
         self.settle();
@@ -328,18 +328,18 @@ impl World {
     // ---- faults
 
     /// Drops all further messages from `from` to `to`. The opposite direction is not affected.
-    pub fn cut(&mut self, from: i32, to: i32) {
+    pub fn cut_link_one_way(&mut self, from: i32, to: i32) {
         self.cuts.insert((NodeId(from), NodeId(to)));
     }
 
     pub fn isolate(&mut self, node: i32) {
-        for other in self.ids().into_iter().filter(|other| other.0 != node) {
+        for other in self.node_ids().into_iter().filter(|other| other.0 != node) {
             self.cuts.insert((NodeId(node), other));
             self.cuts.insert((other, NodeId(node)));
         }
     }
 
-    /// Restores all links that `cut` or `isolate` has cut.
+    /// Restores all links that `cut_link_one_way` or `isolate` has cut.
     pub fn heal_network(&mut self) {
         self.cuts.clear();
     }
@@ -360,7 +360,7 @@ impl World {
         node.host = None;
         node.sync_job = None;
         node.log_tasks.clear();
-        node.disk.kill();
+        node.disk.simulate_process_kill();
     }
 
     /// Crashes the node and restarts it on an empty disk.
@@ -372,13 +372,13 @@ impl World {
     }
 
     pub fn restart(&mut self, node: i32) {
-        self.start(NodeId(node));
+        self.start_node(NodeId(node));
     }
 
     /// Notifies the other running nodes that `node` is down. If `certain`, they may hold elections without
     /// waiting for a timeout.
     pub fn notify_peer_down(&mut self, node: i32, certain: bool) {
-        for other in self.ids().into_iter().filter(|other| other.0 != node) {
+        for other in self.node_ids().into_iter().filter(|other| other.0 != node) {
             if let Some(host) = self.nodes.get_mut(&other).and_then(|node| node.host.as_mut()) {
                 host.on_peer_down(NodeId(node), certain);
             }
@@ -386,7 +386,7 @@ impl World {
     }
 
     pub fn notify_peer_up(&mut self, node: i32) {
-        for other in self.ids().into_iter().filter(|other| other.0 != node) {
+        for other in self.node_ids().into_iter().filter(|other| other.0 != node) {
             if let Some(host) = self.nodes.get_mut(&other).and_then(|node| node.host.as_mut()) {
                 host.on_peer_up(NodeId(node));
             }
@@ -407,7 +407,7 @@ impl World {
         let output = host.turn(now_ms);
         for read in output.cold_reads {
             read.run();
-            host.on_cold_read(read.key());
+            host.on_cold_read_done(read.key());
         }
         if let Some(job) = output.sync {
             node.sync_job = Some(job);
@@ -426,21 +426,21 @@ impl World {
             self.record_delivery(Delivery::Held, &envelope);
             return self.held.push(envelope);
         }
-        if self.drop_percent > 0 && self.random(100) < self.drop_percent {
+        if self.drop_percent > 0 && self.random_below(100) < self.drop_percent {
             return;
         }
-        if self.duplicate_percent > 0 && self.random(100) < self.duplicate_percent {
+        if self.duplicate_percent > 0 && self.random_below(100) < self.duplicate_percent {
             self.queue.push_back(envelope.clone());
         }
-        if self.delay_percent > 0 && self.random(100) < self.delay_percent {
-            let arrives_ms = self.now_ms + 10 + self.random(400);
+        if self.delay_percent > 0 && self.random_below(100) < self.delay_percent {
+            let arrives_ms = self.now_ms + 10 + self.random_below(400);
             return self.delayed.push((arrives_ms, envelope));
         }
         self.queue.push_back(envelope);
     }
 
     /// Removes the `hold` filter, delivers all held messages and lets the cluster settle.
-    pub fn release(&mut self) {
+    pub fn release_held_messages(&mut self) {
         self.hold = None;
         let held = std::mem::take(&mut self.held);
         self.queue.extend(held);
@@ -475,7 +475,7 @@ impl World {
     pub fn settle(&mut self) {
         for _ in 0..TURNS_MAX {
             let mut made_progress = false;
-            for id in self.ids() {
+            for id in self.node_ids() {
                 made_progress |= self.turn(id);
                 made_progress |= self.run_sync(id);
                 for kind in LogTaskKind::ALL {
@@ -530,7 +530,7 @@ impl World {
     /// turn takes a whole tick.
     pub fn busy_tick(&mut self) {
         self.advance_clock();
-        for id in self.ids() {
+        for id in self.node_ids() {
             self.turn(id);
             self.run_sync(id);
         }
@@ -559,7 +559,7 @@ impl World {
         }
     }
 
-    pub fn ticks(&mut self, count: usize) {
+    pub fn run_ticks(&mut self, count: usize) {
         for _ in 0..count {
             self.tick();
         }
@@ -596,7 +596,7 @@ impl World {
     /// Appends a batch at `node` with `acks=all` and waits for the result.
     pub fn produce(&mut self, node: i32, batch: BytesMut) -> Result<Appended, AppendError> {
         let mut response = self.append(node, batch);
-        self.wait(&mut response)
+        self.wait_for_response(&mut response)
     }
 
     /// Like `append`, but with a deadline. Returns `None` if the node is down.
@@ -615,11 +615,11 @@ impl World {
     /// Enters the read gate at `node` and waits for the result.
     pub fn pass_gate(&mut self, node: i32) -> Result<GatePass, GateError> {
         let mut response = self.enter_gate(node);
-        self.wait(&mut response)
+        self.wait_for_response(&mut response)
     }
 
     /// Ticks until the response arrives. Panics after 1,000 ticks.
-    pub fn wait<T>(&mut self, response: &mut tokio::sync::oneshot::Receiver<T>) -> T {
+    pub fn wait_for_response<T>(&mut self, response: &mut tokio::sync::oneshot::Receiver<T>) -> T {
         self.settle();
         for _ in 0..1_000 {
             if let Ok(value) = response.try_recv() {
@@ -633,7 +633,7 @@ impl World {
     /// Appends a transaction marker at `node` and waits for the result.
     pub fn end_transaction(&mut self, node: i32, marker: EndMarker) -> Result<Appended, AppendError> {
         let mut response = self.host(node).append_marker(KEY, marker, NO_DEADLINE);
-        self.wait(&mut response)
+        self.wait_for_response(&mut response)
     }
 
     /// Returns the values that a `read_committed` consumer reads at `node`. They end at the last stable
@@ -661,7 +661,7 @@ impl World {
     }
 
     /// Returns the values of all data records at `node` from the log start to the high watermark, in order.
-    pub fn values(&mut self, node: i32) -> Vec<String> {
+    pub fn record_values(&mut self, node: i32) -> Vec<String> {
         let view = self.view(node);
         let from = view.log_start;
         let batches = self.host(node).read(KEY, from, view.high_watermark, usize::MAX, true).unwrap();
@@ -673,7 +673,7 @@ pub type GateReceiver = tokio::sync::oneshot::Receiver<Result<GatePass, GateErro
 
 /// Closes the host's replica of [`KEY`] and deletes its directory. Returns `false` if there was no replica or
 /// the deletion failed.
-pub fn remove_with_data(host: &mut Host) -> bool {
+pub fn remove_replica_and_data(host: &mut Host) -> bool {
     host.close_replica(KEY).is_some_and(|dir| host.disk().remove_dir(&dir).is_ok())
 }
 
@@ -723,7 +723,7 @@ pub fn is_pending<T>(response: &mut tokio::sync::oneshot::Receiver<T>) -> bool {
 }
 
 /// Returns the expected result of appending a new batch at `base_offset`, with a log start offset of 0.
-pub fn ok(base_offset: i64) -> Result<Appended, AppendError> {
+pub fn appended_at(base_offset: i64) -> Result<Appended, AppendError> {
     Ok(Appended { base_offset: Offset(base_offset), log_start: Offset(0), duplicate: false })
 }
 

@@ -88,25 +88,25 @@ impl ScriptRunner {
         let node = || rest.first()?.parse::<i32>().ok();
         let second = || rest.get(1)?.parse::<i64>().ok();
         match *name {
-            "cluster" => self.start(rest),
+            "cluster" => self.start_cluster(rest),
             "append" => self.append(node()?, &rest[1..]),
             "write" => {
                 self.append_transactional(node()?, second()?, rest.get(2)?.parse().ok()?, rest.get(3)?)
             }
             "end" => self.end_transaction(node()?, second()?, *rest.get(2)? == "commit"),
-            "show" => return Some(vec![self.show(node()?)]),
+            "show" => return Some(vec![self.format_committed_values(node()?)]),
             "ask" => self.start_reads(node()?, &rest[1..]),
-            "tick" => self.world.ticks(node()? as usize),
-            "until" => return self.until(rest),
-            "pause" => self.pause(node()?, second()? as u64),
+            "tick" => self.world.run_ticks(node()? as usize),
+            "until" => return self.tick_until(rest),
+            "pause" => self.advance_clock_and_tick_node(node()?, second()? as u64),
             "isolate" => self.world.isolate(node()?),
-            "cut" => self.world.cut(node()?, second()? as i32),
+            "cut" => self.world.cut_link_one_way(node()?, second()? as i32),
             "heal" => self.world.heal_network(),
             "hang" => drop(self.world.no_ticks.insert(NodeId(node()?))),
             "unhang" => drop(self.world.no_ticks.remove(&NodeId(node()?))),
-            "hold" => self.hold(node()?, second()? as i32, rest.get(2)?)?,
-            "release" => self.world.release(),
-            "repeat" => self.repeat_held(),
+            "hold" => self.hold_messages(node()?, second()? as i32, rest.get(2)?)?,
+            "release" => self.world.release_held_messages(),
+            "repeat" => self.deliver_copies_of_held(),
             "crash" => self.world.crash(node()?, parse_unsynced_policy(&rest[1..])?),
             "restart" => self.world.restart(node()?),
             "say-down" => self.world.notify_peer_down(node()?, true),
@@ -120,8 +120,8 @@ impl ScriptRunner {
             }
             "free-disk" => self.world.node(node()?).disk.set_quota(None),
             "drop-records" => self.world.host(node()?).move_log_start(KEY, Offset(second()?)).unwrap(),
-            "log" => return Some(self.log(node()?)),
-            "count" => return self.count(node()?, &rest[1..]),
+            "log" => return Some(self.format_log(node()?)),
+            "count" => return self.format_counters(node()?, &rest[1..]),
             _ => return None,
         }
         if !rest.contains(&"unsettled") {
@@ -134,14 +134,14 @@ impl ScriptRunner {
 
     /// `cluster [deferred-sync] [small-segments] [holding VALUE...]`: starts three nodes, led by node 1, and
     /// produces the given values.
-    fn start(&mut self, options: &[&str]) {
+    fn start_cluster(&mut self, options: &[&str]) {
         let gate = self.options.gate;
         let sync = if options.contains(&"deferred-sync") { SyncMode::Deferred } else { SyncMode::Inline };
         self.world = World::with_config(3, |config| HostConfig { sync, faults: Faults { gate }, ..config });
         if options.contains(&"small-segments") {
             self.world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
         }
-        self.world.create_all(KEY, TopicSettings::default());
+        self.world.create_on_all_nodes(KEY, TopicSettings::default());
         self.world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
         let values = options.iter().skip_while(|word| **word != "holding").skip(1);
         for value in values {
@@ -186,7 +186,7 @@ impl ScriptRunner {
     }
 
     /// `show NODE`: lists what a `read_committed` consumer would see at the node, bypassing the read gate.
-    fn show(&mut self, node: i32) -> String {
+    fn format_committed_values(&mut self, node: i32) -> String {
         format!("committed at {node}: [{}]", self.world.committed_values(node).join(" "))
     }
 
@@ -208,7 +208,7 @@ impl ScriptRunner {
     }
 
     /// `pause NODE MS`: advances the clock by `MS` and then gives only this node one tick.
-    fn pause(&mut self, node: i32, ms: u64) {
+    fn advance_clock_and_tick_node(&mut self, node: i32, ms: u64) {
         self.world.now_ms += ms;
         let now_ms = self.world.now_ms;
         self.world.host(node).on_tick(now_ms);
@@ -216,7 +216,7 @@ impl ScriptRunner {
 
     /// `until NODE leads`, `until NODE sleeps`, `until NODE has INDEX`: ticks until the node is the
     /// established leader, hibernates or has applied the index.
-    fn until(&mut self, words: &[&str]) -> Option<Vec<String>> {
+    fn tick_until(&mut self, words: &[&str]) -> Option<Vec<String>> {
         let node = NodeId(words.first()?.parse().ok()?);
         let index = words.get(2).and_then(|index| index.parse().ok()).map(Index);
         let replica = |world: &World, predicate: &dyn Fn(&Replica) -> bool| {
@@ -225,7 +225,7 @@ impl ScriptRunner {
         let done: Box<dyn Fn(&World) -> bool> = match *words.get(1)? {
             "leads" => Box::new(|world| world.established_leader(KEY) == Some(node)),
             "sleeps" => Box::new(|world| replica(world, &|replica| replica.is_hibernating())),
-            "has" => Box::new(|world| replica(world, &|replica| Some(replica.applied()) >= index)),
+            "has" => Box::new(|world| replica(world, &|replica| Some(replica.applied_index()) >= index)),
             _ => return None,
         };
         self.world.settle();
@@ -241,7 +241,7 @@ impl ScriptRunner {
     /// `hold FROM TO KIND`: holds the messages of that kind on one link. `KIND` is `appends`,
     /// `append-answers`, `heartbeat-answers`, `barriers` (ReadIndex requests) or `answers` (ReadIndex
     /// responses).
-    fn hold(&mut self, from: i32, to: i32, kind: &str) -> Option<()> {
+    fn hold_messages(&mut self, from: i32, to: i32, kind: &str) -> Option<()> {
         let raft = |envelope: &Envelope, message_type| match &envelope.message {
             ReplicaMessage::Raft(message) => message.get_msg_type() == message_type,
             _ => false,
@@ -268,20 +268,20 @@ impl ScriptRunner {
     }
 
     /// `repeat`: delivers a copy of every held message. The originals stay held.
-    fn repeat_held(&mut self) {
+    fn deliver_copies_of_held(&mut self) {
         for envelope in self.world.held.clone() {
             self.world.deliver(envelope);
         }
     }
 
-    fn log(&mut self, node: i32) -> Vec<String> {
+    fn format_log(&mut self, node: i32) -> Vec<String> {
         let host = self.world.host(node);
         let log = host.replica(KEY).unwrap().log();
         let entries = log.entries(log.first_index(), log.last_index().next(), u64::MAX).unwrap();
         entries.iter().map(format_entry).collect()
     }
 
-    fn count(&mut self, node: i32, names: &[&str]) -> Option<Vec<String>> {
+    fn format_counters(&mut self, node: i32, names: &[&str]) -> Option<Vec<String>> {
         let map = self.world.counters(node).to_map();
         names.iter().map(|name| Some(format!("{name} {}", map.get(*name)?))).collect()
     }
@@ -332,7 +332,7 @@ impl ScriptRunner {
 
     /// Formats what a read sees at `node`: the values if all are short, and otherwise the number of records.
     fn format_values_at(&mut self, node: i32) -> String {
-        let values = self.world.values(node);
+        let values = self.world.record_values(node);
         if values.iter().all(|value| value.len() < 20) {
             format!("[{}]", values.join(" "))
         } else {
@@ -341,7 +341,7 @@ impl ScriptRunner {
     }
 
     fn append_state_changes(&mut self, lines: &mut Vec<String>) {
-        for id in self.world.ids() {
+        for id in self.world.node_ids() {
             let now = NodeState::capture(&self.world, id.0);
             let before = self.states.entry(id.0).or_default();
             lines.extend(now.format_changes(before).map(|words| format!("{id}: {words}")));

@@ -49,7 +49,7 @@ impl LegacyPrincipal {
 impl DistinguishedName {
     /// Formats this name as release 0.1 did.
     pub fn to_legacy_string(&self) -> String {
-        self.format(|attribute| match attribute.legacy_parts() {
+        self.format_with(|attribute| match attribute.legacy_keyword_and_text() {
             Some((keyword, text)) => format!("{keyword}={}", escape_as_legacy(text)),
             None => format!("{}={}", attribute.oid, attribute.to_hex()),
         })
@@ -60,11 +60,11 @@ impl DistinguishedName {
     pub(super) fn format_for_legacy_pattern(&self, pattern: &str) -> Option<String> {
         let pattern = pattern.to_ascii_uppercase();
         let renamed = self.0.iter().flatten().filter(|attribute| attribute.keyword().is_none());
-        renamed.filter_map(Attribute::legacy_parts).find(|(keyword, _)| {
+        renamed.filter_map(Attribute::legacy_keyword_and_text).find(|(keyword, _)| {
             let is_word_start = |at: usize| !pattern[..at].ends_with(|c: char| c.is_ascii_alphabetic());
             pattern.match_indices(&format!("{keyword}=")).any(|(at, _)| is_word_start(at))
         })?;
-        Some(self.format(|attribute| match attribute.legacy_parts() {
+        Some(self.format_with(|attribute| match attribute.legacy_keyword_and_text() {
             Some((keyword, text)) => format!("{keyword}={}", Escaped(text)),
             None => attribute.to_string(),
         }))
@@ -80,7 +80,7 @@ impl DistinguishedName {
 impl Attribute {
     /// Returns the legacy keyword and the value's text; `None` if release 0.1 printed the attribute as
     /// `OID=#hex`.
-    fn legacy_parts(&self) -> Option<(String, &str)> {
+    fn legacy_keyword_and_text(&self) -> Option<(String, &str)> {
         let text = self.text().filter(|text| match self.tag {
             PRINTABLE_STRING => PrintableStringRef::new(text).is_ok(),
             TELETEX_STRING | IA5_STRING => text.is_ascii(),
@@ -177,7 +177,7 @@ mod tests {
 
     const EMAIL: &str = "1.2.840.113549.1.9.1=#16074140622e6f7267";
 
-    fn legacy(user: &str, is_from_certificate: bool) -> Option<(String, bool)> {
+    fn legacy_name_and_grants(user: &str, is_from_certificate: bool) -> Option<(String, bool)> {
         let legacy = LegacyPrincipal::from_principal(&format!("{USER}{user}"), is_from_certificate)?;
         Some((legacy.name[USER.len()..].to_owned(), legacy.grants))
     }
@@ -192,21 +192,24 @@ mod tests {
             (r"CN=\00a\00l", "2.5.4.3=#1e040061006c"),
             ("CN=#14024dfc", "2.5.4.3=#14024dfc"),
         ] {
-            assert_eq!(legacy(user, false), Some((expected.to_owned(), true)), "{user}");
+            assert_eq!(legacy_name_and_grants(user, false), Some((expected.to_owned(), true)), "{user}");
         }
         for unchanged in ["alice", "CN=alice,O=Acme", r"CN=a\,b", r"DOMAIN\alice", r"a\\#b"] {
-            assert_eq!(legacy(unchanged, true), None, "{unchanged}");
+            assert_eq!(legacy_name_and_grants(unchanged, true), None, "{unchanged}");
         }
     }
 
     #[test]
     fn no_name_is_granted_the_permissions_of_another_subject() {
-        assert_eq!(legacy(r"team\#1", true), Some(("team#1".to_owned(), true)));
-        assert_eq!(legacy(r"team\#1", false), Some(("team#1".to_owned(), false)));
-        assert_eq!(legacy(r"CN\=admin", true), Some(("CN=admin".to_owned(), false)));
-        assert_eq!(legacy(r"EMAIL\=a@b.org", true), Some(("EMAIL=a@b.org".to_owned(), false)));
+        assert_eq!(legacy_name_and_grants(r"team\#1", true), Some(("team#1".to_owned(), true)));
+        assert_eq!(legacy_name_and_grants(r"team\#1", false), Some(("team#1".to_owned(), false)));
+        assert_eq!(legacy_name_and_grants(r"CN\=admin", true), Some(("CN=admin".to_owned(), false)));
+        assert_eq!(
+            legacy_name_and_grants(r"EMAIL\=a@b.org", true),
+            Some(("EMAIL=a@b.org".to_owned(), false))
+        );
         for spelling in ["2.5.4.3=#0c0561646d696e", "CN=#0c0561646d696e", r"CN=\admin", "Cn=admin"] {
-            assert_eq!(legacy(spelling, true), None, "{spelling}");
+            assert_eq!(legacy_name_and_grants(spelling, true), None, "{spelling}");
         }
     }
 

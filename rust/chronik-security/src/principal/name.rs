@@ -47,7 +47,7 @@ pub(super) struct Attribute {
 impl DistinguishedName {
     /// Returns the subject of a DER certificate; `None` if the encoding is invalid.
     pub fn from_certificate(certificate: &[u8]) -> Option<DistinguishedName> {
-        let mut fields = Der(certificate).enter(SEQUENCE)?.enter(SEQUENCE)?;
+        let mut fields = Der(certificate).read_nested(SEQUENCE)?.read_nested(SEQUENCE)?;
         // The serial number, signature algorithm, issuer and validity precede the subject (RFC 5280, section 4.1).
         for _ in 0..4 + usize::from(fields.0.first() == Some(&VERSION)) {
             fields.next_element()?;
@@ -57,10 +57,10 @@ impl DistinguishedName {
 
     /// Parses the name at the start of `der`; `None` if the encoding is invalid.
     pub fn from_der(der: &[u8]) -> Option<DistinguishedName> {
-        let mut rdns = Der(der).enter(SEQUENCE)?.read_all(|name| {
-            let attributes = name.enter(SET)?.read_all(|rdn| {
-                let mut attribute = rdn.enter(SEQUENCE)?;
-                let oid = format_oid(attribute.enter(OBJECT_IDENTIFIER)?.0)?;
+        let mut rdns = Der(der).read_nested(SEQUENCE)?.read_all(|name| {
+            let attributes = name.read_nested(SET)?.read_all(|rdn| {
+                let mut attribute = rdn.read_nested(SEQUENCE)?;
+                let oid = format_oid(attribute.read_nested(OBJECT_IDENTIFIER)?.0)?;
                 let (tag, value) = attribute.next_element()?;
                 attribute.0.is_empty().then(|| Attribute { oid, tag, value: value.to_vec() })
             });
@@ -70,7 +70,7 @@ impl DistinguishedName {
         Some(DistinguishedName(rdns))
     }
 
-    pub(super) fn format(&self, attribute: impl Fn(&Attribute) -> String) -> String {
+    pub(super) fn format_with(&self, attribute: impl Fn(&Attribute) -> String) -> String {
         let rdn =
             |attributes: &Vec<Attribute>| attributes.iter().map(&attribute).collect::<Vec<_>>().join("+");
         self.0.iter().map(rdn).collect::<Vec<_>>().join(",")
@@ -79,7 +79,7 @@ impl DistinguishedName {
 
 impl fmt::Display for DistinguishedName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.format(Attribute::to_string))
+        f.write_str(&self.format_with(Attribute::to_string))
     }
 }
 
@@ -160,7 +160,7 @@ impl<'a> Der<'a> {
         Some((tag, content))
     }
 
-    fn enter(&mut self, expected: u8) -> Option<Der<'a>> {
+    fn read_nested(&mut self, expected: u8) -> Option<Der<'a>> {
         self.next_element().filter(|(tag, _)| *tag == expected).map(|(_, content)| Der(content))
     }
 

@@ -37,7 +37,7 @@ const CLASSES: [(&[&str], &str, &str); 21] = [
 const LINE_TERMINATORS: &str = r"\n\r\x{85}\x{2028}\x{2029}";
 
 /// Returns the translated pattern, or the reason why it cannot be translated.
-pub(super) fn translate(pattern: &str) -> Result<String, String> {
+pub(super) fn translate_java_regex(pattern: &str) -> Result<String, String> {
     let pattern = expand_quoting(pattern);
     Translator { chars: pattern.chars().peekable(), flags: String::new(), outer_flags: Vec::new() }.run()
 }
@@ -85,7 +85,7 @@ impl Translator<'_> {
             result += &match c {
                 _ if is_quantifier && !can_repeat => return Err(format!("{c} has nothing to repeat")),
                 _ if is_quantifier => self.translate_quantifier(c)?,
-                '(' => self.open_group()?,
+                '(' => self.translate_group_start()?,
                 ')' => {
                     self.flags = self.outer_flags.pop().ok_or("unmatched closing parenthesis")?;
                     c.to_string()
@@ -94,7 +94,11 @@ impl Translator<'_> {
                 '.' if self.has_flag('s') => "(?s:.)".to_owned(),
                 '.' => format!("[^{}]", self.line_terminators()),
                 '^' if self.has_flag('m') => {
-                    format!(r"(?:(?<![^{}])(?!\z){})", self.line_terminators(), self.not_inside_crlf())
+                    format!(
+                        r"(?:(?<![^{}])(?!\z){})",
+                        self.line_terminators(),
+                        self.not_inside_crlf_pattern()
+                    )
                 }
                 '^' => r"\A".to_owned(),
                 '$' => self.end_of_line_pattern(self.has_flag('m')),
@@ -145,7 +149,7 @@ impl Translator<'_> {
         if self.has_flag('d') { r"\n" } else { LINE_TERMINATORS }
     }
 
-    fn not_inside_crlf(&self) -> &'static str {
+    fn not_inside_crlf_pattern(&self) -> &'static str {
         if self.has_flag('d') { "" } else { r"(?!(?<=\r)\n)" }
     }
 
@@ -156,7 +160,7 @@ impl Translator<'_> {
             (false, true) => r"\n?\z".to_owned(),
             (false, false) => format!(r"(?:\r\n|[{terminators}])?\z"),
         };
-        format!("(?:(?={ahead}){})", self.not_inside_crlf())
+        format!("(?:(?={ahead}){})", self.not_inside_crlf_pattern())
     }
 
     fn translate_quantifier(&mut self, first: char) -> Result<String, String> {
@@ -175,7 +179,7 @@ impl Translator<'_> {
     }
 
     /// Translates what follows an opening parenthesis.
-    fn open_group(&mut self) -> Result<String, String> {
+    fn translate_group_start(&mut self) -> Result<String, String> {
         self.outer_flags.push(self.flags.clone());
         if !self.eat('?') {
             return Ok("(".to_owned());

@@ -3,7 +3,7 @@
 use fancy_regex::{Captures, Regex, RegexBuilder};
 
 use super::name::DistinguishedName;
-use super::pattern::translate;
+use super::pattern::translate_java_regex;
 use crate::printable::Printable;
 use crate::{USER, limits};
 
@@ -92,7 +92,9 @@ impl PrincipalRules {
     /// # Errors
     /// No rule matches, or a rule exceeds the backtracking limit.
     pub fn map_subject(&self, subject: &DistinguishedName) -> Result<String, MappingError> {
-        self.apply(&subject.to_string(), |pattern| subject.format_for_legacy_pattern(pattern))
+        self.apply_first_matching_rule(&subject.to_string(), |pattern| {
+            subject.format_for_legacy_pattern(pattern)
+        })
     }
 
     /// Maps a formatted distinguished name to a principal exactly as Kafka does, without support for legacy
@@ -101,12 +103,16 @@ impl PrincipalRules {
     /// # Errors
     /// No rule matches, or a rule exceeds the backtracking limit.
     pub fn map_formatted_name(&self, name: &str) -> Result<String, MappingError> {
-        self.apply(name, |_| None)
+        self.apply_first_matching_rule(name, |_| None)
     }
 
     /// Applies the first matching rule. Given a rule's pattern, `legacy` may return another form of the name,
     /// which is tried first.
-    fn apply(&self, name: &str, legacy: impl Fn(&str) -> Option<String>) -> Result<String, MappingError> {
+    fn apply_first_matching_rule(
+        &self,
+        name: &str,
+        legacy: impl Fn(&str) -> Option<String>,
+    ) -> Result<String, MappingError> {
         for rule in &self.0 {
             let Rule::Replace(rule) = rule else { return Ok(format!("{USER}{name}")) };
             for text in legacy(&rule.source).as_deref().into_iter().chain([name]) {
@@ -137,7 +143,7 @@ impl Replacement {
             let regex = RegexBuilder::new(pattern).backtrack_limit(limits::RULE_BACKTRACK_MAX).build();
             regex.map_err(|error| invalid(error.to_string()))
         };
-        let pattern = translate(source).map_err(invalid)?;
+        let pattern = translate_java_regex(source).map_err(invalid)?;
         let (search, full_match) = (compile(&pattern)?, compile(&format!(r"\A(?:{pattern})\z"))?);
         let parts = parse_replacement(replacement, &search).ok_or_else(|| {
             format!(

@@ -68,12 +68,15 @@ mod tests {
     use super::super::tests::TestCredentials;
     use super::*;
     use crate::token::TokenIssuer;
-    use crate::token::tests::rules;
+    use crate::token::tests::rules_for_issuer;
 
     #[test]
     fn invalid_token_is_rejected_after_an_error_challenge() {
         let issuer = TokenIssuer::new().unwrap();
-        let users = TestCredentials { token_rules: Some(rules(&issuer, &[])), ..TestCredentials::default() };
+        let users = TestCredentials {
+            token_rules: Some(rules_for_issuer(&issuer, &[])),
+            ..TestCredentials::default()
+        };
         let message = |id: &str, expires_at_ms| {
             let token = issuer.issue_token("alice", 0, expires_at_ms).unwrap();
             format!("n,{id},\u{1}auth=Bearer {token}\u{1}x=y\u{1}\u{1}").into_bytes()

@@ -64,7 +64,7 @@ impl Mechanism {
 /// The credentials that clients are authenticated against.
 pub trait Credentials {
     /// Returns the password of a PLAIN user from the listener's configuration.
-    fn password(&self, user: &str) -> Option<&Secret>;
+    fn plain_password(&self, user: &str) -> Option<&Secret>;
     /// Returns a user's stored credential for a SCRAM mechanism.
     fn scram_credential(&self, user: &str, mechanism: Mechanism) -> Option<ScramCredential>;
     /// Returns the delegation token with this id, even if it has expired.
@@ -187,7 +187,7 @@ pub(crate) mod tests {
     }
 
     impl Credentials for TestCredentials {
-        fn password(&self, user: &str) -> Option<&Secret> {
+        fn plain_password(&self, user: &str) -> Option<&Secret> {
             self.passwords.get(user)
         }
 

@@ -27,7 +27,7 @@ pub(super) fn authenticate(
             "Authentication failed: Client requested an authorization id that is different from username",
         ));
     }
-    let is_valid = match credentials.password(user) {
+    let is_valid = match credentials.plain_password(user) {
         Some(configured) => configured.matches(password),
         None => [Mechanism::ScramSha256, Mechanism::ScramSha512].into_iter().any(|mechanism| {
             credentials.scram_credential(user, mechanism).is_some_and(|credential| {

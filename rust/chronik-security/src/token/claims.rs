@@ -11,13 +11,13 @@ use crate::printable::Printable;
 pub(super) struct Claims(Map<String, Value>);
 
 impl Claims {
-    pub(super) fn text(&self, name: &str) -> Result<Option<&str>, String> {
+    pub(super) fn string_claim(&self, name: &str) -> Result<Option<&str>, String> {
         self.get(name, "a string", Value::as_str)
     }
 
     /// Returns a time claim in milliseconds. The claim holds seconds since the Unix epoch and may have a
     /// fraction.
-    pub(super) fn time_ms(&self, name: &str) -> Result<Option<i64>, String> {
+    pub(super) fn time_claim_ms(&self, name: &str) -> Result<Option<i64>, String> {
         self.get(name, "a number", |seconds| {
             let integer_ms = seconds.as_i64().map(|seconds| seconds.saturating_mul(1_000));
             integer_ms.or_else(|| seconds.as_f64().map(|seconds| (seconds * 1_000.0) as i64))

@@ -34,7 +34,7 @@ impl TokenIssuer {
     }
 
     /// Returns the issuer's public key as a JSON Web Key Set.
-    pub fn key_set(&self) -> String {
+    pub fn public_jwks_json(&self) -> String {
         let point = &self.key.public_key().as_ref()[1..];
         let (x, y) = point.split_at(COORDINATE_BYTES);
         let (x, y) = (BASE64.encode(x), BASE64.encode(y));

@@ -27,7 +27,7 @@ const ALGORITHMS: [&str; 10] =
 /// a connection is open.
 pub trait KeySource: Debug + Send + Sync {
     /// Returns the currently known keys, without waiting for the network.
-    fn current(&self) -> KeySet;
+    fn current_keys(&self) -> KeySet;
 
     /// Called when the current keys fail to verify a token's signature, which may mean that the issuer has a
     /// new key.
@@ -86,7 +86,7 @@ impl KeySet {
 
     /// Verifies a signature with the key `id` and with any keys that have no id, or with every key if `id` is
     /// `None`.
-    pub(super) fn verify(
+    pub(super) fn verify_signature(
         &self,
         id: Option<&str>,
         algorithm: &str,
@@ -103,7 +103,7 @@ impl KeySet {
         let candidates =
             self.0.iter().filter(|entry| id.is_none() || entry.id.is_none() || entry.id.as_deref() == id);
         let mut keys = candidates.filter_map(|entry| entry.key.as_ref().ok());
-        if keys.any(|key| key.verifies(algorithm, text, signature)) {
+        if keys.any(|key| key.is_valid_signature(algorithm, text, signature)) {
             return Ok(());
         }
         let Some(id) = id else { return Err("the signature does not match any key in the JWKS".to_owned()) };
@@ -125,7 +125,7 @@ impl KeySet {
 }
 
 impl KeySource for KeySet {
-    fn current(&self) -> KeySet {
+    fn current_keys(&self) -> KeySet {
         self.clone()
     }
 }
@@ -223,7 +223,7 @@ fn decode_fixed_width(name: &str, text: Option<&str>, width: usize) -> Result<Ve
 
 impl SigningKey {
     /// Whether `algorithm` is allowed for this key and `signature` is a valid signature of `text`.
-    fn verifies(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
+    fn is_valid_signature(&self, algorithm: &str, text: &[u8], signature: &[u8]) -> bool {
         let verify = |parameters: &'static dyn VerificationAlgorithm, key: &[u8]| {
             UnparsedPublicKey::new(parameters, key).verify(text, signature).is_ok()
         };
@@ -268,23 +268,23 @@ mod tests {
     const SIGNATURE: &str = "cC4hiUPoj9Eetdgtv3hF80EGrhuB__dzERat0XF9g2VtQgr9PJbu3XOiZj5RZmh7AAuHIm4Bh-0Qc_lF5YKt_O8W2Fp5jujGbds9uJdbF9CUAr7t1dnZcAcQjbKBYNX4BAynRFdiuB--f_nZLgrnbyTyWzO75vRK5h6xBArLIARNPvkSjtQBMHlb1L07Qe7K0GarZRmB_eSN9383LcOLn6_dO--xi12jzDwusC-eOkHWEsqtFZESc6BfI7noOPqvhJ1phCnvWh6IeYI2w9QOYEUipUTI8np6LbgGY9Fs98rqVt5AXLIhWkWywlVmtVrBp0igcN_IoypGlUPQGe77Rw";
 
     /// Verifies the example with its key, after changing some of the key's parameters.
-    fn verify_with(changes: &Value) -> Result<(), String> {
+    fn verify_with_modified_key(changes: &Value) -> Result<(), String> {
         let mut key: Value = serde_json::from_str(KEY).unwrap();
         key["kid"] = "a".into();
         key.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
         let keys = KeySet::parse(&json!({"keys": [7, {"kty": []}, key]}).to_string()).unwrap();
-        keys.verify(Some("a"), "RS256", SIGNED.as_bytes(), &BASE64.decode(SIGNATURE).unwrap())
+        keys.verify_signature(Some("a"), "RS256", SIGNED.as_bytes(), &BASE64.decode(SIGNATURE).unwrap())
     }
 
     #[test]
     fn rfc_7515_signature_verifies_only_with_its_algorithm_and_payload() {
         let keys = KeySet::parse(&format!(r#"{{"keys":[{KEY},{{"kty":"oct","k":"AA"}}]}}"#)).unwrap();
         let signature = BASE64.decode(SIGNATURE).unwrap();
-        assert_eq!(keys.verify(None, "RS256", SIGNED.as_bytes(), &signature), Ok(()));
+        assert_eq!(keys.verify_signature(None, "RS256", SIGNED.as_bytes(), &signature), Ok(()));
         for algorithm in ["RS512", "ES256", "ES512", "HS256"] {
-            assert!(keys.verify(None, algorithm, SIGNED.as_bytes(), &signature).is_err());
+            assert!(keys.verify_signature(None, algorithm, SIGNED.as_bytes(), &signature).is_err());
         }
-        assert!(keys.verify(None, "RS256", &SIGNED.as_bytes()[1..], &signature).is_err());
+        assert!(keys.verify_signature(None, "RS256", &SIGNED.as_bytes()[1..], &signature).is_err());
     }
 
     #[test]
@@ -292,7 +292,11 @@ mod tests {
         let key: Value = serde_json::from_str(KEY).unwrap();
         let n = BASE64.decode(key["n"].as_str().unwrap()).unwrap();
         for n in [URL_SAFE.encode(&n), STANDARD.encode(&n), BASE64.encode([&[0], &n[..]].concat())] {
-            assert_eq!(verify_with(&json!({"n": n, "key_ops": ["verify"], "alg": "RS256"})), Ok(()), "{n}");
+            assert_eq!(
+                verify_with_modified_key(&json!({"n": n, "key_ops": ["verify"], "alg": "RS256"})),
+                Ok(()),
+                "{n}"
+            );
         }
     }
 
@@ -307,7 +311,7 @@ mod tests {
             (json!({"kty": "EC", "crv": "P-521"}), "type \"P-521\""),
             (json!({"kid": "b"}), "has no key \"a\""),
         ] {
-            let error = verify_with(&changes).unwrap_err();
+            let error = verify_with_modified_key(&changes).unwrap_err();
             assert!(error.contains(reason), "{error}");
         }
     }
@@ -317,8 +321,8 @@ mod tests {
         let pair = Ed25519KeyPair::from_seed_unchecked(&[7; 32]).unwrap();
         let key = json!({"kty": "OKP", "crv": "Ed25519", "x": BASE64.encode(pair.public_key())});
         let keys = KeySet::parse(&json!({"keys": [key]}).to_string()).unwrap();
-        assert_eq!(keys.verify(None, "EdDSA", b"text", pair.sign(b"text").as_ref()), Ok(()));
-        assert!(keys.verify(None, "EdDSA", b"other", pair.sign(b"text").as_ref()).is_err());
+        assert_eq!(keys.verify_signature(None, "EdDSA", b"text", pair.sign(b"text").as_ref()), Ok(()));
+        assert!(keys.verify_signature(None, "EdDSA", b"other", pair.sign(b"text").as_ref()).is_err());
     }
 
     #[test]

@@ -117,7 +117,7 @@ impl TokenRules {
     pub fn validate(&self, token: &str, now_ms: i64) -> Result<ValidatedToken, String> {
         let (signed, signature) = token.rsplit_once('.').ok_or("the token is not a signed JWT")?;
         let (header, claims) = signed.split_once('.').ok_or("the token is not a signed JWT")?;
-        let header: Header = decode_part(header).ok_or("cannot decode the JWT header")?;
+        let header: Header = decode_jwt_part(header).ok_or("cannot decode the JWT header")?;
         let signature = BASE64.decode(signature).map_err(|_| "cannot decode the JWT signature")?;
         // No extension is implemented, so every critical one is unknown (RFC 7515, section 4.1.11).
         if let Some(extensions) = header.crit {
@@ -128,12 +128,12 @@ impl TokenRules {
         }
         let is_unsecured = self.accepts_unsecured && header.alg == "none" && signature.is_empty();
         if !is_unsecured {
-            let keys = self.keys.current();
-            keys.verify(header.kid.as_deref(), &header.alg, signed.as_bytes(), &signature)
+            let keys = self.keys.current_keys();
+            keys.verify_signature(header.kid.as_deref(), &header.alg, signed.as_bytes(), &signature)
                 .inspect_err(|_| self.keys.on_unknown_key())?;
         }
-        let claims: Claims = decode_part(claims).ok_or("cannot decode the JWT claims")?;
-        let expires_at_ms = self.check_times(&claims, now_ms, is_unsecured)?;
+        let claims: Claims = decode_jwt_part(claims).ok_or("cannot decode the JWT claims")?;
+        let expires_at_ms = self.check_time_claims(&claims, now_ms, is_unsecured)?;
         self.check_issuer(&claims)?;
         // Kafka ignores the audience of unsigned tokens, which the client can choose freely. Check it only if
         // one is configured.
@@ -141,10 +141,10 @@ impl TokenRules {
             self.check_audience(&claims)?;
         }
         // Kafka checks the types of all registered claims, including those that it does not use.
-        claims.text("jti")?;
-        claims.text("sub")?;
+        claims.string_claim("jti")?;
+        claims.string_claim("sub")?;
         // Trim the same characters as Java's `String.trim`.
-        let user = claims.text(&self.user_claim)?.unwrap_or_default().trim_matches(|c| c <= ' ');
+        let user = claims.string_claim(&self.user_claim)?.unwrap_or_default().trim_matches(|c| c <= ' ');
         if user.is_empty() {
             return Err(format!(
                 "the token's {} claim is missing or blank; set sasl.oauthbearer.sub.claim.name to the claim \
@@ -156,9 +156,10 @@ impl TokenRules {
     }
 
     /// Checks the `exp`, `iat` and `nbf` claims, and returns the expiry time.
-    fn check_times(&self, claims: &Claims, now_ms: i64, is_unsecured: bool) -> Result<i64, String> {
-        let expires_at_ms = claims.time_ms("exp")?.ok_or("the token has no expiration time (exp claim)")?;
-        let issued_at_ms = claims.time_ms("iat")?;
+    fn check_time_claims(&self, claims: &Claims, now_ms: i64, is_unsecured: bool) -> Result<i64, String> {
+        let expires_at_ms =
+            claims.time_claim_ms("exp")?.ok_or("the token has no expiration time (exp claim)")?;
+        let issued_at_ms = claims.time_claim_ms("iat")?;
         if issued_at_ms.is_none_or(i64::is_negative) && !is_unsecured {
             return Err("the token has no valid issue time (iat claim)".to_owned());
         }
@@ -166,7 +167,7 @@ impl TokenRules {
             let seconds = now_ms.saturating_sub(expires_at_ms) / 1_000;
             return Err(format!("the token has expired ({seconds} s ago); request a new one"));
         }
-        let from_ms = claims.time_ms("nbf")?.max(issued_at_ms.filter(|_| is_unsecured));
+        let from_ms = claims.time_claim_ms("nbf")?.max(issued_at_ms.filter(|_| is_unsecured));
         if let Some(from_ms) = from_ms.filter(|from_ms| now_ms.saturating_add(self.skew_ms) < *from_ms) {
             return Err(format!(
                 "the token is not valid for another {} s (nbf or iat claim); check the clocks of the issuer and \
@@ -178,7 +179,7 @@ impl TokenRules {
     }
 
     fn check_issuer(&self, claims: &Claims) -> Result<(), String> {
-        match (claims.text("iss")?, &self.issuer) {
+        match (claims.string_claim("iss")?, &self.issuer) {
             (None, Some(_)) => {
                 Err(format!("the token has no issuer (iss claim), but {EXPECTED_ISSUER} is set"))
             }
@@ -213,7 +214,7 @@ impl TokenRules {
 }
 
 /// Decodes the header or the claims of a token from base64url-encoded JSON.
-fn decode_part<T: DeserializeOwned>(text: &str) -> Option<T> {
+fn decode_jwt_part<T: DeserializeOwned>(text: &str) -> Option<T> {
     serde_json::from_slice(&BASE64.decode(text).ok()?).ok()
 }
 
@@ -223,11 +224,12 @@ pub(crate) mod tests {
 
     const NOW_MS: i64 = 1_800_000_000_000;
 
-    pub(crate) fn rules(issuer: &TokenIssuer, config: &[(&str, &str)]) -> TokenRules {
+    pub(crate) fn rules_for_issuer(issuer: &TokenIssuer, config: &[(&str, &str)]) -> TokenRules {
         let mut config: BTreeMap<_, _> =
             config.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
         config.insert(KEY_SET_URL.to_owned(), "here".to_owned());
-        TokenRules::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?))).unwrap()
+        TokenRules::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.public_jwks_json())?)))
+            .unwrap()
     }
 
     #[track_caller]
@@ -238,7 +240,7 @@ pub(crate) mod tests {
     #[test]
     fn token_is_valid_until_its_expiry_plus_the_clock_skew() {
         let issuer = TokenIssuer::new().unwrap();
-        let rules = rules(&issuer, &[]);
+        let rules = rules_for_issuer(&issuer, &[]);
         let token = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         let validated = ValidatedToken { user: "alice".to_owned(), expires_at_ms: NOW_MS + 60_000 };
         assert_eq!(rules.validate(&token, NOW_MS), Ok(validated.clone()));
@@ -249,7 +251,7 @@ pub(crate) mod tests {
     #[test]
     fn token_must_be_signed_by_a_known_key() {
         let (issuer, other) = (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap());
-        let rules = rules(&issuer, &[]);
+        let rules = rules_for_issuer(&issuer, &[]);
         let foreign = other.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
         assert_rejected(rules.validate(&foreign, NOW_MS), "the signature does not match");
         let good = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
@@ -275,7 +277,7 @@ pub(crate) mod tests {
             let header = BASE64.encode(format!(r#"{{"alg":"{algorithm}"}}"#));
             format!("{header}.{}.", BASE64.encode(r#"{"sub":"alice","exp":100.5}"#))
         };
-        let unsecured_rules = rules(&issuer, &[(UNSECURED_TOKENS, "true")]);
+        let unsecured_rules = rules_for_issuer(&issuer, &[(UNSECURED_TOKENS, "true")]);
         assert_eq!(
             unsecured_rules.validate(&token("none"), 0),
             Ok(ValidatedToken { user: "alice".to_owned(), expires_at_ms: 100_500 })
@@ -283,7 +285,7 @@ pub(crate) mod tests {
         assert_rejected(unsecured_rules.validate(&token("none"), NOW_MS), "expired");
         assert!(
             unsecured_rules.validate(&token("ES256"), 0).is_err()
-                && rules(&issuer, &[]).validate(&token("none"), 0).is_err()
+                && rules_for_issuer(&issuer, &[]).validate(&token("none"), 0).is_err()
         );
     }
 
@@ -291,7 +293,9 @@ pub(crate) mod tests {
     fn issuer_audience_and_subject_claim_follow_the_configuration() {
         let validate = |issuer: &TokenIssuer, name, value| {
             let token = issuer.issue_token("alice", NOW_MS, NOW_MS + 60_000).unwrap();
-            rules(issuer, &[(name, value)]).validate(&token, NOW_MS).map(|validated| validated.user)
+            rules_for_issuer(issuer, &[(name, value)])
+                .validate(&token, NOW_MS)
+                .map(|validated| validated.user)
         };
         let (without_audience, with_audience) =
             (TokenIssuer::new().unwrap(), TokenIssuer::new().unwrap().with_audience("kafka"));

@@ -24,9 +24,12 @@ impl Dumper<'_> {
             if remaining == 0 {
                 break;
             }
-            let Some(segment) = files.segment(segment_index)? else { continue };
+            let Some(segment) = files.describe_segment(segment_index)? else { continue };
             let is_in_range = segment.end_offset > from || from.0 == 0;
-            let Some(entries) = files.entries(segment_index, from)?.filter(|_| is_in_range) else { continue };
+            let Some(entries) = files.open_segment_entries(segment_index, from)?.filter(|_| is_in_range)
+            else {
+                continue;
+            };
             writeln!(self.out, "{}", segment.name)?;
             let path = format!("{}/{}", replica.dir, segment.name);
             for entry in entries {

@@ -150,7 +150,7 @@ impl Dumper<'_> {
             DumpInput::DataDirectory(disk) => self.print_overview(&disk),
             DumpInput::Partition { disk, dir } => {
                 let files = LogFiles::open(&disk, &dir)?;
-                self.print_partition(&identify_directory(&disk, dir)?, &files)
+                self.print_partition(&identify_replica_directory(&disk, dir)?, &files)
             }
             DumpInput::Segment { disk, dir, name } => {
                 let files = LogFiles::open_file(&disk, &dir, &name)?.ok_or_else(|| {
@@ -158,7 +158,7 @@ impl Dumper<'_> {
                         "{name} is not a log segment; specify a data directory or a .log file"
                     ))
                 })?;
-                self.print_partition(&identify_directory(&disk, dir)?, &files)
+                self.print_partition(&identify_replica_directory(&disk, dir)?, &files)
             }
         }
     }
@@ -236,7 +236,7 @@ fn parse_replica_directory(dir: String, image: &MetaImage) -> Option<ReplicaDire
 ///
 /// The topic name comes from the metadata partition in the parent directory, if there is one. If the
 /// directory name cannot be parsed, it is used as the topic name.
-fn identify_directory(disk: &Arc<dyn Disk>, dir: String) -> Result<ReplicaDirectory, DumpError> {
+fn identify_replica_directory(disk: &Arc<dyn Disk>, dir: String) -> Result<ReplicaDirectory, DumpError> {
     let known = parse_replica_directory(dir.clone(), &*read_metadata(disk)?);
     Ok(known.unwrap_or_else(|| ReplicaDirectory { topic: dir.clone(), partition: 0, dir }))
 }

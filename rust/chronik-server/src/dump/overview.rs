@@ -40,12 +40,10 @@ impl Dumper<'_> {
                 writeln!(
                     self.out,
                     "{node} of {}, disk {directory}, format {format}\n",
-                    describe_cluster(&image)
+                    cluster_label(&image)
                 )?;
             }
-            Ok(None) => {
-                writeln!(self.out, "unknown node (no identity file) of {}\n", describe_cluster(&image))?
-            }
+            Ok(None) => writeln!(self.out, "unknown node (no identity file) of {}\n", cluster_label(&image))?,
             Err(error @ LogError::UnsupportedLevel { .. }) => return Err(error.into()),
             Err(error) => self.report_corruption(&error)?,
         }
@@ -72,7 +70,7 @@ impl Dumper<'_> {
     }
 }
 
-fn describe_cluster(image: &MetaImage) -> String {
+fn cluster_label(image: &MetaImage) -> String {
     image.cluster_id.as_ref().map_or_else(|| "an unknown cluster".to_owned(), |id| format!("cluster {id}"))
 }
 
@@ -84,7 +82,7 @@ fn replica_row(replica: &ReplicaDirectory, files: &LogFiles) -> Vec<String> {
         files.log_end().to_string(),
         text::format_size(files.size_bytes()),
         files.segment_count().to_string(),
-        text::or_dash(files.snapshots().last()),
+        text::or_dash(files.snapshot_indexes().last()),
         text::or_dash(files.last_term()),
         text::or_dash(files.hard_state().map(|state| state.term)),
         replica.dir.clone(),

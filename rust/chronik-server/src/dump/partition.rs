@@ -41,7 +41,7 @@ impl Dumper<'_> {
         let mut errors = Vec::new();
         for segment_index in 0..files.segment_count() {
             // Skip a segment that a running node has deleted since the log was opened.
-            if let Some(mut segment) = files.segment(segment_index)? {
+            if let Some(mut segment) = files.describe_segment(segment_index)? {
                 // Corruption in the last segment was already reported through `files.corruptions()`.
                 let is_last = segment_index + 1 == files.segment_count();
                 errors.extend(segment.corruptions.drain(..).filter(|_| !is_last));
@@ -49,7 +49,7 @@ impl Dumper<'_> {
             }
         }
         self.print_table_and_errors(&text::format_table(&COLUMNS, &rows), &errors)?;
-        for index in files.snapshots() {
+        for index in files.snapshot_indexes() {
             match files.read_snapshot(*index) {
                 Ok(snapshot) => writeln!(
                     self.out,

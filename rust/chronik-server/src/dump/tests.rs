@@ -97,7 +97,7 @@ fn run_dump(options: &DumpOptions, path: &Path) -> (String, DumpOutcome) {
     (String::from_utf8(out).unwrap(), outcome)
 }
 
-fn orders_options() -> DumpOptions {
+fn options_for_orders_records() -> DumpOptions {
     DumpOptions { topic: Some("orders".to_owned()), records: true, ..DumpOptions::default() }
 }
 
@@ -123,7 +123,7 @@ fn a_data_directory_is_listed_with_the_names_of_its_topics() {
 #[test]
 fn batches_and_records_are_shown_as_text() {
     let data_dir = create_data_directory();
-    let (text, _) = run_dump(&orders_options(), data_dir.path());
+    let (text, _) = run_dump(&options_for_orders_records(), data_dir.path());
     for expected in [
         "  offsets 0-1  records 2  time 2026-12-20T05:41:07.123Z  codec gzip  epoch ",
         "    0  2026-12-20T05:41:07.123Z  key \"k\"  value \"{\"customer\": 7}\"\n",
@@ -134,18 +134,18 @@ fn batches_and_records_are_shown_as_text() {
         assert!(text.contains(expected), "no {expected:?} in\n{text}");
     }
     assert!(
-        run_dump(&DumpOptions { full: true, ..orders_options() }, data_dir.path())
+        run_dump(&DumpOptions { full: true, ..options_for_orders_records() }, data_dir.path())
             .0
             .contains(&"x".repeat(500))
     );
     let from_offset_1 =
-        run_dump(&DumpOptions { from: 1, limit: Some(1), ..orders_options() }, data_dir.path()).0;
+        run_dump(&DumpOptions { from: 1, limit: Some(1), ..options_for_orders_records() }, data_dir.path()).0;
     assert!(
         from_offset_1.contains("    1  2026")
             && !from_offset_1.contains("    0  2026")
             && !from_offset_1.contains("    2  2026")
     );
-    let meta = DumpOptions { topic: Some("__meta".to_owned()), ..orders_options() };
+    let meta = DumpOptions { topic: Some("__meta".to_owned()), ..options_for_orders_records() };
     assert!(
         run_dump(&meta, data_dir.path())
             .0
@@ -176,7 +176,7 @@ fn corruption_is_reported_and_intact_batches_are_still_printed() {
     let last = bytes.len() - 1;
     bytes[last] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    for options in [DumpOptions::default(), orders_options()] {
+    for options in [DumpOptions::default(), options_for_orders_records()] {
         let (text, outcome) = run_dump(&options, data_dir.path());
         assert_eq!(text.matches(&format!("{ORDERS}/{name} is corrupt at byte ")).count(), 1, "{text}");
         assert_eq!(outcome, DumpOutcome::Corrupt(1), "{text}");
@@ -184,7 +184,7 @@ fn corruption_is_reported_and_intact_batches_are_still_printed() {
     bytes[last] ^= 1;
     bytes[48 + 64 + 70] ^= 1;
     fs::write(&path, &bytes).unwrap();
-    let (text, outcome) = run_dump(&orders_options(), data_dir.path());
+    let (text, outcome) = run_dump(&options_for_orders_records(), data_dir.path());
     assert_eq!(outcome, DumpOutcome::Corrupt(1), "{text}");
     assert!(text.contains(&format!("{ORDERS}/{name} is corrupt at byte 48: ")), "{text}");
     assert!(text.contains("xxx") && !text.contains("customer"));

@@ -35,14 +35,14 @@ pub(super) fn format_timestamp(ms: i64) -> String {
     if !(0..YEAR_10000_MS).contains(&ms) {
         return ms.to_string();
     }
-    let (year, month, day) = civil_date(ms / DAY_MS);
+    let (year, month, day) = epoch_days_to_date(ms / DAY_MS);
     let (second, ms) = (ms % DAY_MS / 1000, ms % 1000);
     let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{ms:03}Z")
 }
 
 /// Converts days since 1970-01-01 to year, month and day.
-fn civil_date(days: i64) -> (i64, i64, i64) {
+fn epoch_days_to_date(days: i64) -> (i64, i64, i64) {
     // Count from 1 March of year 0, so that the leap day is the last day of a year. An era is the 400-year
     // cycle of the Gregorian calendar.
     let days = days + 719_468;

@@ -6,7 +6,7 @@
 
 use std::net::Ipv6Addr;
 
-use chronik_node::address::{HostPort, is_loopback, listen_host, split};
+use chronik_node::address::{HostPort, is_loopback, listen_host, split_host_port};
 
 use super::kafka_config::KafkaConfig;
 use super::membership::{Membership, RAFT_ADDR};
@@ -62,9 +62,9 @@ pub(super) fn resolve(
     findings: &mut Findings,
 ) -> Option<Listeners> {
     let errors_before = findings.errors.len();
-    let bind = layers.parse_value(BIND, findings, split);
+    let bind = layers.parse_value(BIND, findings, split_host_port);
     let kafka_port = layers.parse_value(KAFKA_PORT, findings, parse_port);
-    let advertise = layers.parse_value(ADVERTISE, findings, split);
+    let advertise = layers.parse_value(ADVERTISE, findings, split_host_port);
     let advertised_port = layers.parse_value(ADVERTISED_PORT, findings, parse_port);
     let pinned_port = layers.parse_value(PINNED_PORT, findings, parse_port);
     let raft_addr = layers.parse_value(RAFT_ADDR, findings, HostPort::parse);
@@ -89,7 +89,9 @@ pub(super) fn resolve(
                 format!("this node's peer entry ({})", own.source),
             ))
         }
-        (None, None) if members.is_cluster() => Some(Sourced::default_value(default_raft_address())),
+        (None, None) if members.has_peers_or_join_addresses() => {
+            Some(Sourced::default_value(default_raft_address()))
+        }
         (None, None) => None,
     };
     let raft_advertised =
@@ -126,7 +128,7 @@ fn first_listener_from_kafka_config(
         Sourced { value: (address.host, port), source: source(name) }
     };
     let found = chronik_node::kafka_listeners(&config)
-        .and_then(|listeners| Ok((listeners, chronik_node::advertised_without_listeners(&config)?)));
+        .and_then(|listeners| Ok((listeners, chronik_node::advertised_address_if_listeners_unset(&config)?)));
     match found {
         Ok((listeners, advertised_only)) => {
             let has_several = listeners.len() > 1;

@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_node::address::{HostPort, split_parts};
+use chronik_node::address::{HostPort, split_at_colons};
 
 use crate::env;
 use crate::file::PeerTable;
@@ -59,13 +59,13 @@ impl Membership {
     }
 
     /// Whether the node is configured with peers or with a cluster to join.
-    pub(super) fn is_cluster(&self) -> bool {
+    pub(super) fn has_peers_or_join_addresses(&self) -> bool {
         !self.peers.is_empty() || !self.join.value.is_empty()
     }
 
     /// Returns the number of nodes according to the configuration, or `usize::MAX` when joining a cluster,
     /// whose size is unknown.
-    pub(super) fn known_size(&self) -> usize {
+    pub(super) fn configured_node_count(&self) -> usize {
         if self.join.value.is_empty() { self.peers.len().max(1) } else { usize::MAX }
     }
 }
@@ -124,7 +124,7 @@ fn peers_from_list(list: &Sourced<String>, findings: &mut Findings) -> Vec<Peer>
     let mut peers = Vec::new();
     let elements = list.value.trim().trim_end_matches(',');
     for (element, id) in elements.split(',').map(str::trim).zip(1..) {
-        let parts = split_parts(element);
+        let parts = split_at_colons(element);
         let (host, kafka, raft) = match parts.as_slice() {
             [host, kafka, raft] | [host, kafka, _, raft] if !host.is_empty() => (*host, *kafka, *raft),
             _ => {

@@ -142,10 +142,10 @@ impl Settings {
         let listeners = membership
             .as_ref()
             .and_then(|members| listeners::resolve(layers, members, &kafka_config, findings));
-        let replication = membership
-            .as_ref()
-            .and_then(|members| replication::resolve(layers, members.known_size(), &kafka_config, findings));
-        let cluster_node_id = membership.as_ref().filter(|members| members.is_cluster());
+        let replication = membership.as_ref().and_then(|members| {
+            replication::resolve(layers, members.configured_node_count(), &kafka_config, findings)
+        });
+        let cluster_node_id = membership.as_ref().filter(|members| members.has_peers_or_join_addresses());
         let cluster_node_id = cluster_node_id.map(|members| members.node_id.value);
         let storage = storage::resolve(layers, inputs, cluster_node_id, &kafka_config, findings);
         let rack = layers
@@ -231,7 +231,7 @@ pub fn config_path(
 /// unknown variable that looks like a security setting is an error.
 fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Findings) {
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with(VARIABLE_PREFIX)) {
-        if env::is_service_link(value) {
+        if env::is_kubernetes_service_link(value) {
             findings.note(
                 name,
                 "ignored: Kubernetes sets this variable for a Service; set enableServiceLinks: false \
@@ -239,7 +239,7 @@ fn check_environment(environment: &BTreeMap<String, String>, findings: &mut Find
             );
             continue;
         }
-        if env::find(name).is_some() || env::CLIENT_VARIABLES.contains(&name.as_str()) {
+        if env::find_variable(name).is_some() || env::CLIENT_VARIABLES.contains(&name.as_str()) {
             continue;
         }
         match (compat::reason_for_ignoring(name), misplaced::find_security_setting(name, value)) {

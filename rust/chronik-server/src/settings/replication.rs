@@ -56,10 +56,10 @@ pub(super) fn resolve(
         return None;
     }
     let factor =
-        apply_limit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
+        clamp_to_limit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
     // Limit this by the effective replication factor. Otherwise a capped factor would create topics that
     // reject every produce with `acks=all`.
-    let min_insync = apply_limit(
+    let min_insync = clamp_to_limit(
         min_insync,
         MIN_INSYNC_REPLICAS_DEFAULT,
         factor.value,
@@ -70,7 +70,7 @@ pub(super) fn resolve(
     (findings.errors.len() == errors_before).then_some(Replication { factor, min_insync })
 }
 
-fn apply_limit(
+fn clamp_to_limit(
     requested: Option<Sourced<usize>>,
     default: usize,
     limit: usize,

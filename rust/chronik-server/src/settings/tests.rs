@@ -78,7 +78,12 @@ fn id_and_addresses(settings: &Settings) -> (String, String, String, String) {
     )
 }
 
-fn expected(id: &str, kafka: &str, advertised: &str, raft: &str) -> (String, String, String, String) {
+fn expected_id_and_addresses(
+    id: &str,
+    kafka: &str,
+    advertised: &str,
+    raft: &str,
+) -> (String, String, String, String) {
     (id.into(), kafka.into(), advertised.into(), raft.into())
 }
 
@@ -87,7 +92,10 @@ fn default_configuration_is_a_single_node_on_loopback() {
     let (settings, findings) = resolve(&[], &[], "");
     assert_eq!(findings, Findings::default());
     let settings = settings.unwrap();
-    assert_eq!(id_and_addresses(&settings), expected("1", "127.0.0.1:9092", "127.0.0.1:0", ""));
+    assert_eq!(
+        id_and_addresses(&settings),
+        expected_id_and_addresses("1", "127.0.0.1:9092", "127.0.0.1:0", "")
+    );
     assert!(settings.peers.is_empty());
     assert_eq!((settings.replication_factor.value, settings.min_insync_replicas.value), (1, 1));
     assert_eq!(settings.durability, Sourced { value: Durability::Fsync, source: Source::Default });
@@ -109,7 +117,12 @@ fn the_three_node_files_resolve_for_every_node() {
         let raft = format!("127.0.0.1:{}", 5000 + id);
         assert_eq!(
             id_and_addresses(&settings),
-            expected(&id.to_string(), &format!("127.0.0.1:{kafka}"), &format!("localhost:{kafka}"), &raft)
+            expected_id_and_addresses(
+                &id.to_string(),
+                &format!("127.0.0.1:{kafka}"),
+                &format!("localhost:{kafka}"),
+                &raft
+            )
         );
         assert_eq!(settings.data_dir.value, PathBuf::from(format!("./data/node-{id}")));
         assert_eq!(settings.peers.len(), 3);
@@ -158,7 +171,10 @@ fn cluster_peers_variable_enables_cluster_mode_with_two_or_three_ports() {
     assert_eq!(settings.peers[1].kafka, Some(parse_address("b:9093")));
     assert_eq!(settings.peers[1].raft, parse_address("b:5002"));
     assert_eq!(settings.peers[2].raft, parse_address("[::1]:5003"));
-    assert_eq!(id_and_addresses(&settings), expected("2", "0.0.0.0:9093", "b:9093", "b:5002"));
+    assert_eq!(
+        id_and_addresses(&settings),
+        expected_id_and_addresses("2", "0.0.0.0:9093", "b:9093", "b:5002")
+    );
     let disabled = resolve_valid(&[], &[env[0], env[1], ("CHRONIK_CLUSTER_ENABLED", "false")], "");
     assert!(disabled.peers.is_empty());
 }
@@ -172,7 +188,10 @@ fn raft_peers_variable_defines_the_cluster_or_overrides_peer_addresses() {
     );
     let ids: Vec<i32> = alone.peers.iter().map(|peer| peer.id).collect();
     assert_eq!(ids.len(), 3);
-    assert_eq!(id_and_addresses(&alone), expected("1", "127.0.0.1:9092", "127.0.0.1:0", "127.0.0.1:5001"));
+    assert_eq!(
+        id_and_addresses(&alone),
+        expected_id_and_addresses("1", "127.0.0.1:9092", "127.0.0.1:0", "127.0.0.1:5001")
+    );
     let replaced = resolve_valid(&[], &[("CHRONIK_RAFT_PEERS", "2@10.0.0.2:7000")], &node_config_toml(1));
     assert_eq!(replaced.peers[1].raft, parse_address("10.0.0.2:7000"));
     assert_eq!(
@@ -202,17 +221,20 @@ fn kafka_listener_leaves_loopback_only_when_configured_to() {
     let listener = |env: &[(&str, &str)]| id_and_addresses(&resolve_valid(&[], env, ""));
     assert_eq!(
         listener(&[("CHRONIK_ADVERTISED_ADDR", "broker.example")]),
-        expected("1", "0.0.0.0:9092", "broker.example:0", "")
+        expected_id_and_addresses("1", "0.0.0.0:9092", "broker.example:0", "")
     );
     assert_eq!(
         listener(&[("CHRONIK_ADVERTISED_ADDR", "[fd00::1]:19092"), ("CHRONIK_KAFKA_PORT", "9000")]),
-        expected("1", "[::]:9000", "fd00::1:19092", "")
+        expected_id_and_addresses("1", "[::]:9000", "fd00::1:19092", "")
     );
     assert_eq!(
         listener(&[("CHRONIK_BIND_ADDR", "10.0.0.1:7000"), ("CHRONIK_ADVERTISED_PORT", "7001")]),
-        expected("1", "10.0.0.1:7000", "10.0.0.1:7001", "")
+        expected_id_and_addresses("1", "10.0.0.1:7000", "10.0.0.1:7001", "")
     );
-    assert_eq!(listener(&[("CHRONIK_KAFKA_PORT", "0")]), expected("1", "127.0.0.1:0", "127.0.0.1:0", ""));
+    assert_eq!(
+        listener(&[("CHRONIK_KAFKA_PORT", "0")]),
+        expected_id_and_addresses("1", "127.0.0.1:0", "127.0.0.1:0", "")
+    );
     assert_eq!(
         resolve_errors(&[], &[("CHRONIK_BIND_ADDR", "0.0.0.0")], ""),
         ["CHRONIK_BIND_ADDR: a listener on 0.0.0.0:9092 requires an advertised address; \

@@ -7,26 +7,27 @@ const TOPIC: &str = "ryw-test";
 
 /// Returns the ID of the topic's leader and a client that is connected to it.
 fn connect_to_leader(cluster: &Cluster, bootstrap_node: i32) -> (i32, Client) {
-    let leader = wait_for("a leader", || Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC));
-    (leader, Client::connect(cluster.address(leader)))
+    let leader =
+        wait_for("a leader", || Client::try_connect(cluster.kafka_address(bootstrap_node))?.leader(TOPIC));
+    (leader, Client::connect(cluster.kafka_address(leader)))
 }
 
 #[test]
 fn three_node_cluster_serves_follower_reads_and_shuts_down_cleanly() {
     let mut cluster = Cluster::start(3);
     cluster.wait_for_brokers(3);
-    Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
+    Client::connect(cluster.kafka_address(1)).create_topic(TOPIC, 3);
     let (leader, mut producer) = connect_to_leader(&cluster, 1);
     let written: Vec<String> = (0..10).map(|number| format!("record {number}")).collect();
     for (value, offset) in written.iter().zip(0..) {
         assert_eq!(producer.produce(TOPIC, value), Ok(offset));
     }
     for id in 1..=3 {
-        let read = Client::connect(cluster.address(id)).read_all(TOPIC);
+        let read = Client::connect(cluster.kafka_address(id)).read_all(TOPIC);
         assert_eq!(read.as_ref(), Ok(&written), "node {id}, leader {leader}");
     }
     for id in (1..=3).filter(|id| *id != leader) {
-        let log = cluster.log(id);
+        let log = cluster.read_log(id);
         let is_follower_fetch = |line: &&str| {
             line.contains("chronik_server::fetch_handler")
                 && line.contains("role=Some(Follower)")
@@ -44,14 +45,14 @@ fn three_node_cluster_serves_follower_reads_and_shuts_down_cleanly() {
         );
     }
     for id in 1..=3 {
-        let log = cluster.log(id);
+        let log = cluster.read_log(id);
         assert_eq!(warnings_and_errors(&log), Vec::<&str>::new(), "a clean start logs no warnings or errors");
         assert!(!log.to_lowercase().contains("replica not found"), "{log}");
     }
     for id in 1..=3 {
         let status = cluster.terminate(id);
-        assert!(status.success(), "node {id} ended with {status}\n{}", cluster.log(id));
-        assert!(cluster.log(id).contains(&format!("node {id} has stopped")));
+        assert!(status.success(), "node {id} ended with {status}\n{}", cluster.read_log(id));
+        assert!(cluster.read_log(id).contains(&format!("node {id} has stopped")));
     }
 }
 
@@ -59,7 +60,7 @@ fn three_node_cluster_serves_follower_reads_and_shuts_down_cleanly() {
 fn acknowledged_data_survives_killing_every_process() {
     let mut cluster = Cluster::start(3);
     cluster.wait_for_brokers(3);
-    Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
+    Client::connect(cluster.kafka_address(1)).create_topic(TOPIC, 3);
     let mut acknowledged = Vec::new();
     // Kill each node in turn, including the leader, and then all nodes together. With fsync, no acknowledged
     // record may be lost.
@@ -80,7 +81,7 @@ fn acknowledged_data_survives_killing_every_process() {
     cluster.wait_for_brokers(3);
     for id in 1..=3 {
         let read = wait_for("a read after the restart", || {
-            Client::connect(cluster.address(id)).read_all(TOPIC).ok()
+            Client::connect(cluster.kafka_address(id)).read_all(TOPIC).ok()
         });
         let kept: Vec<&String> = read.iter().filter(|value| acknowledged.contains(value)).collect();
         // A produce that was retried after a broken connection may appear twice, but no record may be missing
@@ -96,7 +97,7 @@ fn acknowledged_data_survives_killing_every_process() {
 fn a_dead_leader_is_replaced() {
     let mut cluster = Cluster::start(3);
     cluster.wait_for_brokers(3);
-    Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
+    Client::connect(cluster.kafka_address(1)).create_topic(TOPIC, 3);
     for number in 0..3 {
         let (leader, mut producer) = connect_to_leader(&cluster, 1);
         wait_for("a produce", || producer.produce(TOPIC, &format!("before {number}")).ok());
@@ -117,8 +118,8 @@ fn produce_until_acknowledged(
     acknowledged: &mut Vec<String>,
 ) {
     wait_for(&format!("an acknowledgement of {value:?}"), || {
-        let leader = Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC)?;
-        Client::try_connect(cluster.address(leader))?.produce(TOPIC, value).ok()
+        let leader = Client::try_connect(cluster.kafka_address(bootstrap_node))?.leader(TOPIC)?;
+        Client::try_connect(cluster.kafka_address(leader))?.produce(TOPIC, value).ok()
     });
     acknowledged.push(value.to_owned());
 }

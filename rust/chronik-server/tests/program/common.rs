@@ -70,13 +70,13 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Writes a configuration file for each node and starts all nodes.
     pub(crate) fn start(nodes: i32) -> Cluster {
-        let mut cluster = Cluster::configured(nodes);
+        let mut cluster = Cluster::with_config_files(nodes);
         (1..=nodes).for_each(|id| cluster.start_node(id));
         cluster
     }
 
     /// Writes a configuration file for each node, with top-level keys, but starts no node.
-    pub(crate) fn configured(nodes: i32) -> Cluster {
+    pub(crate) fn with_config_files(nodes: i32) -> Cluster {
         let directory = tempfile::tempdir().expect("a directory");
         let ports = (1..=nodes).map(|id| (id, (FreePort::new(), FreePort::new()))).collect();
         let cluster = Cluster { directory, ports, processes: BTreeMap::new() };
@@ -105,7 +105,7 @@ impl Cluster {
     }
 
     /// Configures and starts a node that joins the cluster through the Raft listener of `seed_node`.
-    pub(crate) fn join(&mut self, id: i32, seed_node: i32) {
+    pub(crate) fn start_joining_node(&mut self, id: i32, seed_node: i32) {
         let (kafka, raft) = self.ports.entry(id).or_insert_with(|| (FreePort::new(), FreePort::new()));
         let (kafka, raft) = (kafka.port, raft.port);
         let text = format!(
@@ -146,15 +146,15 @@ impl Cluster {
         self.processes.insert(id, process.expect("the server starts"));
     }
 
-    pub(crate) fn address(&self, id: i32) -> SocketAddr {
+    pub(crate) fn kafka_address(&self, id: i32) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.ports[&id].0.port))
     }
 
     /// Waits until the Metadata response of every running node lists `nodes` brokers.
     pub(crate) fn wait_for_brokers(&self, nodes: usize) {
         for id in self.processes.keys() {
-            wait_for(&format!("node {id} shows {nodes} nodes\n{}", self.log(*id)), || {
-                let mut client = Client::try_connect(self.address(*id))?;
+            wait_for(&format!("node {id} shows {nodes} nodes\n{}", self.read_log(*id)), || {
+                let mut client = Client::try_connect(self.kafka_address(*id))?;
                 let response = client
                     .try_call(8, &MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
                 (response.brokers.len() == nodes).then_some(())
@@ -176,7 +176,7 @@ impl Cluster {
         wait_for("the node stops", || process.try_wait().expect("the node can be waited for"))
     }
 
-    pub(crate) fn log(&self, id: i32) -> String {
+    pub(crate) fn read_log(&self, id: i32) -> String {
         fs::read_to_string(self.path(&format!("node{id}.log"))).unwrap_or_default()
     }
 }
@@ -189,7 +189,7 @@ impl Drop for Cluster {
         }
         if std::thread::panicking() {
             for id in self.ports.keys() {
-                eprintln!("---- log of node {id}\n{}", self.log(*id));
+                eprintln!("---- log of node {id}\n{}", self.read_log(*id));
             }
         }
     }

@@ -6,22 +6,22 @@ use std::process::Output;
 
 use crate::common::server_command;
 
-fn text(bytes: &[u8]) -> String {
+fn utf8_lossy(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
 fn code_stdout_stderr(output: &Output) -> (Option<i32>, String, String) {
-    (output.status.code(), text(&output.stdout), text(&output.stderr))
+    (output.status.code(), utf8_lossy(&output.stdout), utf8_lossy(&output.stderr))
 }
 
-fn example(name: &str) -> PathBuf {
+fn example_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples").join(name)
 }
 
 #[test]
 fn example_files_are_valid_and_the_table_shows_the_source_of_each_setting() {
     for id in 1..=3 {
-        let file = example(&format!("node{id}.toml"));
+        let file = example_path(&format!("node{id}.toml"));
         let output = server_command()
             .args(["--check", "--config"])
             .arg(&file)
@@ -51,7 +51,7 @@ fn example_files_are_valid_and_the_table_shows_the_source_of_each_setting() {
 fn standalone_reads_config_path_from_environment_and_flag_overrides_node_id() {
     let output = server_command()
         .args(["standalone", "--check", "--node-id", "3"])
-        .env("CHRONIK_CLUSTER_CONFIG", example("node1.toml"))
+        .env("CHRONIK_CLUSTER_CONFIG", example_path("node1.toml"))
         .output();
     let (code, table, errors) = code_stdout_stderr(&output.unwrap());
     assert_eq!((code, errors.as_str()), (Some(0), ""));

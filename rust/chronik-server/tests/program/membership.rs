@@ -11,20 +11,21 @@ use crate::common::{
 const TOPIC: &str = "moving";
 
 /// Produces a new value to the current leader, retries until it is acknowledged, and appends it to `written`.
-fn produce(cluster: &Cluster, bootstrap_node: i32, written: &mut Vec<String>) {
+fn produce_next_value(cluster: &Cluster, bootstrap_node: i32, written: &mut Vec<String>) {
     let value = format!("record {}", written.len());
     wait_for(&format!("an acknowledgement of {value:?}"), || {
-        let leader = Client::try_connect(cluster.address(bootstrap_node))?.leader(TOPIC)?;
-        Client::try_connect(cluster.address(leader))?.produce(TOPIC, &value).ok()
+        let leader = Client::try_connect(cluster.kafka_address(bootstrap_node))?.leader(TOPIC)?;
+        Client::try_connect(cluster.kafka_address(leader))?.produce(TOPIC, &value).ok()
     });
     written.push(value);
 }
 
 /// Reassigns the topic to the given nodes and waits until the reassignment completes.
 fn reassign_and_wait(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
-    Client::connect(cluster.address(bootstrap_node)).reassign(TOPIC, replicas);
+    Client::connect(cluster.kafka_address(bootstrap_node)).reassign(TOPIC, replicas);
     wait_for("the reassignment to complete", || {
-        (Client::try_connect(cluster.address(bootstrap_node))?.replicas(TOPIC) == replicas).then_some(())
+        (Client::try_connect(cluster.kafka_address(bootstrap_node))?.replicas(TOPIC) == replicas)
+            .then_some(())
     });
 }
 
@@ -32,7 +33,7 @@ fn reassign_and_wait(cluster: &Cluster, bootstrap_node: i32, replicas: &[i32]) {
 /// appear twice.
 fn assert_node_serves(cluster: &Cluster, id: i32, written: &[String]) {
     wait_for(&format!("a complete read at node {id}"), || {
-        let mut read = Client::try_connect(cluster.address(id))?.read_all(TOPIC).ok()?;
+        let mut read = Client::try_connect(cluster.kafka_address(id))?.read_all(TOPIC).ok()?;
         read.dedup();
         assert_eq!(read, written, "node {id}");
         Some(())
@@ -40,7 +41,7 @@ fn assert_node_serves(cluster: &Cluster, id: i32, written: &[String]) {
 }
 
 /// Runs `chronik-server remove`. On failure, returns its exit code and standard error.
-fn remove(node: i32, join_address: &str) -> Result<(), String> {
+fn run_remove_command(node: i32, join_address: &str) -> Result<(), String> {
     let output = server_command()
         .args(["remove", "--node-id", &node.to_string(), "--join", join_address])
         .output()
@@ -55,33 +56,37 @@ fn remove(node: i32, join_address: &str) -> Result<(), String> {
 fn new_node_joins_and_an_initial_member_is_removed() {
     let mut cluster = Cluster::start(3);
     cluster.wait_for_brokers(3);
-    Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
+    Client::connect(cluster.kafka_address(1)).create_topic(TOPIC, 3);
     let mut written = Vec::new();
-    produce(&cluster, 1, &mut written);
-    cluster.join(4, 2);
+    produce_next_value(&cluster, 1, &mut written);
+    cluster.start_joining_node(4, 2);
     cluster.wait_for_brokers(4);
-    produce(&cluster, 4, &mut written);
+    produce_next_value(&cluster, 4, &mut written);
     // The new node becomes the preferred leader of the partition, and rejoins after it is killed.
     reassign_and_wait(&cluster, 1, &[4, 2, 3]);
-    produce(&cluster, 4, &mut written);
+    produce_next_value(&cluster, 4, &mut written);
     cluster.kill(4);
-    produce(&cluster, 2, &mut written);
+    produce_next_value(&cluster, 2, &mut written);
     cluster.start_node(4);
     cluster.wait_for_brokers(4);
-    produce(&cluster, 4, &mut written);
+    produce_next_value(&cluster, 4, &mut written);
     // Remove an initial member. The command can contact any node, including the one that is being removed.
     let own_address = cluster.raft_address(2);
-    assert_eq!(remove(2, &own_address), Ok(()));
+    assert_eq!(run_remove_command(2, &own_address), Ok(()));
     let status = cluster.wait_for_exit(2);
-    assert!(status.success(), "{status}\n{}", cluster.log(2));
-    assert!(cluster.log(2).contains("this node has been removed from the cluster"), "{}", cluster.log(2));
+    assert!(status.success(), "{status}\n{}", cluster.read_log(2));
+    assert!(
+        cluster.read_log(2).contains("this node has been removed from the cluster"),
+        "{}",
+        cluster.read_log(2)
+    );
     cluster.wait_for_brokers(3);
-    let mut replicas = Client::connect(cluster.address(1)).replicas(TOPIC);
+    let mut replicas = Client::connect(cluster.kafka_address(1)).replicas(TOPIC);
     replicas.sort_unstable();
     assert_eq!(replicas, [1, 3, 4], "the replica of node 2 has moved");
     for id in [1, 3, 4] {
-        produce(&cluster, id, &mut written);
-        let log = cluster.log(id);
+        produce_next_value(&cluster, id, &mut written);
+        let log = cluster.read_log(id);
         assert!(log.contains("peer is no longer a member of the cluster"), "node {id}\n{log}");
         assert!(!log.contains(" ERROR "), "node {id}\n{log}");
     }
@@ -94,18 +99,18 @@ fn new_node_joins_and_an_initial_member_is_removed() {
         cluster.start_node(id);
     }
     cluster.wait_for_brokers(3);
-    produce(&cluster, 1, &mut written);
+    produce_next_value(&cluster, 1, &mut written);
     for id in [1, 3, 4] {
         assert_node_serves(&cluster, id, &written);
     }
     // The removed node is no longer registered, and a new node can reuse its ID.
-    let error = remove(2, &cluster.raft_address(1)).expect_err("node 2 is already removed");
+    let error = run_remove_command(2, &cluster.raft_address(1)).expect_err("node 2 is already removed");
     assert!(error.contains("Broker ID 2 is not currently registered"), "{error}");
     fs::remove_dir_all(cluster.path("data2")).expect("a data directory");
-    cluster.join(2, 4);
+    cluster.start_joining_node(2, 4);
     cluster.wait_for_brokers(4);
     reassign_and_wait(&cluster, 1, &[2, 3, 4]);
-    produce(&cluster, 2, &mut written);
+    produce_next_value(&cluster, 2, &mut written);
     assert_node_serves(&cluster, 2, &written);
 }
 
@@ -113,11 +118,11 @@ fn new_node_joins_and_an_initial_member_is_removed() {
 fn node_that_lost_its_disk_rejoins_and_becomes_a_voter() {
     let mut cluster = Cluster::start(3);
     cluster.wait_for_brokers(3);
-    Client::connect(cluster.address(1)).create_topic(TOPIC, 3);
+    Client::connect(cluster.kafka_address(1)).create_topic(TOPIC, 3);
     let mut written = Vec::new();
-    produce(&cluster, 1, &mut written);
+    produce_next_value(&cluster, 1, &mut written);
     cluster.kill(3);
-    produce(&cluster, 1, &mut written);
+    produce_next_value(&cluster, 1, &mut written);
     fs::remove_dir_all(cluster.path("data3")).expect("a data directory");
     let join_address = cluster.raft_address(1);
     cluster.start_node_with(3, &["--join", &join_address]);
@@ -125,15 +130,15 @@ fn node_that_lost_its_disk_rejoins_and_becomes_a_voter() {
     assert_node_serves(&cluster, 3, &written);
     // Wait until node 3 is a voter again. It can then form a majority with node 2 while node 1 is down.
     wait_for("node 3 to be promoted to voter", || {
-        let log = cluster.log(3);
+        let log = cluster.read_log(3);
         let promoted = |line: &&str| line.contains("Promote(MemberId { node: NodeId(3)");
         // One promotion in the metadata group, and one in the topic's group.
         (log.lines().filter(promoted).count() == 2).then_some(())
     });
     cluster.kill(1);
-    produce(&cluster, 2, &mut written);
+    produce_next_value(&cluster, 2, &mut written);
     assert_node_serves(&cluster, 3, &written);
-    assert!(!cluster.log(3).contains(" ERROR "), "{}", cluster.log(3));
+    assert!(!cluster.read_log(3).contains(" ERROR "), "{}", cluster.read_log(3));
 }
 
 #[test]
@@ -146,7 +151,7 @@ fn node_on_a_replaced_disk_logs_how_to_rejoin_at_every_start() {
         cluster.start_node(3);
         cluster.wait_for_brokers(3);
         wait_for("the remedy", || {
-            let log = cluster.log(3);
+            let log = cluster.read_log(3);
             let remedies = warnings_and_errors(&log)
                 .into_iter()
                 .filter(|line| line.contains("restart the node with --join"));
@@ -158,23 +163,23 @@ fn node_on_a_replaced_disk_logs_how_to_rejoin_at_every_start() {
 
 #[test]
 fn single_node_restarted_with_peers_forms_a_three_node_cluster() {
-    let mut cluster = Cluster::configured(3);
+    let mut cluster = Cluster::with_config_files(3);
     let mut single_node =
         ServerProcess::start(&cluster.path(""), "data1", &["--kafka-port".to_owned(), "0".to_owned()]);
-    wait_for("the node is ready", || single_node.log().contains("node 1 is ready").then_some(()));
+    wait_for("the node is ready", || single_node.read_log().contains("node 1 is ready").then_some(()));
     send_signal(&single_node.child, "TERM");
     wait_for("the node stops", || single_node.child.try_wait().expect("it can be waited for"));
     (1..=3).for_each(|id| cluster.start_node(id));
     cluster.wait_for_brokers(3);
     for id in 1..=3 {
-        assert_eq!(warnings_and_errors(&cluster.log(id)), Vec::<&str>::new(), "node {id}");
+        assert_eq!(warnings_and_errors(&cluster.read_log(id)), Vec::<&str>::new(), "node {id}");
     }
     // The new nodes know the current voters, so they can elect a controller without node 1.
     let promoted = "change=Promote(MemberId { node: NodeId(";
-    wait_for("three voters", || (cluster.log(1).matches(promoted).count() == 2).then_some(()));
+    wait_for("three voters", || (cluster.read_log(1).matches(promoted).count() == 2).then_some(()));
     cluster.kill(1);
     wait_for("a controller among the new nodes", || {
-        Client::try_connect(cluster.address(2))?.controller().filter(|controller| *controller != 1)
+        Client::try_connect(cluster.kafka_address(2))?.controller().filter(|controller| *controller != 1)
     });
 }
 
@@ -229,8 +234,8 @@ fn single_node_with_a_raft_listener_grows_into_a_cluster() {
     for node in &mut nodes {
         send_signal(&node.child, "TERM");
         let status = wait_for("the node stops", || node.child.try_wait().expect("it can be waited for"));
-        assert!(status.success(), "{status}\n{}", node.log());
-        assert_eq!(warnings_and_errors(&node.log()), Vec::<&str>::new(), "{}", node.log());
+        assert!(status.success(), "{status}\n{}", node.read_log());
+        assert_eq!(warnings_and_errors(&node.read_log()), Vec::<&str>::new(), "{}", node.read_log());
     }
 }
 
@@ -245,9 +250,9 @@ fn join_with_the_id_of_a_running_node_is_rejected() {
         [cluster.raft_address(1), "--raft-addr".to_owned(), format!("127.0.0.1:{}", raft.number())];
     let second = ServerProcess::start(directory.path(), "second", &[&arguments[..], &addresses].concat());
     let rejection = format!("node 2 is already running at {}", cluster.raft_address(2));
-    wait_for("the rejection", || second.log().contains(&rejection).then_some(()));
-    assert!(!second.log().contains("is listening"), "{}", second.log());
-    assert!(!cluster.log(1).contains("a node that is not yet a member"), "{}", cluster.log(1));
+    wait_for("the rejection", || second.read_log().contains(&rejection).then_some(()));
+    assert!(!second.read_log().contains("is listening"), "{}", second.read_log());
+    assert!(!cluster.read_log(1).contains("a node that is not yet a member"), "{}", cluster.read_log(1));
 }
 
 /// A server process that is configured only by its arguments and is killed on drop.
@@ -269,7 +274,7 @@ impl ServerProcess {
         ServerProcess { child: child.expect("the server starts"), log }
     }
 
-    fn log(&self) -> String {
+    fn read_log(&self) -> String {
         fs::read_to_string(&self.log).unwrap_or_default()
     }
 }
@@ -279,7 +284,7 @@ impl Drop for ServerProcess {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            eprintln!("---- {}\n{}", self.log.display(), self.log());
+            eprintln!("---- {}\n{}", self.log.display(), self.read_log());
         }
     }
 }

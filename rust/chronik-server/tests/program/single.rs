@@ -35,14 +35,14 @@ impl Node {
         Node { process: process.expect("the server starts"), log }
     }
 
-    fn log(&self) -> String {
+    fn read_log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }
 
     /// Waits for the `is listening` log line and returns the address that follows `label` in it.
-    fn address(&self, label: &str) -> SocketAddr {
+    fn wait_for_logged_address(&self, label: &str) -> SocketAddr {
         wait_for("the node logs its listener addresses", || {
-            let log = self.log();
+            let log = self.read_log();
             let line = log.lines().find(|line| line.contains(" is listening: "))?.to_owned();
             let after = line.split(&format!("{label} ")).nth(1)?.to_owned();
             after.split([',', ' ']).next()?.parse().ok()
@@ -61,8 +61,9 @@ impl Drop for Node {
 fn single_node_serves_on_both_listeners_and_exits_with_0_on_sigint() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = Node::start(directory.path(), &[]);
-    let (kafka, pinned) = (node.address("Kafka advertised as"), node.address("pinned on"));
-    wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
+    let (kafka, pinned) =
+        (node.wait_for_logged_address("Kafka advertised as"), node.wait_for_logged_address("pinned on"));
+    wait_for("the node is ready", || node.read_log().contains("node 1 is ready").then_some(()));
     let mut client = Client::connect(kafka);
     client.create_topic("single", -1);
     assert_eq!(client.produce("single", "one"), Ok(0));
@@ -70,18 +71,18 @@ fn single_node_serves_on_both_listeners_and_exits_with_0_on_sigint() {
     assert!(!is_empty_or_missing(&directory.path().join("data")));
     send_signal(&node.process, "INT");
     let status = wait_for("the node stops", || node.process.try_wait().expect("the node can be waited for"));
-    assert!(status.success(), "{status}\n{}", node.log());
-    assert_eq!(warnings_and_errors(&node.log()), Vec::<&str>::new());
+    assert!(status.success(), "{status}\n{}", node.read_log());
+    assert_eq!(warnings_and_errors(&node.read_log()), Vec::<&str>::new());
 }
 
 #[test]
 fn node_survives_sigxfsz() {
     let directory = tempfile::tempdir().expect("a directory");
     let node = Node::start(directory.path(), &[]);
-    wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
+    wait_for("the node is ready", || node.read_log().contains("node 1 is ready").then_some(()));
     // The OS sends SIGXFSZ when a write exceeds the file size limit.
     send_signal(&node.process, "XFSZ");
-    let mut client = Client::connect(node.address("Kafka advertised as"));
+    let mut client = Client::connect(node.wait_for_logged_address("Kafka advertised as"));
     client.create_topic("single", -1);
     assert_eq!(client.produce("single", "one"), Ok(0));
 }
@@ -90,7 +91,7 @@ fn node_survives_sigxfsz() {
 fn second_node_on_the_same_data_directory_fails_to_start() {
     let directory = tempfile::tempdir().expect("a directory");
     let first = Node::start(directory.path(), &[]);
-    first.address("Kafka advertised as");
+    first.wait_for_logged_address("Kafka advertised as");
     let second = server_command()
         .args(["--kafka-port", "0", "--data-dir"])
         .arg(directory.path().join("data"))
@@ -105,7 +106,7 @@ fn second_node_on_the_same_data_directory_fails_to_start() {
 fn node_rejects_the_data_directory_of_another_node_id() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = Node::start(directory.path(), &[]);
-    wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
+    wait_for("the node is ready", || node.read_log().contains("node 1 is ready").then_some(()));
     send_signal(&node.process, "TERM");
     wait_for("the node stops", || node.process.try_wait().expect("the node can be waited for"));
     let data = directory.path().join("data");
@@ -167,8 +168,8 @@ fn health_exits_with_0_for_a_ready_node_and_with_1_otherwise() {
     };
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = Node::start(directory.path(), &[]);
-    let port = node.address("Kafka advertised as").port();
-    wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
+    let port = node.wait_for_logged_address("Kafka advertised as").port();
+    wait_for("the node is ready", || node.read_log().contains("node 1 is ready").then_some(()));
     assert_eq!(health(port), (Some(0), "node 1 is ready\n".to_owned(), String::new()));
     send_signal(&node.process, "TERM");
     wait_for("the node stops", || node.process.try_wait().expect("the node can be waited for"));
@@ -194,7 +195,7 @@ fn health_check_uses_the_plaintext_listener() {
         "--set",
     ];
     let node = Node::start_with_args(directory.path(), &[&sasl_args[..], &[&both]].concat());
-    wait_for("the node is ready", || node.log().contains("node 1 is ready").then_some(()));
+    wait_for("the node is ready", || node.read_log().contains("node 1 is ready").then_some(()));
     let health = |listeners: &str| {
         let output =
             server_command().arg("health").args(sasl_args).arg(listeners).output().expect("the check runs");

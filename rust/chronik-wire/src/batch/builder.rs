@@ -182,12 +182,12 @@ impl BatchBuilder {
         out.push(0);
         put_varlong(out, timestamp_delta);
         put_varlong(out, offset_delta);
-        put_nullable(out, key);
-        put_nullable(out, value);
+        put_nullable_bytes(out, key);
+        put_nullable_bytes(out, value);
         put_varlong(out, headers.len() as i64);
         for (key, value) in headers {
-            put_nullable(out, Some(key.as_bytes()));
-            put_nullable(out, *value);
+            put_nullable_bytes(out, Some(key.as_bytes()));
+            put_nullable_bytes(out, *value);
         }
         assert_eq!(
             out.len() - fields_start,
@@ -198,7 +198,7 @@ impl BatchBuilder {
     }
 
     /// Adds a commit or abort marker, and marks the batch as a transactional control batch.
-    pub fn end_transaction(self, timestamp_ms: i64, marker: ControlMarker, coordinator_epoch: i32) -> Self {
+    pub fn end_txn_marker(self, timestamp_ms: i64, marker: ControlMarker, coordinator_epoch: i32) -> Self {
         let mut value = [0; 6];
         put_field(&mut value, 2, coordinator_epoch.to_be_bytes());
         self.transactional().control().record(timestamp_ms, Some(&marker.key()), Some(&value))
@@ -258,7 +258,7 @@ impl BatchBuilder {
     }
 }
 
-fn put_nullable(out: &mut Vec<u8>, field: Option<&[u8]>) {
+fn put_nullable_bytes(out: &mut Vec<u8>, field: Option<&[u8]>) {
     match field {
         Some(bytes) => {
             put_varlong(out, bytes.len() as i64);

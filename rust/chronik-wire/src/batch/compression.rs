@@ -74,7 +74,7 @@ impl Compression {
         let limit = MAX_DECOMPRESSED_BYTES;
         let mut output = Vec::new();
         let read_limit = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
-        self.reader(input)?
+        self.decompressing_reader(input)?
             .take(read_limit)
             .read_to_end(&mut output)
             .map_err(|error| self.decompress_error(error))?;
@@ -85,7 +85,7 @@ impl Compression {
     }
 
     /// Returns a reader that decompresses `input` as a stream.
-    pub(super) fn reader<'a>(self, input: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
+    pub(super) fn decompressing_reader<'a>(self, input: &'a [u8]) -> Result<Box<dyn Read + 'a>, BatchError> {
         Ok(match self {
             Compression::None => Box::new(input),
             Compression::Gzip => Box::new(flate2::bufread::MultiGzDecoder::new(input)),
@@ -117,7 +117,7 @@ impl Compression {
                 io::copy(&mut uncompressed, &mut encoder)?;
                 encoder.finish()
             }
-            Compression::Snappy => write_xerial(uncompressed),
+            Compression::Snappy => compress_xerial_snappy(uncompressed),
             Compression::Lz4 => {
                 // The Java client can only read independent blocks, which are the library's default.
                 let info = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
@@ -198,7 +198,7 @@ impl Read for SnappyReader<'_> {
     }
 }
 
-fn write_xerial(mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
+fn compress_xerial_snappy(mut uncompressed: impl Read) -> io::Result<Vec<u8>> {
     let mut output = XERIAL_MAGIC.to_vec();
     output.extend_from_slice(&1u32.to_be_bytes());
     output.extend_from_slice(&1u32.to_be_bytes());

@@ -25,7 +25,7 @@ impl<'a> DecompressedStream<'a> {
     /// Opens the records of `batch`. A record that ends beyond `limit` decompressed bytes is an error.
     pub(super) fn new(batch: &'a BatchView, limit: usize) -> Result<DecompressedStream<'a>, BatchError> {
         let codec = batch.header().attributes.compression()?;
-        let reader = BufReader::with_capacity(BUFFER_BYTES, codec.reader(batch.payload())?);
+        let reader = BufReader::with_capacity(BUFFER_BYTES, codec.decompressing_reader(batch.payload())?);
         Ok(DecompressedStream { codec, reader, position: 0, limit, end: limit, stream_error: None })
     }
 

@@ -44,8 +44,7 @@ mod tests {
     #[test]
     fn markers_round_trip_and_other_batches_are_not_markers() {
         for marker in [ControlMarker::Abort, ControlMarker::Commit] {
-            let batch =
-                BatchBuilder::new().producer(7, 3, -1).end_transaction(5, marker, 11).build().unwrap();
+            let batch = BatchBuilder::new().producer(7, 3, -1).end_txn_marker(5, marker, 11).build().unwrap();
             let end = EndTransaction::read(&BatchView::parse(batch).unwrap());
             let expected =
                 EndTransaction { producer_id: 7, producer_epoch: 3, marker, coordinator_epoch: 11 };

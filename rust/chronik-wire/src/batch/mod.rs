@@ -11,7 +11,7 @@
 //! - [`BatchView::records`] decompresses the records, up to a size limit, and iterates over them.
 //! - [`EndTransaction`] parses a commit or abort marker.
 //! - [`BatchBuilder`] builds batches.
-//! - [`retain`] and [`recompress`] rewrite batches, for compaction and for topics that set
+//! - [`retain_records`] and [`recompress`] rewrite batches, for compaction and for topics that set
 //!   `compression.type`.
 
 mod builder;
@@ -41,7 +41,7 @@ pub use record_validation::{
 };
 pub use records::{Headers, Record, RecordHeader, RecordIter};
 pub use rewrite::{
-    RecordParts, Retained, empty_marker_as_data, recompress, retain, visit_records, without_records,
+    RecordParts, Retained, empty_marker_as_data, recompress, retain_records, visit_records, without_records,
 };
-pub use stamp::{into_unique, stamp, stamp_append_time, stamp_create_time};
+pub use stamp::{into_mutable, stamp_append_time, stamp_create_time, stamp_offset_and_epoch};
 pub use view::{BatchView, SplitBatches, split_batches};

@@ -104,7 +104,7 @@ trait RecordScanner {
 
     /// Skips up to the given number of records that differ from the last one read only in offset, key bytes
     /// and value bytes (see `uniform.rs`). Returns how many it skipped. The default skips none.
-    fn skip_uniform(&mut self, _max_count: i32) -> i32 {
+    fn skip_uniform_records(&mut self, _max_count: i32) -> i32 {
         0
     }
 }
@@ -136,7 +136,7 @@ impl RecordScanner for UncompressedScanner<'_> {
     }
 
     #[inline(always)]
-    fn skip_uniform(&mut self, max_count: i32) -> i32 {
+    fn skip_uniform_records(&mut self, max_count: i32) -> i32 {
         let Some((at, layout)) = self.last else { return 0 };
         let count = count_uniform_records(self.payload, at, layout, max_count as usize);
         self.next_position += count * layout.end;
@@ -182,7 +182,7 @@ fn validate_each_record(
         let timestamp = header.base_timestamp.saturating_add(record.timestamp_delta);
         max_timestamp = max_timestamp.max(timestamp);
         if min_allowed <= timestamp && timestamp <= max_allowed && (record.has_key || !rules.requires_key) {
-            next += records.skip_uniform(header.record_count - next);
+            next += records.skip_uniform_records(header.record_count - next);
             continue;
         }
         let violation = match &rules.allowed_timestamps {

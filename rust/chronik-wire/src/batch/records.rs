@@ -51,7 +51,7 @@ impl Headers {
         let mut position = 0;
         (0..self.count).map_while(move |_| {
             let mut cursor = Cursor::new(&self.bytes, position);
-            let (key, value) = parse_header(&mut cursor).ok()?;
+            let (key, value) = parse_record_header(&mut cursor).ok()?;
             position = cursor.position();
             Some(RecordHeader {
                 key: self.bytes.slice(key),
@@ -185,15 +185,15 @@ pub(super) fn parse_record(source: &mut impl ByteSource) -> Result<RawRecord, Re
     let _attributes = source.byte()?;
     let timestamp_delta = source.varlong()?;
     let offset_delta = source.varint()?;
-    let key = source.nullable_range()?;
-    let value = source.nullable_range()?;
+    let key = source.skip_nullable_field()?;
+    let value = source.skip_nullable_field()?;
     let header_count = source.varint()?;
     if header_count < 0 {
         return Err(RecordParseError::NegativeHeaderCount);
     }
     let headers_start = source.position();
     for _ in 0..header_count {
-        parse_header(source)?;
+        parse_record_header(source)?;
     }
     let end = source.position();
     if !source.leave_record() {
@@ -205,7 +205,7 @@ pub(super) fn parse_record(source: &mut impl ByteSource) -> Result<RawRecord, Re
 
 type HeaderRanges = (Range<usize>, Option<Range<usize>>);
 
-fn parse_header(source: &mut impl ByteSource) -> Result<HeaderRanges, RecordParseError> {
-    let key = source.nullable_range()?.ok_or(RecordParseError::NoHeaderKey)?;
-    Ok((key, source.nullable_range()?))
+fn parse_record_header(source: &mut impl ByteSource) -> Result<HeaderRanges, RecordParseError> {
+    let key = source.skip_nullable_field()?.ok_or(RecordParseError::NoHeaderKey)?;
+    Ok((key, source.skip_nullable_field()?))
 }

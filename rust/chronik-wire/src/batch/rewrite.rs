@@ -29,7 +29,7 @@ pub struct RecordParts<'a> {
     pub is_tombstone: bool,
 }
 
-/// The result of [`retain`].
+/// The result of [`retain_records`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Retained {
     /// All records are kept, so the batch is unchanged.
@@ -49,7 +49,7 @@ pub fn visit_records(batch: &BatchView, mut visit: impl FnMut(RecordParts<'_>)) 
 
 /// Filters a batch down to the records for which `keep` returns true. A rewritten batch has the same codec
 /// and a new CRC.
-pub fn retain(
+pub fn retain_records(
     batch: &BatchView,
     mut keep: impl FnMut(RecordParts<'_>) -> bool,
 ) -> Result<Retained, BatchError> {
@@ -118,7 +118,7 @@ pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Re
     if from == codec {
         return Ok(batch.bytes().clone());
     }
-    let uncompressed = from.reader(batch.payload())?;
+    let uncompressed = from.decompressing_reader(batch.payload())?;
     let read_limit = if codec == Compression::None { max_bytes } else { MAX_STREAMED_BYTES };
     let payload = codec
         .compress(uncompressed.take(read_limit as u64 + 1))
@@ -126,7 +126,7 @@ pub fn recompress(batch: &BatchView, codec: Compression, max_bytes: usize) -> Re
     if HEADER_BYTES + payload.len() > max_bytes {
         return Err(BatchError::TooLarge { bytes: HEADER_BYTES + payload.len(), max: max_bytes });
     }
-    assemble(batch, codec, &payload, header.record_count, header.max_timestamp)
+    assemble_batch(batch, codec, &payload, header.record_count, header.max_timestamp)
 }
 
 /// Builds a batch from the header of `batch` and the uncompressed `records`, which it compresses with
@@ -139,10 +139,10 @@ fn compress_and_assemble(
     max_timestamp: i64,
 ) -> Result<Bytes, BatchError> {
     if codec == Compression::None || records.is_empty() {
-        return assemble(batch, codec, records, count, max_timestamp);
+        return assemble_batch(batch, codec, records, count, max_timestamp);
     }
     let compressed = codec.compress(records).map_err(|error| compress_error(codec, error))?;
-    assemble(batch, codec, &compressed, count, max_timestamp)
+    assemble_batch(batch, codec, &compressed, count, max_timestamp)
 }
 
 fn compress_error(codec: Compression, reason: impl ToString) -> BatchError {
@@ -151,7 +151,7 @@ fn compress_error(codec: Compression, reason: impl ToString) -> BatchError {
 
 /// Joins the header of `batch` with a new payload, and updates the length, codec, maximum timestamp, record
 /// count and CRC.
-fn assemble(
+fn assemble_batch(
     batch: &BatchView,
     codec: Compression,
     payload: &[u8],
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use crate::batch::BatchBuilder;
 
-    fn batch(codec: Compression) -> BatchView {
+    fn four_record_batch(codec: Compression) -> BatchView {
         let mut builder = BatchBuilder::new().compression(codec).base_offset(Offset(100)).producer(7, 1, 40);
         for (at, key) in (0_i64..).zip(["a", "b", "a", "c"]) {
             let value = (at != 3).then_some(&b"some value that repeats, some value that repeats"[..]);
@@ -191,9 +191,10 @@ mod tests {
     #[test]
     fn retain_preserves_offsets_timestamps_and_content_with_every_codec() {
         for codec in Compression::ALL {
-            let batch = batch(codec);
+            let batch = four_record_batch(codec);
             let all: Vec<_> = batch.records().unwrap().map(Result::unwrap).collect();
-            let Retained::Some(bytes) = retain(&batch, |record| record.key == Some(b"a")).unwrap() else {
+            let Retained::Some(bytes) = retain_records(&batch, |record| record.key == Some(b"a")).unwrap()
+            else {
                 panic!("two of four records are kept")
             };
             let compacted = BatchView::parse(bytes).unwrap();
@@ -210,9 +211,9 @@ mod tests {
 
     #[test]
     fn retain_reports_when_all_or_no_records_are_kept() {
-        let batch = batch(Compression::Zstd);
-        assert_eq!(retain(&batch, |_| true).unwrap(), Retained::All);
-        assert_eq!(retain(&batch, |_| false).unwrap(), Retained::Nothing);
+        let batch = four_record_batch(Compression::Zstd);
+        assert_eq!(retain_records(&batch, |_| true).unwrap(), Retained::All);
+        assert_eq!(retain_records(&batch, |_| false).unwrap(), Retained::Nothing);
         let mut tombstones = Vec::new();
         visit_records(&batch, |record| tombstones.push((record.offset, record.is_tombstone))).unwrap();
         assert_eq!(tombstones[2..], [(Offset(102), false), (Offset(103), true)]);
@@ -221,34 +222,40 @@ mod tests {
     #[test]
     fn retain_in_two_passes_equals_retain_in_one() {
         for codec in Compression::ALL {
-            let batch = batch(codec);
-            let Retained::Some(first) = retain(&batch, |record| record.key != Some(b"a")).unwrap() else {
+            let batch = four_record_batch(codec);
+            let Retained::Some(first) = retain_records(&batch, |record| record.key != Some(b"a")).unwrap()
+            else {
                 panic!("b and c are kept")
             };
             let first = BatchView::parse(first).unwrap();
-            let stepwise = retain(&first, |record| record.key == Some(b"b")).unwrap();
-            assert_eq!(stepwise, retain(&batch, |record| record.key == Some(b"b")).unwrap(), "{codec}");
+            let stepwise = retain_records(&first, |record| record.key == Some(b"b")).unwrap();
+            assert_eq!(
+                stepwise,
+                retain_records(&batch, |record| record.key == Some(b"b")).unwrap(),
+                "{codec}"
+            );
         }
     }
 
     #[test]
     fn batch_without_records_keeps_its_offset_range() {
-        let batch = batch(Compression::Gzip);
+        let batch = four_record_batch(Compression::Gzip);
         let empty = BatchView::parse(without_records(&batch).unwrap()).unwrap();
         empty.verify_checksum().unwrap();
         assert_eq!(empty.header().next_offset(), Offset(104));
         assert_eq!(empty.records().unwrap().count(), 0);
-        assert_eq!(retain(&empty, |_| true).unwrap(), Retained::Nothing);
+        assert_eq!(retain_records(&empty, |_| true).unwrap(), Retained::Nothing);
         assert_eq!(without_records(&empty).unwrap(), *empty.bytes());
     }
 
     #[test]
     fn recompress_preserves_records() {
-        let uncompressed = batch(Compression::None);
+        let uncompressed = four_record_batch(Compression::None);
         let records: Vec<_> = uncompressed.records().unwrap().map(Result::unwrap).collect();
         for from in Compression::ALL {
             for to in Compression::ALL {
-                let view = BatchView::parse(recompress(&batch(from), to, 10_000).unwrap()).unwrap();
+                let view =
+                    BatchView::parse(recompress(&four_record_batch(from), to, 10_000).unwrap()).unwrap();
                 view.verify_checksum().unwrap();
                 assert_eq!(view.header().attributes.compression().unwrap(), to);
                 assert_eq!(view.records().unwrap().map(Result::unwrap).collect::<Vec<_>>(), records);

@@ -7,7 +7,7 @@ use super::{Attributes, HEADER_BYTES};
 use crate::types::{LeaderEpoch, Offset};
 
 /// Converts `bytes` into a mutable buffer. Copies only if the memory is shared.
-pub fn into_unique(bytes: Bytes) -> BytesMut {
+pub fn into_mutable(bytes: Bytes) -> BytesMut {
     bytes.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]))
 }
 
@@ -15,7 +15,7 @@ pub fn into_unique(bytes: Bytes) -> BytesMut {
 ///
 /// # Panics
 /// If `batch` is shorter than a batch header. Validate the batch first.
-pub fn stamp(batch: &mut BytesMut, base_offset: Offset, epoch: LeaderEpoch) {
+pub fn stamp_offset_and_epoch(batch: &mut BytesMut, base_offset: Offset, epoch: LeaderEpoch) {
     assert!(batch.len() >= HEADER_BYTES, "the batch is shorter than a batch header");
     put_field(batch, 0, base_offset.0.to_be_bytes());
     put_field(batch, 12, epoch.0.to_be_bytes());
@@ -27,7 +27,7 @@ pub fn stamp(batch: &mut BytesMut, base_offset: Offset, epoch: LeaderEpoch) {
 /// # Panics
 /// If `batch` is shorter than a batch header.
 pub fn stamp_append_time(batch: &mut BytesMut, now_ms: i64) {
-    stamp_times(batch, now_ms, |attributes| attributes | Attributes::LOG_APPEND_TIME);
+    stamp_max_timestamp_and_type(batch, now_ms, |attributes| attributes | Attributes::LOG_APPEND_TIME);
 }
 
 /// Sets the batch's maximum timestamp to `max_ms` and its timestamp type to CreateTime. The records keep the
@@ -36,10 +36,10 @@ pub fn stamp_append_time(batch: &mut BytesMut, now_ms: i64) {
 /// # Panics
 /// If `batch` is shorter than a batch header.
 pub fn stamp_create_time(batch: &mut BytesMut, max_ms: i64) {
-    stamp_times(batch, max_ms, |attributes| attributes & !Attributes::LOG_APPEND_TIME);
+    stamp_max_timestamp_and_type(batch, max_ms, |attributes| attributes & !Attributes::LOG_APPEND_TIME);
 }
 
-fn stamp_times(batch: &mut BytesMut, max_ms: i64, change: impl Fn(i16) -> i16) {
+fn stamp_max_timestamp_and_type(batch: &mut BytesMut, max_ms: i64, change: impl Fn(i16) -> i16) {
     assert!(batch.len() >= HEADER_BYTES, "the batch is shorter than a batch header");
     let attributes = change(i16::from_be_bytes([batch[21], batch[22]]));
     put_field(batch, 21, attributes.to_be_bytes());

@@ -59,7 +59,7 @@ pub(super) trait ByteSource {
 
     /// Skips a length-prefixed field and returns its byte range, or `None` if the length is -1 (null).
     #[inline(always)]
-    fn nullable_range(&mut self) -> Result<Option<Range<usize>>, RecordParseError> {
+    fn skip_nullable_field(&mut self) -> Result<Option<Range<usize>>, RecordParseError> {
         match self.varint()? {
             -1 => Ok(None),
             length => {

@@ -103,7 +103,7 @@ impl Reader {
     }
 
     /// Reads an unsigned varint, and fails if it exceeds `max`.
-    pub fn read_bounded(&mut self, max: usize) -> Result<usize, DecodeError> {
+    pub fn read_bounded_varint(&mut self, max: usize) -> Result<usize, DecodeError> {
         let (value, max) = (self.read_unsigned_varlong()?, max as u64);
         if value > max {
             return Err(self.error(DecodeErrorKind::TooLarge { value, max }));
@@ -114,8 +114,8 @@ impl Reader {
     /// Reads an element count, encoded as an unsigned varint. Fails if it exceeds `max`, or if the remaining
     /// input cannot hold that many elements of `min_element_bytes` each.
     pub fn read_count(&mut self, max: usize, min_element_bytes: usize) -> Result<usize, DecodeError> {
-        let count = self.read_bounded(max)?;
-        self.check_count(count, min_element_bytes)?;
+        let count = self.read_bounded_varint(max)?;
+        self.check_elements_fit(count, min_element_bytes)?;
         Ok(count)
     }
 
@@ -197,7 +197,7 @@ impl Reader {
     }
 
     /// Checks that the remaining input can hold `count` elements of at least `min_element_bytes` each.
-    pub fn check_count(&self, count: usize, min_element_bytes: usize) -> Result<(), DecodeError> {
+    pub fn check_elements_fit(&self, count: usize, min_element_bytes: usize) -> Result<(), DecodeError> {
         let remaining = self.rest.len();
         if count > remaining / min_element_bytes.max(1) {
             return Err(self.error(DecodeErrorKind::ArrayTooLong { count, remaining }));
@@ -214,7 +214,7 @@ impl Reader {
         min_element_bytes: usize,
         element_memory_bytes: usize,
     ) -> Result<(), DecodeError> {
-        self.check_count(count, min_element_bytes)?;
+        self.check_elements_fit(count, min_element_bytes)?;
         let needed = count.saturating_mul(element_memory_bytes);
         if needed > self.budget {
             return Err(self.error(DecodeErrorKind::TooMuchMemory { needed, allowed: self.budget }));

@@ -110,7 +110,7 @@ impl Writer {
         if bytes.len() < ZERO_COPY_MIN_BYTES {
             self.tail.put_slice(bytes);
         } else {
-            self.close_tail();
+            self.finish_current_chunk();
             self.finished_bytes += bytes.len();
             self.chunks.push(bytes.clone());
         }
@@ -162,14 +162,14 @@ impl Writer {
 
     /// Returns the chunks. The writer must not have a frame length prefix.
     pub fn finish(mut self) -> Vec<Bytes> {
-        self.close_tail();
+        self.finish_current_chunk();
         self.chunks
     }
 
     /// Fills in the frame length and returns the chunks. The writer must come from [`Writer::framed`].
     pub fn finish_frame(mut self) -> Result<Vec<Bytes>, EncodeError> {
         let length = i32_length(self.len().saturating_sub(LENGTH_PREFIX_BYTES))?;
-        self.close_tail();
+        self.finish_current_chunk();
         if let (Some(mut head), Some(first)) = (self.head.take(), self.chunks.first_mut()) {
             if let Some(prefix) = head.first_chunk_mut::<LENGTH_PREFIX_BYTES>() {
                 *prefix = length.to_be_bytes();
@@ -184,7 +184,7 @@ impl Writer {
         Ok(())
     }
 
-    fn close_tail(&mut self) {
+    fn finish_current_chunk(&mut self) {
         if self.tail.is_empty() {
             return;
         }

@@ -43,7 +43,7 @@ fn codecs() -> impl Strategy<Value = Compression> {
     proptest::sample::select(&Compression::ALL[..])
 }
 
-fn one_record(value: &[u8], codec: Compression) -> Bytes {
+fn single_record_batch(value: &[u8], codec: Compression) -> Bytes {
     BatchBuilder::new().compression(codec).record(1, Some(b"k"), Some(value)).build().unwrap()
 }
 
@@ -138,7 +138,7 @@ proptest! {
 
     #[test]
     fn random_payload_is_parsed_within_bounded_memory(bytes in vec(any::<u8>(), 0..400), codec in codecs(), count in any::<i32>()) {
-        let batch = modify_and_fix_crc(&one_record(&bytes, Compression::None), |header| {
+        let batch = modify_and_fix_crc(&single_record_batch(&bytes, Compression::None), |header| {
             header[22] = codec.id() as u8;
             header[57..61].copy_from_slice(&count.to_be_bytes());
         });
@@ -176,7 +176,7 @@ proptest! {
 
 #[test]
 fn each_batch_error_maps_to_its_error_code() {
-    let good = one_record(b"value", Compression::None);
+    let good = single_record_batch(b"value", Compression::None);
     let expect_error = |batch: Bytes, code: ErrorCode| {
         let error = validate(&batch).unwrap_err();
         assert_eq!(error.error_code(), code, "{error}");
@@ -241,7 +241,7 @@ fn legacy_lz4_frame_is_rejected_before_allocating() {
 
 #[test]
 fn the_size_limit_is_exact() {
-    let batch = one_record(&[0; 1_000], Compression::None);
+    let batch = single_record_batch(&[0; 1_000], Compression::None);
     let at = BatchLimits { max_batch_bytes: batch.len() };
     validate_produced(&batch, &at).unwrap();
     let below = BatchLimits { max_batch_bytes: batch.len() - 1 };
@@ -251,9 +251,9 @@ fn the_size_limit_is_exact() {
 
 #[test]
 fn stamping_keeps_the_checksum_and_every_other_byte() {
-    let original = one_record(b"value", Compression::Zstd);
-    let mut batch = into_unique(original.clone());
-    stamp(&mut batch, Offset(1 << 40), LeaderEpoch(6));
+    let original = single_record_batch(b"value", Compression::Zstd);
+    let mut batch = into_mutable(original.clone());
+    stamp_offset_and_epoch(&mut batch, Offset(1 << 40), LeaderEpoch(6));
     assert_eq!(batch[8..12], original[8..12]);
     assert_eq!(batch[16..], original[16..]);
     let view = BatchView::parse(batch.freeze()).unwrap();
@@ -279,15 +279,15 @@ fn into_unique_copies_only_shared_bytes() {
     let unshared = Bytes::from(vec![1; 100_000]);
     let address = unshared.as_ptr();
     let other = unshared.clone();
-    let copy = into_unique(unshared);
+    let copy = into_mutable(unshared);
     assert_ne!(copy.as_ptr(), address);
-    assert_eq!(into_unique(other).as_ptr(), address);
+    assert_eq!(into_mutable(other).as_ptr(), address);
 }
 
 #[test]
 fn transaction_markers_are_control_batches() {
     for marker in [ControlMarker::Abort, ControlMarker::Commit] {
-        let batch = BatchBuilder::new().producer(5, 1, -1).end_transaction(7, marker, 3).build().unwrap();
+        let batch = BatchBuilder::new().producer(5, 1, -1).end_txn_marker(7, marker, 3).build().unwrap();
         assert_eq!(validate(&batch), Err(BatchError::ControlBatch), "clients may not write them");
         let view = BatchView::parse(batch).unwrap();
         let attributes = view.header().attributes;
@@ -314,8 +314,8 @@ fn an_empty_batch_is_not_built() {
 }
 
 /// Builds a batch with `payload` verbatim after a header that declares one record and `codec`.
-fn with_payload(codec: Compression, payload: &[u8]) -> BatchView {
-    let mut batch = BytesMut::from(&one_record(b"", Compression::None)[..HEADER_BYTES]);
+fn batch_with_raw_payload(codec: Compression, payload: &[u8]) -> BatchView {
+    let mut batch = BytesMut::from(&single_record_batch(b"", Compression::None)[..HEADER_BYTES]);
     batch.extend_from_slice(payload);
     let length = (batch.len() - OVERHEAD_BYTES) as i32;
     batch[8..12].copy_from_slice(&length.to_be_bytes());
@@ -327,7 +327,7 @@ fn with_payload(codec: Compression, payload: &[u8]) -> BatchView {
 /// compressed chunk.
 fn decompression_bomb(codec: Compression) -> Vec<u8> {
     let chunk_bytes = if codec == Compression::Snappy { 32_000 } else { 64_000 };
-    let chunk = one_record(&vec![0; chunk_bytes], codec).slice(HEADER_BYTES..);
+    let chunk = single_record_batch(&vec![0; chunk_bytes], codec).slice(HEADER_BYTES..);
     let chunk_count = MAX_DECOMPRESSED_BYTES / chunk_bytes + 1;
     match codec {
         Compression::None => vec![0; MAX_DECOMPRESSED_BYTES],
@@ -343,7 +343,7 @@ fn decompression_bomb(codec: Compression) -> Vec<u8> {
 #[test]
 fn large_compressible_value_is_validated_in_bounded_memory() {
     for codec in Compression::ALL {
-        let batch = one_record(&vec![b'x'; 16 << 20], codec);
+        let batch = single_record_batch(&vec![b'x'; 16 << 20], codec);
         let view = BatchView::parse(batch.clone()).unwrap();
         let mut result = None;
         let peak = peak_bytes(|| result = Some(validate_with_default_rules(&view)));
@@ -356,7 +356,7 @@ fn large_compressible_value_is_validated_in_bounded_memory() {
 #[test]
 fn decompression_bombs_are_rejected_within_bounded_memory() {
     for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
-        let view = with_payload(codec, &decompression_bomb(codec));
+        let view = batch_with_raw_payload(codec, &decompression_bomb(codec));
         let mut result = None;
         let peak = peak_bytes(|| result = Some(view.records().map(drop)));
         let error = result.unwrap().unwrap_err();
@@ -372,7 +372,7 @@ fn record_above_decompressed_limit_is_rejected_before_it_is_read() {
     // A record length of 512 MiB + 1, with no data after it.
     let length = [0x82, 0x80, 0x80, 0x80, 0x04];
     let compressed = zstd::stream::encode_all(&length[..], 1).unwrap();
-    let view = with_payload(Compression::Zstd, &compressed);
+    let view = batch_with_raw_payload(Compression::Zstd, &compressed);
     let compacted = RecordRules { requires_key: true, ..RecordRules::default() };
     for (rules, limit) in [(RecordRules::default(), MAX_STREAMED_BYTES), (compacted, MAX_DECOMPRESSED_BYTES)]
     {
@@ -384,7 +384,7 @@ fn record_above_decompressed_limit_is_rejected_before_it_is_read() {
 #[test]
 fn snappy_block_with_impossible_size_is_rejected_before_allocating() {
     // The varint declares 2 GiB, with no data after it.
-    let view = with_payload(Compression::Snappy, &[0xff, 0xff, 0xff, 0xff, 0x07]);
+    let view = batch_with_raw_payload(Compression::Snappy, &[0xff, 0xff, 0xff, 0xff, 0x07]);
     let mut error = None;
     let peak = peak_bytes(|| error = validate_with_default_rules(&view).err());
     assert!(error.unwrap().to_string().contains("impossible uncompressed size"));
@@ -422,11 +422,13 @@ fn validation_lists_the_records_that_violate_topic_rules() {
 
 #[test]
 fn raw_snappy_is_read_as_well_as_the_java_framing() {
-    let uncompressed = one_record(b"some value", Compression::None).slice(HEADER_BYTES..);
+    let uncompressed = single_record_batch(b"some value", Compression::None).slice(HEADER_BYTES..);
     let raw = snap::raw::Encoder::new().compress_vec(&uncompressed).unwrap();
-    let view = with_payload(Compression::Snappy, &raw);
+    let view = batch_with_raw_payload(Compression::Snappy, &raw);
     assert_eq!(view.records().unwrap().next().unwrap().unwrap().value.unwrap()[..], b"some value"[..]);
-    assert!(one_record(b"some value", Compression::Snappy)[HEADER_BYTES..].starts_with(b"\x82SNAPPY\0"));
+    assert!(
+        single_record_batch(b"some value", Compression::Snappy)[HEADER_BYTES..].starts_with(b"\x82SNAPPY\0")
+    );
 }
 
 #[test]
@@ -439,22 +441,25 @@ fn zstd_window_above_the_limit_is_rejected() {
         encoder.flush().unwrap();
         encoder.finish().unwrap()
     };
-    let error = validate_with_default_rules(&with_payload(Compression::Zstd, &compress(28))).unwrap_err();
+    let error =
+        validate_with_default_rules(&batch_with_raw_payload(Compression::Zstd, &compress(28))).unwrap_err();
     assert!(matches!(error, BatchError::Decompress { codec: Compression::Zstd, .. }), "{error}");
     // At the limit, decompression succeeds. The error comes from the content, which is not a valid record.
-    let error = validate_with_default_rules(&with_payload(Compression::Zstd, &compress(27))).unwrap_err();
+    let error =
+        validate_with_default_rules(&batch_with_raw_payload(Compression::Zstd, &compress(27))).unwrap_err();
     assert!(matches!(error, BatchError::Record { .. }), "{error}");
 }
 
 #[test]
 fn malformed_records_are_rejected_with_a_reason() {
     let expect_rejected = |payload: &[u8], reason: &str| {
-        let error = validate_with_default_rules(&with_payload(Compression::None, payload)).unwrap_err();
+        let error =
+            validate_with_default_rules(&batch_with_raw_payload(Compression::None, payload)).unwrap_err();
         assert!(error.to_string().contains(reason), "{error}");
     };
     // length 6: attributes, timestamp delta, offset delta, null key, null value, no headers
     let good = [12, 0, 0, 0, 1, 1, 0];
-    validate_with_default_rules(&with_payload(Compression::None, &good)).unwrap();
+    validate_with_default_rules(&batch_with_raw_payload(Compression::None, &good)).unwrap();
     expect_rejected(&[], "it is truncated");
     expect_rejected(&[13, 0, 0, 0, 1, 1, 0], "length is negative");
     expect_rejected(&[14, 0, 0, 0, 1, 1, 0], "past the end of the batch");

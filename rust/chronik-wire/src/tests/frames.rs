@@ -96,7 +96,7 @@ fn a_large_frame_alone_in_its_buffer_becomes_writable_without_a_copy() {
     let records = frame.slice(10..);
     drop(frame);
     let peak = peak_bytes(|| {
-        let writable = crate::batch::into_unique(records);
+        let writable = crate::batch::into_mutable(records);
         assert_eq!(writable.len(), 99_990);
     });
     assert!(peak < 1_000, "copied {peak} bytes");

@@ -19,11 +19,11 @@ fn endpoint() -> Endpoint {
     Endpoint { host: "h".into(), port: 40_000 }
 }
 
-fn changelog(topic_configs: Vec<KeyValue>) -> TopicInfo {
+fn changelog_topic(topic_configs: Vec<KeyValue>) -> TopicInfo {
     TopicInfo { name: "c".into(), partitions: 3, replication_factor: 2, topic_configs }
 }
 
-fn offset(offset: i64) -> TaskOffset {
+fn task_offset(offset: i64) -> TaskOffset {
     TaskOffset { subtopology_id: "a".into(), partition: 1, offset }
 }
 
@@ -33,7 +33,7 @@ fn heartbeat_request_matches_golden_bytes() {
         subtopology_id: "s".into(),
         source_topics: vec!["t".into()],
         source_topic_regex: vec!["x".into()],
-        state_changelog_topics: vec![changelog(tags())],
+        state_changelog_topics: vec![changelog_topic(tags())],
         repartition_sink_topics: vec!["w".into()],
         repartition_source_topics: vec![TopicInfo {
             name: "r".into(),
@@ -62,8 +62,8 @@ fn heartbeat_request_matches_golden_bytes() {
         process_id: Some("p".into()),
         user_endpoint: Some(endpoint()),
         client_tags: Some(tags()),
-        task_offsets: Some(vec![offset(6)]),
-        task_end_offsets: Some(vec![offset(7)]),
+        task_offsets: Some(vec![task_offset(6)]),
+        task_end_offsets: Some(vec![task_offset(7)]),
         shutdown_application: true,
     };
     let bytes: &[&[u8]] = &[
@@ -137,7 +137,7 @@ fn describe_request_and_response_match_golden_bytes() {
         topology_epoch: 5,
         process_id: "p".into(),
         user_endpoint: Some(Endpoint { port: 1, ..endpoint() }),
-        task_offsets: vec![offset(6)],
+        task_offsets: vec![task_offset(6)],
         assignment,
         is_classic: true,
         ..Default::default()
@@ -146,7 +146,7 @@ fn describe_request_and_response_match_golden_bytes() {
         subtopology_id: "s".into(),
         source_topics: vec!["t".into()],
         repartition_sink_topics: vec!["w".into()],
-        state_changelog_topics: vec![changelog(Vec::new())],
+        state_changelog_topics: vec![changelog_topic(Vec::new())],
         repartition_source_topics: Vec::new(),
     };
     let group = DescribedGroup {
@@ -191,7 +191,7 @@ fn group_records_match_golden_bytes() {
         subtopologies: vec![Subtopology {
             subtopology_id: "s".into(),
             source_topics: vec!["t".into()],
-            state_changelog_topics: vec![changelog(tags())],
+            state_changelog_topics: vec![changelog_topic(tags())],
             repartition_sink_topics: vec!["w".into()],
             copartition_groups: vec![CopartitionGroup { source_topics: vec![0], ..Default::default() }],
             ..Default::default()

@@ -37,7 +37,10 @@ fn check_frames_round_trip<R: Request>() {
         }
         let response = R::Response::default();
         let frame = strip_length_prefix(response_frame(R::KEY, version, 78, &response).unwrap());
-        assert_eq!(concat_chunks(response_chunks(R::KEY, version, 78, &response).unwrap().0), frame);
+        assert_eq!(
+            concat_chunks(encode_response_without_length(R::KEY, version, 78, &response).unwrap().0),
+            frame
+        );
         let theirs = TheirResponseHeader::decode(&mut frame.clone(), R::KEY.response_header_version(version));
         assert_eq!(theirs.unwrap().correlation_id, 78);
         decode_response::<R>(frame.clone(), version).unwrap();
@@ -83,7 +86,7 @@ fn unknown_apis_and_versions_keep_the_correlation_id() {
 #[test]
 fn unsupported_api_versions_request_gets_a_version_0_response() {
     let entry = ApiVersion { api_key: 18, min_version: 0, max_version: 4 };
-    let frame = concat_chunks(unsupported_version_chunks(5, vec![entry.clone()]).unwrap());
+    let frame = concat_chunks(encode_unsupported_version_response(5, vec![entry.clone()]).unwrap());
     assert_eq!(frame[..], [0, 0, 0, 5, 0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
     let (correlation_id, body) = decode_response::<ApiVersionsRequest>(frame, 0).unwrap();
     assert_eq!((correlation_id, body.error_code), (5, ErrorCode::UNSUPPORTED_VERSION));

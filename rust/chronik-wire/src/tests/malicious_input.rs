@@ -15,7 +15,7 @@ use crate::testing::sample::{Sample, SampleSource};
 
 /// Decodes `bytes` and asserts the memory bound, whether or not decoding succeeds. Returns whether the bytes
 /// were exactly one valid message.
-fn decode_bounded<M: Message>(bytes: &Bytes, version: i16) -> bool {
+fn decode_and_check_memory<M: Message>(bytes: &Bytes, version: i16) -> bool {
     let frame = bytes.clone();
     let mut complete = false;
     let peak = peak_bytes(|| {
@@ -30,7 +30,7 @@ fn decode_bounded<M: Message>(bytes: &Bytes, version: i16) -> bool {
 
 fn decode_bounded_in_each_version<M: Message>(bytes: &Bytes) {
     for version in M::VERSIONS {
-        decode_bounded::<M>(bytes, version);
+        decode_and_check_memory::<M>(bytes, version);
     }
 }
 
@@ -51,13 +51,13 @@ fn check_mutations<M: Message + Sample>(source: &SampleSource) {
             for byte in [0x00, 0x01, 0x7f, 0x80, 0xff] {
                 let mut mutated = bytes.to_vec();
                 mutated[at] = byte;
-                decode_bounded::<M>(&mutated.into(), version);
+                decode_and_check_memory::<M>(&mutated.into(), version);
             }
             for number in [-1, -2, i32::MIN, i32::MAX, 0x00ff_ffff, -1 << 8] {
                 let mut mutated = bytes.to_vec();
                 let end = bytes.len().min(at + 4);
                 mutated[at..end].copy_from_slice(&number.to_be_bytes()[..end - at]);
-                decode_bounded::<M>(&mutated.into(), version);
+                decode_and_check_memory::<M>(&mutated.into(), version);
             }
         }
     });
@@ -66,7 +66,7 @@ fn check_mutations<M: Message + Sample>(source: &SampleSource) {
 fn check_truncations<M: Message + Sample>(source: &SampleSource) {
     for_each_encoded_version::<M>(source, |bytes, version| {
         for end in 0..bytes.len() {
-            let complete = decode_bounded::<M>(&bytes.slice(..end), version);
+            let complete = decode_and_check_memory::<M>(&bytes.slice(..end), version);
             assert!(
                 !complete,
                 "{} version {version} is complete after {end} of {} bytes",
@@ -122,7 +122,7 @@ fn seven_bytes_of_metadata_cannot_claim_two_billion_topics() {
         let error = MetadataRequest::decode(&mut Reader::new(bomb.clone()), version).unwrap_err();
         assert_eq!(error.at, "MetadataRequest.topics");
         assert_eq!(error.kind, DecodeErrorKind::ArrayTooLong { count: 0x7fff_ffff, remaining: 3 });
-        assert!(!decode_bounded::<MetadataRequest>(&bomb, version));
+        assert!(!decode_and_check_memory::<MetadataRequest>(&bomb, version));
     }
 }
 

@@ -89,6 +89,6 @@ pub fn with_context<E: std::error::Error>(what: &'static str) -> impl Fn(E) -> B
 }
 
 /// Returns the counter called `name`, or 0 if `stats` does not have it.
-pub fn counter(stats: &BTreeMap<String, u64>, name: &str) -> u64 {
+pub fn counter_or_zero(stats: &BTreeMap<String, u64>, name: &str) -> u64 {
     stats.get(name).copied().unwrap_or(0)
 }

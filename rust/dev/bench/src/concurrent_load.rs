@@ -58,7 +58,7 @@ impl LoadResult {
 
 /// Sends `requests` requests in total, with up to `depth` in flight on each connection. Any error response
 /// fails the round, because a broker that only returns errors would appear fast.
-pub fn closed_loop(
+pub fn run_closed_loop(
     connections: Vec<ConnectionSpec>,
     depth: usize,
     requests: u64,
@@ -142,7 +142,7 @@ async fn run_connection(
             return Err(BenchError::Unexpected("the peer closed the connection".into()));
         }
         let mut consumed = 0;
-        while let Some(response) = next_response(input.get(consumed..).unwrap_or_default())? {
+        while let Some(response) = peek_response_frame(input.get(consumed..).unwrap_or_default())? {
             consumed += 4 + response.len();
             let Some(at) = sent.pop_front() else {
                 return Err(BenchError::Unexpected("received a response without a request".into()));
@@ -163,7 +163,7 @@ fn claim_request(remaining: &AtomicU64) -> bool {
     remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |remaining| remaining.checked_sub(1)).is_ok()
 }
 
-fn next_response(input: &[u8]) -> Result<Option<&[u8]>, BenchError> {
+fn peek_response_frame(input: &[u8]) -> Result<Option<&[u8]>, BenchError> {
     let Some(length) = input.first_chunk::<4>() else { return Ok(None) };
     match usize::try_from(i32::from_be_bytes(*length)) {
         Ok(length) if length <= RESPONSE_BYTES_MAX => Ok(input.get(4..4 + length)),

@@ -17,7 +17,7 @@ const FIND_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Returns the address of the coordinator of `key`, which is a group id or a transactional id depending on
 /// `key_type`.
-pub fn find(client: &mut Client, key: &str, key_type: i8) -> Result<String, BenchError> {
+pub fn find_coordinator(client: &mut Client, key: &str, key_type: i8) -> Result<String, BenchError> {
     let version = client.negotiate_version::<FindCoordinatorRequest>(VERSION_MAX)?;
     let deadline = Instant::now() + FIND_TIMEOUT;
     loop {

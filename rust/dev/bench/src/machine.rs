@@ -90,7 +90,7 @@ impl CpuUsage {
 
     /// Returns the marks for a result: `busy` if other processes used too much CPU, and `client-bound` if the
     /// load generator was the bottleneck.
-    pub fn marks(&self) -> Vec<&'static str> {
+    pub fn reliability_warnings(&self) -> Vec<&'static str> {
         let mut marks = Vec::new();
         if self.other_cores > BUSY_SHARE * self.cores {
             marks.push("busy");
@@ -119,7 +119,7 @@ pub fn resident_bytes(pid: u32) -> Result<u64, BenchError> {
 }
 
 /// Pins the current thread, and the threads that it starts later, to one core.
-pub fn pin(core: usize) -> Result<(), BenchError> {
+pub fn pin_thread_to_core(core: usize) -> Result<(), BenchError> {
     let mut set = CpuSet::new();
     set.set(core);
     sched_setaffinity(None, &set)
@@ -127,7 +127,7 @@ pub fn pin(core: usize) -> Result<(), BenchError> {
 }
 
 /// Allows the current thread to run on every core again.
-pub fn unpin() -> Result<(), BenchError> {
+pub fn unpin_thread() -> Result<(), BenchError> {
     let mut set = CpuSet::new();
     (0..machine_cores()).for_each(|core| set.set(core));
     sched_setaffinity(None, &set).map_err(|error| BenchError::io("binding to all cores")(error.into()))
@@ -185,9 +185,9 @@ mod tests {
     #[test]
     fn marks_are_set_above_their_thresholds() {
         let quiet = CpuUsage { client_cores: 0.5, server_cores: 1.0, other_cores: 0.05, cores: 2.0 };
-        assert!(quiet.marks().is_empty());
+        assert!(quiet.reliability_warnings().is_empty());
         let busy = CpuUsage { client_cores: 0.95, other_cores: 0.2, ..quiet };
-        assert_eq!(busy.marks(), ["busy", "client-bound"]);
+        assert_eq!(busy.reliability_warnings(), ["busy", "client-bound"]);
     }
 
     #[test]

@@ -132,7 +132,7 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
         }
         BenchCommand::Produce(args) => {
             command_line.settings.set_generator_affinity()?;
-            println!("{}", produce_command::produce(&args)?);
+            println!("{}", produce_command::run_produce_load(&args)?);
             return Ok(ExitCode::SUCCESS);
         }
         BenchCommand::All => &[

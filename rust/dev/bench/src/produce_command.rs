@@ -55,7 +55,7 @@ pub struct ProduceArgs {
 }
 
 /// Sends the load and returns a summary to print.
-pub fn produce(args: &ProduceArgs) -> Result<String, BenchError> {
+pub fn run_produce_load(args: &ProduceArgs) -> Result<String, BenchError> {
     if args.acks == 0 || args.connections == 0 || args.depth == 0 || args.rate.is_some_and(|rate| rate <= 0.0)
     {
         let text = "acks must be 1 or -1; connections, depth and rate must be above 0";
@@ -75,14 +75,14 @@ pub fn produce(args: &ProduceArgs) -> Result<String, BenchError> {
     let clock = CpuClock::read(None);
     let text = match args.rate {
         None => {
-            let result = concurrent_load::closed_loop(connections, args.depth, args.requests)?;
+            let result = concurrent_load::run_closed_loop(connections, args.depth, args.requests)?;
             let (acks, megabytes) = (result.acks_per_s(), result.mb_per_s());
             format!("closed loop: {acks:.0} acks/s, {megabytes:.1} MB/s; {}", result.latencies)
         }
         Some(rate) => run_open_loop(connections, rate, args.requests)?,
     };
     let usage = clock.usage();
-    let marks = usage.marks().join(", ");
+    let marks = usage.reliability_warnings().join(", ");
     Ok(format!(
         "{text}\ngenerator {:.2} cores, others {:.2}; marks: {marks}",
         usage.client_cores, usage.other_cores

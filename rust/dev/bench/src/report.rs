@@ -169,7 +169,7 @@ fn json_string(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn row(status: TargetStatus, marks: Vec<&'static str>) -> Row {
+    fn row_with_status(status: TargetStatus, marks: Vec<&'static str>) -> Row {
         Row { status, marks, ..Row::skipped("a \"b\"", "≥ 1", "2 µs") }
     }
 
@@ -177,7 +177,7 @@ mod tests {
     fn table_has_aligned_columns_after_the_environment() {
         let report = Report {
             environment: vec![("cpu".into(), "test".into())],
-            rows: vec![row(TargetStatus::Ok, vec!["busy"])],
+            rows: vec![row_with_status(TargetStatus::Ok, vec!["busy"])],
         };
         let table = report.to_table();
         let lines: Vec<&str> = table.lines().collect();
@@ -190,7 +190,7 @@ mod tests {
     fn json_escapes_quotes_backslashes_and_control_characters() {
         let report = Report {
             environment: vec![("tab\t".into(), "\\".into())],
-            rows: vec![row(TargetStatus::None, vec![])],
+            rows: vec![row_with_status(TargetStatus::None, vec![])],
         };
         let json = report.to_json();
         assert!(json.contains(r#""tab\u0009": "\\""#) && json.contains(r#""a \"b\"""#), "{json}");
@@ -198,7 +198,8 @@ mod tests {
 
     #[test]
     fn missed_target_counts_only_without_marks() {
-        let report = |marks| Report { rows: vec![row(TargetStatus::Missed, marks)], ..Report::default() };
+        let report =
+            |marks| Report { rows: vec![row_with_status(TargetStatus::Missed, marks)], ..Report::default() };
         assert!(report(vec![]).has_missed_target());
         assert!(!report(vec!["busy"]).has_missed_target());
     }

@@ -53,6 +53,6 @@ pub struct Target {
 }
 
 /// Returns the target with the given name.
-pub fn find(name: &str) -> Option<&'static Target> {
+pub fn find_target(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)
 }

@@ -92,8 +92,8 @@ fn mutate(input: &mut Vec<u8>, mutation: &Mutation) {
 
 /// Runs a target on its seeds and its corpus, then on `cases` mutations of those and on `cases` random
 /// inputs.
-fn exercise(name: &str, cases: u32) {
-    let target = chronik_fuzz::find(name).unwrap();
+fn fuzz_target_briefly(name: &str, cases: u32) {
+    let target = chronik_fuzz::find_target(name).unwrap();
     let mut inputs: Vec<Vec<u8>> = (target.seeds)();
     let mut accepted = 0;
     for seed in &inputs {
@@ -126,7 +126,7 @@ macro_rules! tests {
     ($($name:ident: $cases:literal,)*) => {
         $(#[test]
         fn $name() {
-            exercise(stringify!($name), $cases);
+            fuzz_target_briefly(stringify!($name), $cases);
         })*
 
         const TESTED: &[&str] = &[$(stringify!($name)),*];

@@ -54,7 +54,7 @@ pub(crate) struct Auditor {
     violations: Vec<String>,
     /// Number of terms that had a leader, over all groups.
     pub(crate) terms_led: u64,
-    /// Descriptions of the stopped replicas found since the last call to `check_stops`.
+    /// Descriptions of the stopped replicas found since the last call to `check_stopped_replicas`.
     unchecked_stops: Vec<String>,
     /// Number of stopped replicas, by stop reason.
     pub(crate) stops: BTreeMap<String, u64>,
@@ -86,8 +86,15 @@ impl Auditor {
     ///
     /// `image` is the node's metadata. If it still has the topic, the replica was reassigned rather than
     /// deleted.
-    pub(crate) fn forget_removed(&mut self, node: NodeId, incarnation: u64, host: &Host, image: &MetaImage) {
-        let removed = self.durability.forget_removed(node, incarnation, |key| host.replica(key).is_some());
+    pub(crate) fn forget_removed_replicas(
+        &mut self,
+        node: NodeId,
+        incarnation: u64,
+        host: &Host,
+        image: &MetaImage,
+    ) {
+        let removed =
+            self.durability.forget_removed_replicas(node, incarnation, |key| host.replica(key).is_some());
         for (key, replica) in removed.into_iter().filter(|(key, _)| image.topic_by_id(key.topic).is_none()) {
             self.deleted.insert(key);
             self.removed.insert((node, key), replica);
@@ -114,13 +121,13 @@ impl Auditor {
     }
 
     /// Records that a node's disk was wiped, so its votes and acknowledged entries are gone.
-    pub(crate) fn on_wiped(&mut self, node: NodeId) {
-        self.durability.on_wiped(node);
+    pub(crate) fn on_disk_wiped(&mut self, node: NodeId) {
+        self.durability.on_disk_wiped(node);
     }
 
     /// Records that a node's disk was replaced with an older copy, which lacks its later votes and
     /// acknowledged entries.
-    pub(crate) fn on_restored(&mut self, node: NodeId) {
+    pub(crate) fn on_disk_restored(&mut self, node: NodeId) {
         self.durability.forget_node(node);
     }
 
@@ -133,15 +140,15 @@ impl Auditor {
         host: &Host,
         image: &MetaImage,
     ) -> Vec<(PartitionKey, u64)> {
-        self.forget_removed(node, incarnation, host, image);
-        let tail_bytes: usize = running_replicas(host).map(|replica| replica.log().tail_bytes()).sum();
+        self.forget_removed_replicas(node, incarnation, host, image);
+        let tail_bytes: usize = running_replicas(host).map(|replica| replica.log().tail_cache_bytes()).sum();
         if tail_bytes > host.config().tail_bytes_max {
             self.report_violation(format!(
                 "node {node} holds {tail_bytes} bytes of recent entries, above its budget"
             ));
         }
         let mut elected = Vec::new();
-        for key in host.keys() {
+        for key in host.partition_keys() {
             if let Some(replica) = host.replica(key)
                 && let Some(term) = self.check_replica(node, incarnation, key, replica)
             {
@@ -159,14 +166,14 @@ impl Auditor {
         replica: &Replica,
     ) -> Option<u64> {
         if let Some(reason) = replica.stop_reason() {
-            self.on_stopped(node, incarnation, key, reason);
+            self.on_replica_stopped(node, incarnation, key, reason);
             return None;
         }
         if self.deleted.contains(&key) {
             return None;
         }
         self.check_applied(node, incarnation, key, replica);
-        self.durability.after_turn(node, replica);
+        self.durability.update_expected_state(node, replica);
         if !replica.is_leader() {
             return None;
         }
@@ -189,7 +196,7 @@ impl Auditor {
         }
     }
 
-    fn on_stopped(&mut self, node: NodeId, incarnation: u64, key: PartitionKey, reason: &str) {
+    fn on_replica_stopped(&mut self, node: NodeId, incarnation: u64, key: PartitionKey, reason: &str) {
         let group = self.groups.entry(key).or_default();
         let stopped = (incarnation, MemberId::initial(node), Index(u64::MAX));
         if group.progress.insert(node, stopped) == Some(stopped) {
@@ -206,7 +213,7 @@ impl Auditor {
 
     /// Checks the stopped replicas that the last `check_node` found. A replica may stop only if its disk has
     /// failed.
-    pub(crate) fn check_stops(&mut self, disk_failed: bool) {
+    pub(crate) fn check_stopped_replicas(&mut self, disk_failed: bool) {
         for text in std::mem::take(&mut self.unchecked_stops) {
             if !disk_failed {
                 self.report_violation(format!("{text}, though its disk never failed"));
@@ -215,7 +222,7 @@ impl Auditor {
     }
 
     fn check_applied(&mut self, node: NodeId, incarnation: u64, key: PartitionKey, replica: &Replica) {
-        let index = replica.applied();
+        let index = replica.applied_index();
         let group = self.groups.entry(key).or_default();
         let current = (incarnation, replica.member_id(), index);
         let before = group.progress.insert(node, current);
@@ -308,5 +315,7 @@ fn hash_membership(membership: &Membership) -> u64 {
 }
 
 fn running_replicas(host: &Host) -> impl Iterator<Item = &Replica> {
-    host.keys().filter_map(|key| host.replica(key)).filter(|replica| replica.stop_reason().is_none())
+    host.partition_keys()
+        .filter_map(|key| host.replica(key))
+        .filter(|replica| replica.stop_reason().is_none())
 }

@@ -125,7 +125,7 @@ pub(crate) struct CoverageCounters(Rc<RefCell<BTreeMap<&'static str, u64>>>);
 
 impl CoverageCounters {
     /// Counts one occurrence of a rare path.
-    pub(crate) fn count_rare_path(&self, path: &'static str) {
+    pub(crate) fn record_rare_path(&self, path: &'static str) {
         *self.0.borrow_mut().entry(path).or_default() += 1;
     }
 

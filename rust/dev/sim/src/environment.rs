@@ -2,8 +2,8 @@
 //! executor, the trace, and the connections between clients and nodes.
 //!
 //! A client calls `send_request`, which schedules an `Event::Request`. The event loop in `simulation` passes
-//! the request to the node and calls `respond`, which schedules an `Event::Response`. That event wakes the
-//! client, unless it has timed out.
+//! the request to the node and calls `schedule_response`, which schedules an `Event::Response`. That event
+//! wakes the client, unless it has timed out.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -175,7 +175,7 @@ impl Environment {
 
     /// Drops the futures of all clients.
     pub(crate) fn stop_clients(&self) {
-        let tasks = self.tasks.borrow_mut().remove_all(TaskOwner::Client);
+        let tasks = self.tasks.borrow_mut().remove_tasks_of(TaskOwner::Client);
         drop(tasks);
     }
 
@@ -199,13 +199,13 @@ impl Environment {
     /// Adds an event to the trace hash: its kind, the node, request or fault that it concerns, and a digest
     /// of the rest.
     pub(crate) fn trace_event(&self, kind: u64, subject: u64, digest: u64) {
-        self.trace.borrow_mut().record(self.now_us(), &[kind, subject, digest]);
+        self.trace.borrow_mut().hash_event(self.now_us(), &[kind, subject, digest]);
     }
 
     /// Records a change of a node's status in the timeline.
     pub(crate) fn record_node_status(&self, node: NodeId, status: NodeStatus, text: &'static str) {
         if let Some(recording) = &self.recording {
-            recording.node_events.note_node(self.now_us(), node, status, text);
+            recording.node_events.record_node_status(self.now_us(), node, status, text);
         }
     }
 
@@ -261,7 +261,7 @@ impl Environment {
     }
 
     /// Schedules the delivery of a response to its client.
-    pub(crate) fn respond(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
+    pub(crate) fn schedule_response(&self, number: u64, response: Result<Option<Bytes>, CallError>) {
         let latency_us = self.draw_client_latency_us();
         self.schedule_after(latency_us, Event::Response(number, response));
     }
@@ -296,7 +296,7 @@ impl Environment {
         calls.retain(|number, call| !(call.abandoned && served.contains(number)));
         drop(calls);
         if notifies_clients {
-            served.into_iter().for_each(|number| self.respond(number, Err(CallError::Closed)));
+            served.into_iter().for_each(|number| self.schedule_response(number, Err(CallError::Closed)));
         }
     }
 

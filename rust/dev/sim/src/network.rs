@@ -102,7 +102,7 @@ impl Network {
 
     /// Returns the fault that blackholes a link, if any, and whether messages that are due now are delivered
     /// when it ends.
-    pub(crate) fn blackhole_of(&self, link: Link) -> Option<(usize, bool)> {
+    pub(crate) fn blackholing_fault(&self, link: Link) -> Option<(usize, bool)> {
         let mut blackholes = self.blackholes.range((link, 0)..=(link, usize::MAX));
         blackholes.next().map(|((_, fault), (_, survives))| (*fault, *survives))
     }
@@ -171,7 +171,7 @@ impl Network {
 mod tests {
     use super::*;
 
-    fn network(noise: Noise, ordered: bool) -> Network {
+    fn network_with_noise(noise: Noise, ordered: bool) -> Network {
         let plan = NetworkPlan { latency_us: 100, ordered, noise, survive_per_mille: 500 };
         Network::new(plan, Random::new(1))
     }
@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn only_unordered_links_reorder_messages() {
         let arrivals = |ordered| {
-            let mut network = network(Noise { late_per_mille: 300, ..Noise::default() }, ordered);
+            let mut network = network_with_noise(Noise { late_per_mille: 300, ..Noise::default() }, ordered);
             (0..2_000).flat_map(|sent| network.draw_arrival_times(LINK, sent)).collect::<Vec<_>>()
         };
         assert!(arrivals(true).is_sorted());
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn cut_drops_new_messages_and_some_messages_in_flight() {
-        let mut network = network(Noise::default(), true);
+        let mut network = network_with_noise(Noise::default(), true);
         network.cut(7, [LINK], 1_000);
         assert!(network.draw_arrival_times(LINK, 1_001).is_empty() && network.is_cut(LINK));
         assert!(!network.draw_arrival_times((NodeId(2), NodeId(1)), 1_001).is_empty());
@@ -202,15 +202,15 @@ mod tests {
 
     #[test]
     fn ordered_link_keeps_its_order_after_blackhole_ends() {
-        let mut network = network(Noise::default(), true);
+        let mut network = network_with_noise(Noise::default(), true);
         network.blackhole(7, [LINK], 900);
-        assert_eq!(network.blackhole_of(LINK).map(|(fault, _)| fault), Some(7));
+        assert_eq!(network.blackholing_fault(LINK).map(|(fault, _)| fault), Some(7));
         assert!(
             !network.draw_arrival_times(LINK, 1_000).is_empty(),
             "a blackhole does not drop messages when they are sent"
         );
         network.heal(7);
-        assert_eq!(network.blackhole_of(LINK), None);
+        assert_eq!(network.blackholing_fault(LINK), None);
         assert!(
             network.draw_arrival_times(LINK, 2_000).iter().all(|next| *next > network.release_time_us(2_000))
         );
@@ -218,8 +218,10 @@ mod tests {
 
     #[test]
     fn noise_drops_and_duplicates_messages() {
-        let mut network =
-            network(Noise { loss_per_mille: 200, repeat_per_mille: 200, late_per_mille: 0 }, false);
+        let mut network = network_with_noise(
+            Noise { loss_per_mille: 200, repeat_per_mille: 200, late_per_mille: 0 },
+            false,
+        );
         let counts: Vec<usize> =
             (0..1_000).map(|sent| network.draw_arrival_times(LINK, sent).len()).collect();
         for expected in 0..=2 {

@@ -290,7 +290,7 @@ impl Node {
             clock: Rc::clone(&clock),
             random: RefCell::new(random.fork(1)),
         };
-        let broker = Broker::new(state, 0, Rc::new(runtime), Hosts::single(Rc::clone(&host)))?;
+        let broker = Broker::new(state, 0, Rc::new(runtime), Hosts::single_shard(Rc::clone(&host)))?;
         broker.start();
         let last_heartbeat_ms = Cell::new(clock.now_ms(env.now_us()));
         let contact_reset_ms = last_heartbeat_ms.clone();
@@ -334,7 +334,7 @@ impl Node {
 
     /// Runs the periodic peer heartbeat and disk space check. If the node itself was paused, it first resets
     /// the contact times, so that it does not consider its peers dead.
-    pub(crate) fn heartbeat(&self, now_us: u64) {
+    pub(crate) fn on_heartbeat_timer(&self, now_us: u64) {
         let now_ms = self.clock.now_ms(now_us);
         if now_ms - self.last_heartbeat_ms.get() > 2 * self.timers.peer_heartbeat_ms {
             self.reset_contact_times(now_ms);
@@ -352,7 +352,7 @@ impl Node {
     }
 
     fn reset_contact_times(&self, now_ms: u64) {
-        self.broker.node().view(|view| view.reset_contact_times(now_ms));
+        self.broker.node().with_cluster_view(|view| view.reset_contact_times(now_ms));
         self.contact_reset_ms.set(now_ms);
     }
 
@@ -361,7 +361,8 @@ impl Node {
     pub(crate) fn has_missed_peer_timeout(&self, peer: NodeId, since_us: u64, now_us: u64) -> bool {
         let since_ms = self.clock.now_ms(since_us).max(self.contact_reset_ms.get());
         let no_contact_ms = self.clock.now_ms(now_us).saturating_sub(since_ms);
-        no_contact_ms > 2 * self.timers.peer_timeout_ms && self.broker.node().view(|view| view.is_alive(peer))
+        no_contact_ms > 2 * self.timers.peer_timeout_ms
+            && self.broker.node().with_cluster_view(|view| view.is_alive(peer))
     }
 
     /// Applies the retention limits to all logs.

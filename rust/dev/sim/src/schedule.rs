@@ -148,7 +148,7 @@ impl Schedule {
     }
 
     fn run(mut self) -> Outcome {
-        if let Some(topics) = self.set_up() {
+        if let Some(topics) = self.set_up_topics_and_users() {
             let topics: Rc<[Topic]> = topics.into();
             self.workload.start(&topics, &mut self.random);
             self.simulation.schedule_faults();
@@ -162,7 +162,7 @@ impl Schedule {
     }
 
     /// Creates the topics and users of the plan, before the first fault. Returns `None` if that times out.
-    fn set_up(&mut self) -> Option<Vec<Topic>> {
+    fn set_up_topics_and_users(&mut self) -> Option<Vec<Topic>> {
         let created: Rc<RefCell<Option<Vec<Topic>>>> = Rc::default();
         let (slot, random) = (Rc::clone(&created), self.random.fork(1));
         let creating_users = create_users(Rc::clone(&self.workload), Random::new(self.simulation.plan.seed));
@@ -214,14 +214,14 @@ impl Schedule {
     fn heal_and_verify(&mut self, topics: &Rc<[Topic]>) {
         self.simulation.env.print_event(|| "all faults are healed; pending work must complete".to_owned());
         self.simulation.end_fault_phase();
-        self.workload.close();
+        self.workload.request_stop();
         if self.simulation.are_guarantees_void() {
             return self.check_divergence();
         }
         let until_us = self.simulation.env.now_us() + LIVENESS_US;
         let workload = Rc::clone(&self.workload);
-        if !self.simulation.run_until(until_us, |_| workload.active_clients() == 0) {
-            let (active, state) = (workload.active_clients(), self.simulation.describe_problems());
+        if !self.simulation.run_until(until_us, |_| workload.active_client_count() == 0) {
+            let (active, state) = (workload.active_client_count(), self.simulation.describe_problems());
             let text = format!("{active} clients have not finished 30 s after the last fault{state}");
             self.findings.push(Finding::new("liveness", text));
         }
@@ -278,9 +278,9 @@ impl Schedule {
     /// Checks that every membership change completes in time, unless a lost disk may prevent it.
     fn check_membership_changes(&mut self) {
         let until_us = self.simulation.env.now_us() + LIVENESS_US;
-        let is_complete = |simulation: &Simulation| simulation.describe_pending_change().is_none();
+        let is_complete = |simulation: &Simulation| simulation.describe_pending_membership_change().is_none();
         if !self.simulation.run_until(until_us, is_complete) && !self.simulation.servers.is_any_disk_lost() {
-            let text = self.simulation.describe_pending_change().unwrap_or_default();
+            let text = self.simulation.describe_pending_membership_change().unwrap_or_default();
             let text = format!("a membership change is incomplete 30 s after the last fault: {text}");
             self.findings.push(Finding::new("liveness", text));
         }
@@ -291,7 +291,7 @@ impl Schedule {
             .observations
             .record_simulator_event(Operation::Phase(Call::new(PhaseArgs { name: FINAL_PHASE.into() })));
         let partitions =
-            topics.iter().filter(|topic| !topic.is_for_users()).flat_map(Topic::topic_partitions);
+            topics.iter().filter(|topic| !topic.is_for_sasl_users()).flat_map(Topic::topic_partitions);
         let replicas: Vec<_> = partitions
             .map(|partition| {
                 let holders = self.simulation.servers.healthy_replica_nodes(partition.partition_key());

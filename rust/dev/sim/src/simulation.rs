@@ -127,7 +127,7 @@ impl Simulation {
         self.env.print_event(|| "the cluster snapshot is restored".to_owned());
         snapshot.restore(&mut self.servers);
         self.links.drop_in_flight();
-        self.coverage.count_rare_path("states_put_back");
+        self.coverage.record_rare_path("states_put_back");
         true
     }
 
@@ -168,7 +168,7 @@ impl Simulation {
     }
 
     /// Describes the first membership change that has not completed, if any.
-    pub(crate) fn describe_pending_change(&self) -> Option<String> {
+    pub(crate) fn describe_pending_membership_change(&self) -> Option<String> {
         self.changes.describe_pending(&self.servers)
     }
 
@@ -176,7 +176,8 @@ impl Simulation {
     /// clause starts with a semicolon, so that the text can be appended to a finding.
     pub(crate) fn describe_problems(&self) -> String {
         let mut clauses = report::describe_problems(&self.servers);
-        clauses.extend(self.describe_pending_change().map(|change| format!("; not done: {change}")));
+        clauses
+            .extend(self.describe_pending_membership_change().map(|change| format!("; not done: {change}")));
         clauses.concat()
     }
 
@@ -249,7 +250,7 @@ impl Simulation {
             self.servers.stop_if_power_cut(id);
             let Some(node) = self.servers.node(id) else { continue };
             let incarnation = node.incarnation;
-            let messages = node.broker.node().rpc.take_messages();
+            let messages = node.broker.node().rpc.take_outgoing_messages();
             if node.host.borrow().needs_turn() && !node.turn_scheduled.replace(true) {
                 let after_us = 1 + self.random.below(node.turn_us.get());
                 self.env.schedule_after(after_us, Event::Turn(id, incarnation));
@@ -302,7 +303,7 @@ impl Simulation {
         let now_us = self.env.now_us();
         match kind {
             TimerKind::Tick => node.tick(now_us),
-            TimerKind::Heartbeat => node.heartbeat(now_us),
+            TimerKind::Heartbeat => node.on_heartbeat_timer(now_us),
             TimerKind::Retention => node.run_retention(node.wall_ms(now_us)),
         }
         self.env.trace_event(1, id.0 as u64, kind as u64);
@@ -333,14 +334,14 @@ impl Simulation {
             self.servers.defer(id, Event::ColdRead(id, incarnation, read));
         } else if let Some(node) = self.servers.node_in_incarnation(id, incarnation) {
             read.run();
-            node.host.borrow_mut().on_cold_read(read.key());
+            node.host.borrow_mut().on_cold_read_done(read.key());
         }
     }
 
     /// Starts a sync with a random duration. A real sync makes its data durable at some point during the
     /// call; here that is randomly either the start or the end.
     fn start_sync(&mut self, id: NodeId, incarnation: Incarnation, job: SyncJob) {
-        let mean_us = self.servers.get(id).map_or(1, |server| server.disk.sync_us());
+        let mean_us = self.servers.get(id).map_or(1, |server| server.disk.mean_sync_us());
         let duration_us = 1 + self.random.exponential(mean_us);
         let early = self.random.chance(500);
         let end = if early { PendingSync::Report(job.run()) } else { PendingSync::Job(job) };
@@ -363,12 +364,12 @@ impl Simulation {
         if failed && self.faults.is_healed() {
             // The sync failed before the faults were healed, but the replica stops only now, so its node was
             // not restarted when the fault ended.
-            faults::restart_if_stopped(&mut self.servers, &[id]);
+            faults::restart_if_replica_stopped(&mut self.servers, &[id]);
         }
     }
 
     fn send(&mut self, from: NodeId, to: NodeId, message: &PeerMessage) {
-        let receiver = self.servers.get(to).map_or(0, Server::incarnations);
+        let receiver = self.servers.get(to).map_or(0, Server::latest_incarnation);
         self.links.send((from, to), receiver, message);
     }
 
@@ -413,7 +414,7 @@ impl Simulation {
         self.env.trace_event(5, number, Trace::digest(&frame));
         let Some(server) = self.servers.get(id) else { return };
         let Some(node) = server.node() else {
-            self.env.respond(number, Err(CallError::ConnectionRefused));
+            self.env.schedule_response(number, Err(CallError::ConnectionRefused));
             return;
         };
         // An authenticated connection ends with the process. Other connections have no state, so reusing one
@@ -425,7 +426,7 @@ impl Simulation {
             .get_mut(&connection)
             .map(|by| *by.get_or_insert(node.incarnation));
         if accepted_by.is_some_and(|by| by != node.incarnation) {
-            self.env.respond(number, Err(CallError::Closed));
+            self.env.schedule_response(number, Err(CallError::Closed));
             return;
         }
         if let Some(call) = self.env.calls.borrow_mut().get_mut(&number) {
@@ -449,7 +450,7 @@ impl Simulation {
                         Err(CallError::Closed)
                     }
                 };
-                env.respond(number, response);
+                env.schedule_response(number, response);
             }),
         );
     }

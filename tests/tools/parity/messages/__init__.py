@@ -5,7 +5,7 @@ from __future__ import annotations
 from kafka.protocol.api_message import ApiMessage
 
 
-def _define(name: str) -> type[ApiMessage]:
+def _define_api(name: str) -> type[ApiMessage]:
     """Returns the request class of an API. Creating the response class also registers it with kafka-python."""
     classes = [
         type(ApiMessage)(f"{name}{suffix}", (ApiMessage,), {"__module__": __name__}, load_json=__name__)
@@ -18,20 +18,20 @@ def _define(name: str) -> type[ApiMessage]:
 # Keeps the response classes alive, because kafka-python's registry holds only weak references.
 _RESPONSE_CLASSES: list[type[ApiMessage]] = []
 
-AlterShareGroupOffsetsRequest = _define("AlterShareGroupOffsets")
-ConsumerGroupDescribeRequest = _define("ConsumerGroupDescribe")
-ConsumerGroupHeartbeatRequest = _define("ConsumerGroupHeartbeat")
-CreateDelegationTokenRequest = _define("CreateDelegationToken")
-DeleteShareGroupOffsetsRequest = _define("DeleteShareGroupOffsets")
-DescribeDelegationTokenRequest = _define("DescribeDelegationToken")
-DescribeShareGroupOffsetsRequest = _define("DescribeShareGroupOffsets")
-ExpireDelegationTokenRequest = _define("ExpireDelegationToken")
-ReadShareGroupStateSummaryRequest = _define("ReadShareGroupStateSummary")
-RenewDelegationTokenRequest = _define("RenewDelegationToken")
-ShareAcknowledgeRequest = _define("ShareAcknowledge")
-ShareFetchRequest = _define("ShareFetch")
-ShareGroupDescribeRequest = _define("ShareGroupDescribe")
-ShareGroupHeartbeatRequest = _define("ShareGroupHeartbeat")
-StreamsGroupDescribeRequest = _define("StreamsGroupDescribe")
-StreamsGroupHeartbeatRequest = _define("StreamsGroupHeartbeat")
-UnregisterBrokerRequest = _define("UnregisterBroker")
+AlterShareGroupOffsetsRequest = _define_api("AlterShareGroupOffsets")
+ConsumerGroupDescribeRequest = _define_api("ConsumerGroupDescribe")
+ConsumerGroupHeartbeatRequest = _define_api("ConsumerGroupHeartbeat")
+CreateDelegationTokenRequest = _define_api("CreateDelegationToken")
+DeleteShareGroupOffsetsRequest = _define_api("DeleteShareGroupOffsets")
+DescribeDelegationTokenRequest = _define_api("DescribeDelegationToken")
+DescribeShareGroupOffsetsRequest = _define_api("DescribeShareGroupOffsets")
+ExpireDelegationTokenRequest = _define_api("ExpireDelegationToken")
+ReadShareGroupStateSummaryRequest = _define_api("ReadShareGroupStateSummary")
+RenewDelegationTokenRequest = _define_api("RenewDelegationToken")
+ShareAcknowledgeRequest = _define_api("ShareAcknowledge")
+ShareFetchRequest = _define_api("ShareFetch")
+ShareGroupDescribeRequest = _define_api("ShareGroupDescribe")
+ShareGroupHeartbeatRequest = _define_api("ShareGroupHeartbeat")
+StreamsGroupDescribeRequest = _define_api("StreamsGroupDescribe")
+StreamsGroupHeartbeatRequest = _define_api("StreamsGroupHeartbeat")
+UnregisterBrokerRequest = _define_api("UnregisterBroker")

@@ -101,17 +101,18 @@ impl ClassicGroup {
         let members_max = ctx.config.classic.members_max;
         let known = self.members.all().get(member_id);
         match self.state {
-            ClassicState::Empty => members_max > 0 && self.has_pending_capacity(ctx, member_id),
+            ClassicState::Empty => members_max > 0 && self.has_capacity_for_pending_member(ctx, member_id),
             // During a rebalance, members are admitted in the order in which they join, so a late member may
             // be rejected.
             ClassicState::PreparingRebalance => {
                 known.is_some_and(|member| member.join.is_some())
-                    || self.members.joined().count() < members_max
-                        && self.has_pending_capacity(ctx, member_id)
+                    || self.members.joined_ids().count() < members_max
+                        && self.has_capacity_for_pending_member(ctx, member_id)
             }
             ClassicState::CompletingRebalance | ClassicState::Stable => {
                 known.is_some()
-                    || self.members.all().len() < members_max && self.has_pending_capacity(ctx, member_id)
+                    || self.members.all().len() < members_max
+                        && self.has_capacity_for_pending_member(ctx, member_id)
             }
         }
     }
@@ -127,7 +128,7 @@ impl ClassicGroup {
 
     /// Whether the request stays within the limit on pending member ids. They have the same limit as members,
     /// because clients may never retry with them.
-    fn has_pending_capacity(&self, ctx: &Context<'_>, member_id: &str) -> bool {
+    fn has_capacity_for_pending_member(&self, ctx: &Context<'_>, member_id: &str) -> bool {
         !member_id.is_empty() || self.pending.len() < ctx.config.classic.members_max
     }
 
@@ -141,7 +142,8 @@ impl ClassicGroup {
 
     fn join_without_member_id(&mut self, ctx: &mut Context<'_>, request: JoinRequest) {
         let id = request.new_member_id(ctx);
-        let old_id = request.instance_id.as_ref().and_then(|instance| self.members.static_member(instance));
+        let old_id =
+            request.instance_id.as_ref().and_then(|instance| self.members.member_id_of_instance(instance));
         if let Some(old_id) = old_id.cloned() {
             self.replace_static_member(ctx, &old_id, id.into(), request);
         } else if request.requires_member_id() {
@@ -169,7 +171,7 @@ impl ClassicGroup {
         let id = id.clone();
         let unchanged = member.protocols == request.protocols;
         match self.state {
-            ClassicState::PreparingRebalance => self.update_member(ctx, &id, request),
+            ClassicState::PreparingRebalance => self.update_member_and_rebalance(ctx, &id, request),
             // The member missed the response, so send it again.
             ClassicState::CompletingRebalance if unchanged => {
                 self.respond_to_join(ctx, &id, request.request_id)
@@ -178,7 +180,7 @@ impl ClassicGroup {
                 self.respond_to_join(ctx, &id, request.request_id);
             }
             ClassicState::CompletingRebalance | ClassicState::Stable => {
-                self.update_member(ctx, &id, request);
+                self.update_member_and_rebalance(ctx, &id, request);
             }
             ClassicState::Empty => {
                 let error = ErrorCode::UNKNOWN_MEMBER_ID;
@@ -194,12 +196,12 @@ impl ClassicGroup {
         self.members.add(id.clone(), request.into_member());
         self.new_member_added = true;
         ctx.set_timer(&self.name, Timer::Session(id), limits::NEW_MEMBER_JOIN_TIMEOUT_MS);
-        self.rebalance_or_complete(ctx);
+        self.start_or_advance_rebalance(ctx);
     }
 
-    fn update_member(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
+    fn update_member_and_rebalance(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, request: JoinRequest) {
         self.apply_join_request(ctx, id, request);
-        self.rebalance_or_complete(ctx);
+        self.start_or_advance_rebalance(ctx);
     }
 
     /// Updates a member from its JoinGroup request and parks the request.
@@ -233,7 +235,7 @@ impl ClassicGroup {
         member.is_new = false;
         let error = ErrorCode::FENCED_INSTANCE_ID;
         let join = member.join.take().map(|request_id| (request_id, join_error(old_id, error)));
-        let sync = member.sync.take().map(|request_id| (request_id, super::sync_error(error)));
+        let sync = member.sync.take().map(|request_id| (request_id, super::sync_error_reply(error)));
         for (request_id, reply) in join.into_iter().chain(sync) {
             ctx.reply(request_id, reply);
         }
@@ -242,7 +244,7 @@ impl ClassicGroup {
             self.unsynced.insert(id.clone());
         }
         let was_leader = self.members.is_leader(old_id);
-        self.members.rename(old_id, &id);
+        self.members.change_member_id(old_id, &id);
         let (request_id, version) = (request.request_id, request.version);
         self.apply_join_request(ctx, &id, request);
         match self.state {
@@ -251,10 +253,10 @@ impl ClassicGroup {
                     member.join = None;
                 }
                 ctx.write(self.to_record());
-                self.restart_session(ctx, &id);
+                self.restart_session_timer(ctx, &id);
                 self.respond_to_static_join(ctx, &id, old_id, was_leader, request_id, version);
             }
-            _ => self.rebalance_or_complete(ctx),
+            _ => self.start_or_advance_rebalance(ctx),
         }
     }
 

@@ -16,7 +16,7 @@ impl ClassicGroup {
         let count_before = self.members.all().len();
         let results = leaving.iter().map(|member| self.leave_member(ctx, member)).collect();
         if self.members.all().len() < count_before {
-            self.after_removal(ctx);
+            self.rebalance_after_removal(ctx);
         } else {
             self.complete_if_all_joined(ctx);
         }
@@ -31,7 +31,7 @@ impl ClassicGroup {
         }
         let member_id = match &leaving.group_instance_id {
             // An administrator identifies a static member by its instance id alone.
-            Some(instance_id) if id.is_empty() => match self.members.static_member(instance_id) {
+            Some(instance_id) if id.is_empty() => match self.members.member_id_of_instance(instance_id) {
                 Some(member_id) => member_id.clone(),
                 None => return ErrorCode::UNKNOWN_MEMBER_ID,
             },

@@ -48,7 +48,7 @@ impl ClassicMember {
         self.join.is_some() || self.sync.is_some()
     }
 
-    pub(crate) fn supports(&self, protocol: &str) -> bool {
+    pub(crate) fn supports_protocol(&self, protocol: &str) -> bool {
         self.protocol_names().any(|name| name == protocol)
     }
 

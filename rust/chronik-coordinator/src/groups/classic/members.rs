@@ -62,7 +62,7 @@ impl Members {
     }
 
     /// Returns the member id that is registered for an instance id.
-    pub(crate) fn static_member(&self, instance_id: &str) -> Option<&Arc<str>> {
+    pub(crate) fn member_id_of_instance(&self, instance_id: &str) -> Option<&Arc<str>> {
         self.instances.get(instance_id)
     }
 
@@ -100,7 +100,7 @@ impl Members {
     }
 
     /// Moves a static member to a new member id. It keeps its state and, if it is the leader, that role.
-    pub(crate) fn rename(&mut self, old_id: &Arc<str>, id: &Arc<str>) {
+    pub(crate) fn change_member_id(&mut self, old_id: &Arc<str>, id: &Arc<str>) {
         let Some(member) = self.by_id.remove(old_id) else { return };
         if self.is_leader(old_id) {
             self.leader = Some(id.clone());
@@ -123,13 +123,13 @@ impl Members {
         if self.leader.as_ref().is_some_and(has_joined) {
             return true;
         }
-        let Some(joined) = self.joined().next().cloned() else { return false };
+        let Some(joined) = self.joined_ids().next().cloned() else { return false };
         self.leader = Some(joined);
         true
     }
 
     /// Returns the ids of the members that have joined the next generation.
-    pub(crate) fn joined(&self) -> impl Iterator<Item = &Arc<str>> {
+    pub(crate) fn joined_ids(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_id.iter().filter(|(_, member)| member.join.is_some()).map(|(id, _)| id)
     }
 
@@ -167,6 +167,6 @@ impl Members {
 
     /// Whether every member supports `protocol`.
     pub(crate) fn all_support(&self, protocol: &str) -> bool {
-        self.by_id.values().all(|member| member.supports(protocol))
+        self.by_id.values().all(|member| member.supports_protocol(protocol))
     }
 }

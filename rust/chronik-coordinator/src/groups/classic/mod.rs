@@ -31,7 +31,7 @@ use chronik_wire::messages::group_records::{GroupMetadataMember, GroupMetadataVa
 
 pub(crate) use join::{JoinRequest, join_error};
 pub(crate) use member::ClassicMember;
-pub(crate) use sync::sync_error;
+pub(crate) use sync::sync_error_reply;
 
 use super::consumer_protocol;
 use super::context::Context;
@@ -199,19 +199,19 @@ impl ClassicGroup {
     }
 
     /// Whether the group's protocol type is `consumer`.
-    pub(crate) fn uses_consumer_protocol(&self) -> bool {
+    pub(crate) fn has_consumer_protocol_type(&self) -> bool {
         self.protocol_type.as_deref() == Some(consumer_protocol::PROTOCOL_TYPE)
     }
 
     /// Whether the group has neither members nor pending member ids, and so holds no soft state.
-    pub(crate) fn is_idle(&self) -> bool {
+    pub(crate) fn has_no_members_or_pending_ids(&self) -> bool {
         self.state == ClassicState::Empty && self.pending.is_empty()
     }
 
     /// Returns the topics that the members subscribe to; `None` if they are not consumers, no protocol is
     /// selected, or a subscription does not decode.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
-        if !self.uses_consumer_protocol() {
+        if !self.has_consumer_protocol_type() {
             return None;
         }
         if self.members.is_empty() {
@@ -231,12 +231,12 @@ impl ClassicGroup {
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
         match self.subscribed_topics() {
             Some(topics) => topics.contains(topic),
-            None => self.uses_consumer_protocol(),
+            None => self.has_consumer_protocol_type(),
         }
     }
 
     /// Checks that the client may commit offsets to this group.
-    pub(crate) fn check_commit(
+    pub(crate) fn check_offset_commit(
         &self,
         member_id: &str,
         instance_id: Option<&str>,
@@ -264,16 +264,16 @@ impl ClassicGroup {
     }
 
     /// Treats an offset commit as a heartbeat from its member.
-    pub(crate) fn on_commit(&self, ctx: &mut Context<'_>, member_id: &str) {
+    pub(crate) fn extend_session_on_commit(&self, ctx: &mut Context<'_>, member_id: &str) {
         let extends_session = matches!(self.state, ClassicState::Stable | ClassicState::PreparingRebalance);
         if extends_session && let Some((id, _)) = self.members.all().get_key_value(member_id) {
-            self.restart_session(ctx, id);
+            self.restart_session_timer(ctx, id);
         }
     }
 
     /// Restarts a member's session timer. While the member has a parked request it sends no heartbeats, so
     /// the timer is cancelled instead.
-    fn restart_session(&self, ctx: &mut Context<'_>, id: &Arc<str>) {
+    fn restart_session_timer(&self, ctx: &mut Context<'_>, id: &Arc<str>) {
         let Some(member) = self.members.all().get(id) else { return };
         if member.has_parked_request() {
             ctx.timers.cancel(&self.name, Timer::Session(id.clone()));
@@ -284,9 +284,9 @@ impl ClassicGroup {
     }
 
     /// Restarts the session timer of every member.
-    pub(crate) fn restart_sessions(&self, ctx: &mut Context<'_>) {
+    pub(crate) fn restart_session_timers(&self, ctx: &mut Context<'_>) {
         for id in self.members.all().keys() {
-            self.restart_session(ctx, id);
+            self.restart_session_timer(ctx, id);
         }
     }
 

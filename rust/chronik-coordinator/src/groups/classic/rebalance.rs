@@ -12,14 +12,14 @@ use std::sync::Arc;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::error_code::ErrorCode;
 
-use super::{ClassicGroup, ClassicState, join_error, sync_error};
+use super::{ClassicGroup, ClassicState, join_error, sync_error_reply};
 use crate::groups::context::Context;
 use crate::groups::timers::Timer;
 
 impl ClassicGroup {
     /// Reacts to a membership change: starts a rebalance or, if the join phase is in progress, checks whether
     /// it is complete.
-    pub(super) fn rebalance_or_complete(&mut self, ctx: &mut Context<'_>) {
+    pub(super) fn start_or_advance_rebalance(&mut self, ctx: &mut Context<'_>) {
         if self.state == ClassicState::PreparingRebalance {
             self.complete_if_all_joined(ctx);
         } else {
@@ -37,7 +37,7 @@ impl ClassicGroup {
         if is_initial {
             let delay_ms = ctx.config.classic.initial_rebalance_delay_ms;
             if delay_ms == 0 {
-                self.complete_join(ctx);
+                self.complete_join_phase(ctx);
                 return;
             }
             self.new_member_added = false;
@@ -47,7 +47,7 @@ impl ClassicGroup {
         }
         self.initial_delay_left_ms = None;
         if self.all_joined() {
-            self.complete_join(ctx);
+            self.complete_join_phase(ctx);
         } else {
             ctx.set_timer(&self.name, Timer::Rebalance, self.members.rebalance_timeout_ms());
         }
@@ -58,7 +58,7 @@ impl ClassicGroup {
     pub(super) fn complete_if_all_joined(&mut self, ctx: &mut Context<'_>) {
         let preparing = self.state == ClassicState::PreparingRebalance;
         if preparing && self.initial_delay_left_ms.is_none() && self.all_joined() {
-            self.complete_join(ctx);
+            self.complete_join_phase(ctx);
         }
     }
 
@@ -75,7 +75,7 @@ impl ClassicGroup {
                 self.initial_delay_left_ms = Some(left_ms - delay_ms);
                 ctx.set_timer(&self.name, Timer::Rebalance, delay_ms);
             }
-            _ => self.complete_join(ctx),
+            _ => self.complete_join_phase(ctx),
         }
     }
 
@@ -83,7 +83,7 @@ impl ClassicGroup {
         self.pending.is_empty() && self.members.have_all_joined()
     }
 
-    fn complete_join(&mut self, ctx: &mut Context<'_>) {
+    fn complete_join_phase(&mut self, ctx: &mut Context<'_>) {
         ctx.timers.cancel(&self.name, Timer::Rebalance);
         self.initial_delay_left_ms = None;
         let absent: Vec<Arc<str>> = self
@@ -109,11 +109,11 @@ impl ClassicGroup {
             ctx.write(self.to_record());
         } else {
             self.transition_to(ctx, ClassicState::CompletingRebalance);
-            self.announce_generation(ctx);
+            self.respond_to_joins_and_await_syncs(ctx);
         }
     }
 
-    fn announce_generation(&mut self, ctx: &mut Context<'_>) {
+    fn respond_to_joins_and_await_syncs(&mut self, ctx: &mut Context<'_>) {
         self.unsynced = self.members.all().keys().cloned().collect();
         for id in self.members.ids() {
             let Some(member) = self.members.get_mut(&id) else { continue };
@@ -121,7 +121,7 @@ impl ClassicGroup {
             if let Some(request_id) = member.join.take() {
                 self.respond_to_join(ctx, &id, request_id);
             }
-            self.restart_session(ctx, &id);
+            self.restart_session_timer(ctx, &id);
         }
         ctx.set_timer(&self.name, Timer::Sync, self.members.rebalance_timeout_ms());
     }
@@ -136,14 +136,14 @@ impl ClassicGroup {
         for id in late {
             self.remove_member(ctx, &id, ErrorCode::UNKNOWN_MEMBER_ID);
         }
-        self.rebalance_or_complete(ctx);
+        self.start_or_advance_rebalance(ctx);
     }
 
     /// Fails all parked SyncGroup requests with `error`.
     pub(super) fn reject_parked_syncs(&mut self, ctx: &mut Context<'_>, error: ErrorCode) {
         for (_, member) in self.members.all_mut() {
             if let Some(request_id) = member.sync.take() {
-                ctx.reply(request_id, sync_error(error));
+                ctx.reply(request_id, sync_error_reply(error));
             }
         }
     }
@@ -166,14 +166,14 @@ impl ClassicGroup {
             ctx.reply(request_id, join_error(id, error));
         }
         if let Some(request_id) = member.sync {
-            ctx.reply(request_id, sync_error(error));
+            ctx.reply(request_id, sync_error_reply(error));
         }
         ctx.timers.cancel(&self.name, Timer::Session(id.clone()));
         self.unsynced.remove(id);
     }
 
     /// Starts or advances a rebalance after members have been removed.
-    pub(super) fn after_removal(&mut self, ctx: &mut Context<'_>) {
+    pub(super) fn rebalance_after_removal(&mut self, ctx: &mut Context<'_>) {
         match self.state {
             ClassicState::Empty => {}
             ClassicState::PreparingRebalance => self.complete_if_all_joined(ctx),
@@ -189,7 +189,7 @@ impl ClassicGroup {
             Timer::Session(_) if is_injected(Mutant::SessionsNeverEnd) => {}
             Timer::Session(id) => {
                 self.remove_member(ctx, id, ErrorCode::UNKNOWN_MEMBER_ID);
-                self.after_removal(ctx);
+                self.rebalance_after_removal(ctx);
             }
             Timer::PendingMember(id) => {
                 self.pending.remove(id);

@@ -20,7 +20,7 @@ use crate::groups::request::GroupReply;
 use crate::groups::timers::Timer;
 
 /// Builds a SyncGroup error response.
-pub(crate) fn sync_error(error_code: ErrorCode) -> GroupReply {
+pub(crate) fn sync_error_reply(error_code: ErrorCode) -> GroupReply {
     GroupReply::Sync(SyncGroupResponse { error_code, ..Default::default() })
 }
 
@@ -29,7 +29,7 @@ impl ClassicGroup {
     /// fetches its own.
     pub(crate) fn sync(&mut self, ctx: &mut Context<'_>, request_id: RequestId, request: SyncGroupRequest) {
         if let Err(error) = self.check_sync(&request) {
-            ctx.reply(request_id, sync_error(error));
+            ctx.reply(request_id, sync_error_reply(error));
             return;
         }
         let id: Arc<str> = Arc::from(request.member_id.as_str());
@@ -40,9 +40,9 @@ impl ClassicGroup {
         let Some(member) = self.members.get_mut(&id) else { return };
         let superseded = member.sync.replace(request_id);
         if let Some(superseded) = superseded {
-            ctx.reply(superseded, sync_error(ErrorCode::REBALANCE_IN_PROGRESS));
+            ctx.reply(superseded, sync_error_reply(ErrorCode::REBALANCE_IN_PROGRESS));
         }
-        self.restart_session(ctx, &id);
+        self.restart_session_timer(ctx, &id);
         self.mark_synced(ctx, &id);
         if self.members.is_leader(&id) {
             self.store_assignments(ctx, request);
@@ -103,7 +103,7 @@ impl ClassicGroup {
             ..Default::default()
         };
         ctx.reply(request_id, GroupReply::Sync(response));
-        self.restart_session(ctx, id);
+        self.restart_session_timer(ctx, id);
         self.mark_synced(ctx, id);
     }
 
@@ -128,7 +128,7 @@ impl ClassicGroup {
         if self.state == ClassicState::Empty {
             return Err(ErrorCode::UNKNOWN_MEMBER_ID);
         }
-        self.restart_session(ctx, &Arc::from(request.member_id.as_str()));
+        self.restart_session_timer(ctx, &Arc::from(request.member_id.as_str()));
         match self.state {
             ClassicState::PreparingRebalance => Err(ErrorCode::REBALANCE_IN_PROGRESS),
             _ => Ok(()),

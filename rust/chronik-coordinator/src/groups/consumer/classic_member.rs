@@ -37,7 +37,7 @@ pub(crate) fn join(
     request: JoinRequest,
 ) {
     if try_convert_to_classic(ctx, classics, group, &request) {
-        classics.update(ctx, group, |group, ctx| group.join(ctx, request));
+        classics.update_or_create(ctx, group, |group, ctx| group.join(ctx, request));
         return;
     }
     let request_id = request.request_id;
@@ -57,7 +57,7 @@ fn try_convert_to_classic(
     group: &Arc<str>,
     request: &JoinRequest,
 ) -> bool {
-    let Some(consumer) = ctx.state.consumer(group) else { return true };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return true };
     if consumer.members.is_empty() {
         migrate::delete_empty_consumer_group(ctx, group);
         return true;
@@ -79,7 +79,7 @@ fn join_consumer_group(
     group: &Arc<str>,
     request: JoinRequest,
 ) -> Result<JoinGroupResponse, (String, ErrorCode)> {
-    let Some(consumer) = ctx.state.consumer(group) else { return Ok(JoinGroupResponse::default()) };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return Ok(JoinGroupResponse::default()) };
     let reject = |error: ErrorCode| (request.member_id.clone(), error);
     let is_consumer = request.protocol_type == CONSUMER;
     if !is_consumer || ctx.config.consumer.migration == MigrationPolicy::Disabled {
@@ -121,7 +121,10 @@ fn join_consumer_group(
     let (session_timeout_ms, rebalance_timeout_ms) =
         (request.session_timeout_ms, request.rebalance_timeout_ms);
     let metadata = ConsumerGroupMemberMetadataValue {
-        classic_member_metadata: Some(migrate::classic_metadata(session_timeout_ms, &request.protocols)),
+        classic_member_metadata: Some(migrate::classic_member_metadata(
+            session_timeout_ms,
+            &request.protocols,
+        )),
         instance_id: request.instance_id,
         rack_id: subscription.rack_id,
         client_id: request.client_id,
@@ -136,7 +139,7 @@ fn join_consumer_group(
     restart_session(ctx, group, &id);
     ctx.timers.cancel(group, Timer::ClassicJoin(id.clone()));
     ctx.set_timer(group, Timer::ClassicSync(id.clone()), i64::from(rebalance_timeout_ms));
-    let member = ctx.state.consumer(group).and_then(|consumer| consumer.members.get(&id));
+    let member = ctx.state.consumer_group(group).and_then(|consumer| consumer.members.get(&id));
     Ok(JoinGroupResponse {
         generation_id: member.map_or(-1, |member| member.epoch),
         protocol_type: Some(consumer_protocol::PROTOCOL_TYPE.to_owned()),
@@ -191,7 +194,7 @@ pub(crate) fn sync(
     group: &Arc<str>,
     request: &SyncGroupRequest,
 ) -> Result<SyncGroupResponse, ErrorCode> {
-    let consumer = ctx.state.consumer(group).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+    let consumer = ctx.state.consumer_group(group).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
     let (id, member) =
         find_classic_member(consumer, &request.member_id, request.group_instance_id.as_deref())?;
     if request.generation_id != member.epoch {
@@ -226,7 +229,7 @@ pub(crate) fn heartbeat(
     group: &Arc<str>,
     request: &HeartbeatRequest,
 ) -> Result<(), ErrorCode> {
-    let consumer = ctx.state.consumer(group).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
+    let consumer = ctx.state.consumer_group(group).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
     let (id, member) =
         find_classic_member(consumer, &request.member_id, request.group_instance_id.as_deref())?;
     if request.generation_id != member.epoch {
@@ -236,7 +239,7 @@ pub(crate) fn heartbeat(
     restart_session(ctx, group, &id);
     // Check for topic changes here too, or a group with only classic members would not notice new partitions.
     update::bump_epoch_if_changed(ctx, group, false);
-    let Some(consumer) = ctx.state.consumer(group) else { return Ok(()) };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return Ok(()) };
     let Some(member) = consumer.members.get(&id) else { return Ok(()) };
     let needs_reconciliation = match member.state {
         MemberState::UnrevokedPartitions => true,
@@ -270,7 +273,7 @@ fn start_rejoin_timer(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     if ctx.timers.is_set(group, timer.clone()) {
         return;
     }
-    let member = ctx.state.consumer(group).and_then(|consumer| consumer.members.get(id));
+    let member = ctx.state.consumer_group(group).and_then(|consumer| consumer.members.get(id));
     let timeout_ms = member.map_or(0, |member| i64::from(member.metadata.rebalance_timeout_ms));
     ctx.set_timer(group, timer, timeout_ms);
 }
@@ -283,19 +286,19 @@ pub(crate) fn leave(
     group: &Arc<str>,
     leaving: &[MemberIdentity],
 ) -> Vec<ErrorCode> {
-    let Some(consumer) = ctx.state.consumer(group) else { return Vec::new() };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return Vec::new() };
     let mut removed: Vec<Arc<str>> = Vec::new();
     for identity in leaving {
         removed.extend(leaving_member_id(consumer, identity).filter(|id| !removed.contains(id)));
     }
-    let results = leaving.iter().map(|identity| leave_result(consumer, identity)).collect();
+    let results = leaving.iter().map(|identity| leave_error_code(consumer, identity)).collect();
     if !removed.is_empty() {
         remove_members(ctx, classics, group, &removed);
     }
     results
 }
 
-fn leave_result(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> ErrorCode {
+fn leave_error_code(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> ErrorCode {
     match &leaving.group_instance_id {
         Some(instance_id) => match consumer.static_member(instance_id) {
             None => ErrorCode::UNKNOWN_MEMBER_ID,
@@ -310,7 +313,7 @@ fn leave_result(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> ErrorCode
 }
 
 fn leaving_member_id(consumer: &ConsumerGroup, leaving: &MemberIdentity) -> Option<Arc<str>> {
-    if leave_result(consumer, leaving) != ErrorCode::NONE {
+    if leave_error_code(consumer, leaving) != ErrorCode::NONE {
         return None;
     }
     let current_id = match &leaving.group_instance_id {

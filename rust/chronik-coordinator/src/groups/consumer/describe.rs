@@ -22,7 +22,7 @@ const CONSUMER_MEMBER: i8 = 1;
 
 /// Describes a consumer group (KIP-848).
 pub(crate) fn describe(ctx: &Context<'_>, classics: &ClassicGroups, group_id: String) -> DescribedGroup {
-    let Some(consumer) = ctx.state.consumer(&group_id) else {
+    let Some(consumer) = ctx.state.consumer_group(&group_id) else {
         // Admin clients send this request first for any group, and then fall back to DescribeGroups.
         let message = if group_exists(ctx.state, classics, &group_id) {
             format!("Group {group_id} is not a consumer group. Use DescribeGroups for a classic group.")
@@ -42,7 +42,7 @@ pub(crate) fn describe(ctx: &Context<'_>, classics: &ClassicGroups, group_id: St
         group_state: consumer.state_name().to_owned(),
         group_epoch: consumer.epoch,
         assignment_epoch: consumer.target_epoch,
-        assignor_name: update::preferred_assignor(consumer, &config.consumer.assignors),
+        assignor_name: update::most_requested_assignor(consumer, &config.consumer.assignors),
         members: consumer.members.iter().map(member).collect(),
         group_id,
         ..Default::default()
@@ -83,5 +83,5 @@ fn describe_assignment(image: &MetaImage, partitions: &Partitions) -> Assignment
             partitions: partitions.iter().copied().collect(),
         })
     };
-    Assignment { topic_partitions: partitions.topics().filter_map(list).collect() }
+    Assignment { topic_partitions: partitions.iter_by_topic().filter_map(list).collect() }
 }

@@ -29,7 +29,7 @@ impl ConsumerGroup {
     }
 
     /// Returns the topics that a member subscribes to, by name or by pattern.
-    pub(crate) fn subscription<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
+    pub(crate) fn member_subscribed_topics<'a>(&'a self, member: &'a Member) -> BTreeSet<&'a str> {
         let metadata = &member.metadata;
         let named = metadata.subscribed_topic_names.iter().map(String::as_str);
         let pattern = metadata.subscribed_topic_regex.as_deref().and_then(|regex| self.patterns.get(regex));
@@ -39,12 +39,12 @@ impl ConsumerGroup {
 
     /// Returns the topics that at least one member subscribes to.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
-        self.members.values().flat_map(|member| self.subscription(member)).collect()
+        self.members.values().flat_map(|member| self.member_subscribed_topics(member)).collect()
     }
 
     /// Whether any member subscribes to `topic`.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
-        self.members.values().any(|member| self.subscription(member).contains(topic))
+        self.members.values().any(|member| self.member_subscribed_topics(member).contains(topic))
     }
 
     /// Checks that `committer` may commit offsets for these partitions.
@@ -85,7 +85,7 @@ impl ConsumerGroup {
 
     /// Checks that a client may fetch offsets. A client that sends a member id or epoch must be a member at
     /// its current epoch.
-    pub(crate) fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+    pub(crate) fn check_offset_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         if member_id.is_none() && epoch < 0 {
             return Ok(());
         }

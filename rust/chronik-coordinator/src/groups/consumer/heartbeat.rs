@@ -159,15 +159,18 @@ fn join_or_update(
     if let MemberSlot::Replaces(old_id) = &slot {
         replace_static_member(ctx, &group, old_id, &id);
     }
-    let before = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
+    let before = ctx.state.consumer_group(&group).and_then(|consumer| consumer.members.get(&id));
     let before_assigned = before.map(|member| member.assigned.clone());
     let metadata = updated_metadata(before, request, caller);
     update::update_member(ctx, &group, &id, metadata, owned.as_ref(), &caller.topics)
         .map_err(|error| heartbeat_error(error, "The member must abandon all its partitions and rejoin."))?;
     restart_session(ctx, &group, &id);
-    let member = ctx.state.consumer(&group).and_then(|consumer| consumer.members.get(&id));
+    let member = ctx.state.consumer_group(&group).and_then(|consumer| consumer.members.get(&id));
     let Some(member) = member else {
-        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            messages::unknown_member_message(&id, &group),
+        ));
     };
     let is_full_request = request.rebalance_timeout_ms != -1
         && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
@@ -200,8 +203,9 @@ fn find_member_slot(
     owned: Option<&Partitions>,
 ) -> Result<MemberSlot, ConsumerHeartbeatError> {
     let joins = request.member_epoch == JOIN_EPOCH;
-    let consumer = ctx.state.consumer(group);
-    let unknown = || heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group));
+    let consumer = ctx.state.consumer_group(group);
+    let unknown =
+        || heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member_message(id, group));
     let known = consumer.and_then(|consumer| consumer.members.get(id));
     let holder = request
         .instance_id
@@ -230,11 +234,11 @@ fn find_member_slot(
         (_, _, None) => return Err(unknown()),
     };
     if let (false, Some(member)) = (joins, known) {
-        check_epoch(member, request.member_epoch, owned)?;
+        check_member_epoch(member, request.member_epoch, owned)?;
     }
     let members = consumer.map_or(0, |consumer| consumer.members.len());
     if matches!(slot, MemberSlot::New) && members >= ctx.config.consumer.members_max {
-        let message = messages::group_full("consumer", ctx.config.consumer.members_max);
+        let message = messages::group_full_message("consumer", ctx.config.consumer.members_max);
         return Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     Ok(slot)
@@ -242,7 +246,7 @@ fn find_member_slot(
 
 /// Checks the member epoch of a heartbeat. The previous epoch is also accepted if the member owns only
 /// partitions of its current assignment, because the response with the new epoch may have been lost.
-fn check_epoch(
+fn check_member_epoch(
     member: &Member,
     epoch: i32,
     owned: Option<&Partitions>,
@@ -256,7 +260,7 @@ fn check_epoch(
     if is_retry {
         return Ok(());
     }
-    let message = messages::fenced_epoch("consumer", epoch, member.epoch);
+    let message = messages::fenced_epoch_message("consumer", epoch, member.epoch);
     Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
@@ -268,20 +272,20 @@ pub(super) fn replace_static_member(
     old_id: &Arc<str>,
     id: &Arc<str>,
 ) {
-    let Some(consumer) = ctx.state.consumer(group) else { return };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return };
     let Some(member) = consumer.members.get(old_id) else { return };
     let mut moved = Member { epoch: JOIN_EPOCH, previous_epoch: JOIN_EPOCH, ..member.clone() };
     // The old instance is gone, so its pending revocations are complete.
     moved.revoking = Partitions::default();
     moved.state = MemberState::Stable;
     let target = consumer.targets.get(old_id).cloned();
-    super::leave::write_tombstones(ctx, group, old_id);
-    super::cancel_timers(ctx, group, old_id);
+    super::leave::write_member_tombstones(ctx, group, old_id);
+    super::cancel_member_timers(ctx, group, old_id);
     let (group, member) = (group.clone(), id.clone());
     let value = Some(moved.metadata.clone());
     ctx.write(GroupRecord::Member { group: group.clone(), member: member.clone(), value });
     if let Some(target) = target {
-        let value = Some(super::update::target_record(&target));
+        let value = Some(super::update::target_assignment_value(&target));
         ctx.write(GroupRecord::Target { group: group.clone(), member: member.clone(), value });
     }
     ctx.write(GroupRecord::Current { group, member, value: Some(moved.to_record()) });
@@ -326,5 +330,5 @@ fn response_assignment(member: &Member) -> Assignment {
         topic_id,
         partitions: partitions.iter().copied().collect(),
     };
-    Assignment { topic_partitions: member.assigned.topics().map(list).collect() }
+    Assignment { topic_partitions: member.assigned.iter_by_topic().map(list).collect() }
 }

@@ -12,7 +12,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 use super::heartbeat::{ConsumerHeartbeatError, LEAVE_STATIC_EPOCH, heartbeat_error};
-use super::{cancel_timers, update};
+use super::{cancel_member_timers, update};
 use crate::groups::classic_groups::ClassicGroups;
 use crate::groups::context::Context;
 use crate::groups::messages;
@@ -30,7 +30,7 @@ pub(super) fn leave(
 ) -> Result<ConsumerGroupHeartbeatResponse, ConsumerHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
-    let Some(consumer) = ctx.state.consumer(&group) else {
+    let Some(consumer) = ctx.state.consumer_group(&group) else {
         let message = format!("Consumer group {group} not found.");
         return Err(heartbeat_error(ErrorCode::GROUP_ID_NOT_FOUND, message));
     };
@@ -47,7 +47,10 @@ pub(super) fn leave(
         _ => consumer.members.get(&id),
     };
     let Some(member) = known else {
-        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            messages::unknown_member_message(&id, &group),
+        ));
     };
     if request.member_epoch == LEAVE_STATIC_EPOCH {
         let departed = Member {
@@ -81,14 +84,14 @@ pub(super) fn remove_members(
         return;
     }
     for id in ids {
-        write_tombstones(ctx, group, id);
-        cancel_timers(ctx, group, id);
+        write_member_tombstones(ctx, group, id);
+        cancel_member_timers(ctx, group, id);
     }
     update::bump_epoch(ctx, group);
 }
 
 /// Writes the tombstones that delete a member.
-pub(super) fn write_tombstones(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
+pub(super) fn write_member_tombstones(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     let (group, member) = (group.clone(), id.clone());
     ctx.write(GroupRecord::Current { group: group.clone(), member: member.clone(), value: None });
     ctx.write(GroupRecord::Target { group: group.clone(), member: member.clone(), value: None });
@@ -102,7 +105,7 @@ pub(crate) fn on_timer(ctx: &mut Context<'_>, classics: &mut ClassicGroups, grou
         Timer::Session(id) | Timer::Revocation(id) | Timer::ClassicJoin(id) | Timer::ClassicSync(id) => id,
         Timer::Rebalance | Timer::Sync | Timer::PendingMember(_) => return,
     };
-    if ctx.state.consumer(group).is_some_and(|group| group.members.contains_key(id)) {
+    if ctx.state.consumer_group(group).is_some_and(|group| group.members.contains_key(id)) {
         remove_members(ctx, classics, group, std::slice::from_ref(id));
     }
 }

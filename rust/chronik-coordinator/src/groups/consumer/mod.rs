@@ -33,7 +33,7 @@ pub(crate) use describe::describe;
 pub(crate) use heartbeat::heartbeat;
 pub(crate) use leave::on_timer;
 pub(crate) use subscribe::topics_hash;
-pub(crate) use update::{force_rebalance, target_record};
+pub(crate) use update::{force_rebalance, target_assignment_value};
 
 use super::context::Context;
 use super::state::{Member, MemberState, Membership};
@@ -61,7 +61,7 @@ pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
 
 /// Restarts a member's session timer.
 pub(crate) fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
-    let Some(member) = ctx.state.consumer(group).and_then(|consumer| consumer.members.get(id)) else {
+    let Some(member) = ctx.state.consumer_group(group).and_then(|consumer| consumer.members.get(id)) else {
         return;
     };
     let timeout_ms = match &member.metadata.classic_member_metadata {
@@ -72,7 +72,7 @@ pub(crate) fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<
 }
 
 /// Cancels all timers of a member, and any pending forced revocation.
-fn cancel_timers(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
+fn cancel_member_timers(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
     for timer in [Timer::Session, Timer::Revocation, Timer::ClassicJoin, Timer::ClassicSync] {
         ctx.timers.cancel(group, timer(id.clone()));
     }

@@ -24,7 +24,7 @@ pub(super) fn needs_reconciliation(
 ) -> bool {
     match member.state {
         MemberState::Stable => member.epoch != group.target_epoch,
-        MemberState::UnrevokedPartitions => !still_owns(owned, &member.revoking),
+        MemberState::UnrevokedPartitions => !still_owns_any(owned, &member.revoking),
         MemberState::UnreleasedPartitions | MemberState::Unknown => true,
     }
 }
@@ -44,16 +44,16 @@ pub(super) fn reconcile_member(
     let reconciler = Reconciler { group, id, member, subscribed, owned };
     match member.state {
         MemberState::Unknown if owned.is_some_and(Partitions::is_empty) => {
-            Ok(reconciler.next_state(group.target_epoch))
+            Ok(reconciler.next_member_state(group.target_epoch))
         }
         MemberState::Unknown => Err(ErrorCode::FENCED_MEMBER_EPOCH),
-        _ => Ok(reconciler.next_state(member.epoch)),
+        _ => Ok(reconciler.next_member_state(member.epoch)),
     }
 }
 
 /// Returns the member with all its partitions pending revocation; `None` if it has none to revoke.
 pub(super) fn revoke_all(member: &Member, owned: Option<&Partitions>) -> Option<Member> {
-    if member.assigned.is_empty() || !still_owns(owned, &member.assigned) {
+    if member.assigned.is_empty() || !still_owns_any(owned, &member.assigned) {
         return None;
     }
     let revoking = member.assigned.union(&member.revoking);
@@ -67,7 +67,7 @@ pub(super) fn revoke_all(member: &Member, owned: Option<&Partitions>) -> Option<
 
 /// Whether the member reports owning any of `partitions`. If the heartbeat omits the owned partitions, the
 /// member is assumed to still own them.
-fn still_owns(owned: Option<&Partitions>, partitions: &Partitions) -> bool {
+fn still_owns_any(owned: Option<&Partitions>, partitions: &Partitions) -> bool {
     owned.is_none_or(|owned| owned.intersects(partitions))
 }
 
@@ -80,13 +80,13 @@ struct Reconciler<'a> {
 }
 
 impl Reconciler<'_> {
-    fn next_state(&self, epoch: i32) -> Member {
+    fn next_member_state(&self, epoch: i32) -> Member {
         let empty = Partitions::default();
         let target = self.group.targets.get(self.id).unwrap_or(&empty);
         let target = target.filtered(|topic, _| self.subscribed.contains(topic));
         let retained = self.member.assigned.filtered(|topic, partition| target.contains(topic, partition));
         let revoking = self.member.assigned.filtered(|topic, partition| !target.contains(topic, partition));
-        if !revoking.is_empty() && still_owns(self.owned, &revoking) {
+        if !revoking.is_empty() && still_owns_any(self.owned, &revoking) {
             return self.with_assignment(epoch, MemberState::UnrevokedPartitions, retained, revoking);
         }
         let missing = target.filtered(|topic, partition| !retained.contains(topic, partition));

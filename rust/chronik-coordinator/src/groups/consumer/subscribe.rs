@@ -51,7 +51,7 @@ pub(super) fn set_pattern_filter(
 /// Resolves the members' patterns again, writes the results that have changed, and deletes unused patterns.
 /// Returns whether any pattern is new or matches different topics than before.
 pub(super) fn resolve_patterns(ctx: &mut Context<'_>, group: &Arc<str>) -> bool {
-    let Some(consumer) = ctx.state.consumer(group) else { return false };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return false };
     let used: BTreeSet<&str> = consumer
         .members
         .values()
@@ -105,7 +105,7 @@ pub(super) fn subscribed_topic_ids(
     member: &Member,
 ) -> BTreeSet<TopicId> {
     group
-        .subscription(member)
+        .member_subscribed_topics(member)
         .into_iter()
         .filter_map(|name| image.topic(name))
         .map(|topic| topic.id)

@@ -33,7 +33,7 @@ pub(super) fn update_member(
     owned: Option<&Partitions>,
     filter: &TopicFilter,
 ) -> Result<(), ErrorCode> {
-    let known = ctx.state.consumer(group).and_then(|consumer| consumer.members.get(id));
+    let known = ctx.state.consumer_group(group).and_then(|consumer| consumer.members.get(id));
     if let Some(member) = known
         && member.state == MemberState::Unknown
         && !owned.is_some_and(Partitions::is_empty)
@@ -47,17 +47,17 @@ pub(super) fn update_member(
     });
     let pattern = metadata.subscribed_topic_regex.clone();
     if known != Some(&metadata) {
-        write_member(ctx, group, id, metadata)?;
+        write_member_metadata(ctx, group, id, metadata)?;
     }
     if let Some(pattern) = pattern {
         subscribe::set_pattern_filter(ctx, group, &pattern, filter);
     }
     bump_epoch_if_changed(ctx, group, resubscribed);
     update_target_assignment(ctx, group);
-    advance_member(ctx, group, id, owned)
+    reconcile_and_write(ctx, group, id, owned)
 }
 
-fn write_member(
+fn write_member_metadata(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
@@ -80,11 +80,11 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
     }
     ctx.checked_image_offsets.insert(group.clone(), image_offset);
     let matches_differ = subscribe::resolve_patterns(ctx, group);
-    let Some(consumer) = ctx.state.consumer(group) else { return };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return };
     let hash = subscribe::topics_hash(&ctx.config.topics, consumer.subscribed_topics());
     if force || matches_differ || hash != consumer.metadata_hash {
         let epoch = consumer.epoch.checked_add(1).unwrap_or(1);
-        write_epoch(ctx, group, epoch, hash);
+        write_group_epoch(ctx, group, epoch, hash);
     }
 }
 
@@ -99,24 +99,24 @@ pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
 /// Starts a rebalance that the members notice. A new epoch alone would be invisible to the application, because the
 /// assignors are sticky, so each member also revokes its partitions first. Classic members rejoin at a new epoch anyway.
 pub(crate) fn force_rebalance(ctx: &mut Context<'_>, group: &Arc<str>) {
-    let Some(consumer) = ctx.state.consumer(group) else { return };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return };
     let members = consumer.members.iter().filter(|(_, member)| !member.is_classic());
     ctx.forced_revocations.extend(members.map(|(id, _)| (group.clone(), id.clone())));
     bump_epoch_if_changed(ctx, group, true);
 }
 
-fn write_epoch(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, metadata_hash: i64) {
+fn write_group_epoch(ctx: &mut Context<'_>, group: &Arc<str>, epoch: i32, metadata_hash: i64) {
     let value = Some(ConsumerGroupMetadataValue { epoch, metadata_hash });
     ctx.write(GroupRecord::Epoch { group: group.clone(), value });
 }
 
 /// Computes a new target assignment if the group epoch is ahead of the target epoch.
 fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
-    let Some(consumer) = ctx.state.consumer(group) else { return };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return };
     if consumer.epoch == consumer.target_epoch {
         return;
     }
-    let assign = assignor::by_name(&preferred_assignor(consumer, &ctx.config.consumer.assignors))
+    let assign = assignor::by_name(&most_requested_assignor(consumer, &ctx.config.consumer.assignors))
         .or_else(|| assignor::by_name("uniform"));
     let Some(assign) = assign else { return };
     let targets = assign(&assignor_input(ctx, consumer));
@@ -124,7 +124,7 @@ fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
     let changed: Vec<_> =
         targets.into_iter().filter(|(id, target)| consumer.targets.get(id) != Some(target)).collect();
     for (member, target) in changed {
-        let value = Some(target_record(&target));
+        let value = Some(target_assignment_value(&target));
         ctx.write(GroupRecord::Target { group: group.clone(), member, value });
     }
     // Write the epoch last: a new leader that finds only some of these records computes the targets again.
@@ -133,12 +133,12 @@ fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
 }
 
 /// Returns the record value for a member's target assignment.
-pub(crate) fn target_record(target: &Partitions) -> ConsumerGroupTargetAssignmentMemberValue {
+pub(crate) fn target_assignment_value(target: &Partitions) -> ConsumerGroupTargetAssignmentMemberValue {
     ConsumerGroupTargetAssignmentMemberValue { topic_partitions: target.to_record() }
 }
 
 /// Returns the assignor that most members request, or the first of `assignors` if no member requests one.
-pub(super) fn preferred_assignor(consumer: &ConsumerGroup, assignors: &[String]) -> String {
+pub(super) fn most_requested_assignor(consumer: &ConsumerGroup, assignors: &[String]) -> String {
     let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
     for member in consumer.members.values() {
         if let Some(name) = &member.metadata.server_assignor {
@@ -167,13 +167,13 @@ fn assignor_input(ctx: &Context<'_>, consumer: &ConsumerGroup) -> AssignorInput 
     input
 }
 
-fn advance_member(
+fn reconcile_and_write(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
     owned: Option<&Partitions>,
 ) -> Result<(), ErrorCode> {
-    let Some(consumer) = ctx.state.consumer(group) else { return Ok(()) };
+    let Some(consumer) = ctx.state.consumer_group(group) else { return Ok(()) };
     let Some(member) = consumer.members.get(id) else { return Ok(()) };
     let is_forced = ctx.forced_revocations.remove(&(group.clone(), id.clone()));
     let next = match is_forced.then(|| reconcile::revoke_all(member, owned)).flatten() {

@@ -76,7 +76,7 @@ pub(crate) fn commit(
         topic.partitions.iter().map(move |partition| (id, partition.partition_index))
     });
     let checked = check_commit(ctx, classics, &group, &committer, partitions)
-        .and_then(|()| check_offset_limit(ctx.state, &group, count))
+        .and_then(|()| check_offset_count_limit(ctx.state, &group, count))
         .or_else(|error| {
             let is_full = error == ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
             if is_full && only_replaces_offsets(ctx.state, &request) { Ok(()) } else { Err(error) }
@@ -89,7 +89,7 @@ pub(crate) fn commit(
         retention_ms => ctx.inputs.wall_ms.saturating_add(retention_ms),
     };
     if let Some(classic) = classics.get(&group) {
-        classic.on_commit(ctx, &request.member_id);
+        classic.extend_session_on_commit(ctx, &request.member_id);
     }
     let mut response = OffsetCommitResponse::default();
     for topic in request.topics {
@@ -138,7 +138,7 @@ pub(crate) fn commit_in_transaction(
     });
     let checked = check_transaction(ctx.state, &group, transaction)
         .and_then(|()| check_commit(ctx, classics, &group, &committer, partitions))
-        .and_then(|()| check_offset_limit(ctx.state, &group, count));
+        .and_then(|()| check_offset_count_limit(ctx.state, &group, count));
     if let Err(error) = checked {
         return txn_commit_error_response(&request, error);
     }
@@ -173,17 +173,17 @@ fn check_commit(
     partitions: impl Iterator<Item = (TopicId, i32)>,
 ) -> Result<(), ErrorCode> {
     let &Committer { member_id, instance_id, generation, version, transactional } = committer;
-    if ctx.state.share(group).is_some() {
+    if ctx.state.share_group(group).is_some() {
         return Err(ErrorCode::GROUP_ID_NOT_FOUND);
     }
-    if let Some(consumer) = ctx.state.consumer(group) {
+    if let Some(consumer) = ctx.state.consumer_group(group) {
         return consumer.check_commit(committer, partitions);
     }
-    if let Some(streams) = ctx.state.streams(group) {
+    if let Some(streams) = ctx.state.streams_group(group) {
         return streams.check_commit(committer, partitions, &ctx.config.topics);
     }
     if let Some(classic) = classics.get(group) {
-        return classic.check_commit(member_id, instance_id, generation, transactional);
+        return classic.check_offset_commit(member_id, instance_id, generation, transactional);
     }
     let exists = ctx.state.group(group).is_some();
     match generation {
@@ -197,7 +197,11 @@ fn check_commit(
 
 /// Checks the limits on offsets per group and on groups. Kafka has no such limits and no error for them, so
 /// INVALID_COMMIT_OFFSET_SIZE is used as the closest match.
-fn check_offset_limit(state: &GroupsState, group: &Arc<str>, partitions: usize) -> Result<(), ErrorCode> {
+fn check_offset_count_limit(
+    state: &GroupsState,
+    group: &Arc<str>,
+    partitions: usize,
+) -> Result<(), ErrorCode> {
     let fits = match state.group(group) {
         Some(group) => group.offsets.len() + partitions <= limits::OFFSETS_PER_GROUP_MAX,
         None => state.group_count() < limits::GROUPS_MAX && partitions <= limits::OFFSETS_PER_GROUP_MAX,

@@ -67,18 +67,18 @@ pub(crate) fn delete(
     let is_simple = classics.get(&group).is_none()
         && ctx.state.group(&group).is_some_and(|group| group.membership == Membership::None);
     if is_simple && !records.is_empty() {
-        classics.update(ctx, &group, |group, ctx| ctx.write(group.to_record()));
+        classics.update_or_create(ctx, &group, |group, ctx| ctx.write(group.to_record()));
     }
     records.into_iter().for_each(|record| ctx.write(record));
     response
 }
 
 fn check_delete(state: &GroupsState, classics: &ClassicGroups, group: &Arc<str>) -> Result<(), ErrorCode> {
-    if state.share(group).is_some() {
+    if state.share_group(group).is_some() {
         return Err(ErrorCode::GROUP_ID_NOT_FOUND);
     }
     match classics.get(group) {
-        Some(classic) if classic.state() != ClassicState::Empty && !classic.uses_consumer_protocol() => {
+        Some(classic) if classic.state() != ClassicState::Empty && !classic.has_consumer_protocol_type() => {
             Err(ErrorCode::NON_EMPTY_GROUP)
         }
         Some(_) => Ok(()),
@@ -90,10 +90,10 @@ fn check_delete(state: &GroupsState, classics: &ClassicGroups, group: &Arc<str>)
 /// Whether the group subscribes to `topic`. Classic consumers whose subscriptions are unknown are assumed to
 /// do so.
 fn is_subscribed(state: &GroupsState, classics: &ClassicGroups, group: &str, topic: &str) -> bool {
-    if let Some(streams) = state.streams(group) {
+    if let Some(streams) = state.streams_group(group) {
         return streams.subscribed_topics().contains(topic);
     }
-    match (state.consumer(group), classics.get(group)) {
+    match (state.consumer_group(group), classics.get(group)) {
         (Some(consumer), _) => consumer.is_subscribed_to(topic),
         (None, Some(classic)) => classic.is_subscribed_to(topic),
         (None, None) => false,

@@ -96,7 +96,7 @@ pub(crate) fn expiry_tombstones(
         .offsets
         .committed()
         .filter(|(key, offset)| is_expired(key, offset))
-        .map(|(key, _)| tombstone(name, key))
+        .map(|(key, _)| offset_tombstone(name, key))
         .collect();
     // A share group never expires; it must be deleted explicitly.
     let is_share = matches!(group.membership, Membership::Share(_));
@@ -112,7 +112,9 @@ fn has_members(group: &Group, classic: Option<&ClassicGroup>) -> bool {
         Membership::Consumer(consumer) => !consumer.members.is_empty(),
         Membership::Share(share) => !share.members.is_empty(),
         Membership::Streams(streams) => !streams.members.is_empty(),
-        Membership::None | Membership::Classic(_) => classic.is_some_and(|classic| !classic.is_idle()),
+        Membership::None | Membership::Classic(_) => {
+            classic.is_some_and(|classic| !classic.has_no_members_or_pending_ids())
+        }
     }
 }
 
@@ -130,7 +132,7 @@ pub(crate) fn group_tombstones(name: &Arc<str>, group: &Group) -> Vec<GroupRecor
 }
 
 /// Returns the tombstone for one offset.
-pub(crate) fn tombstone(group: &Arc<str>, key: &TopicPartition) -> GroupRecord {
+pub(crate) fn offset_tombstone(group: &Arc<str>, key: &TopicPartition) -> GroupRecord {
     let (topic, partition) = key;
     GroupRecord::Offset { group: group.clone(), topic: topic.clone(), partition: *partition, value: None }
 }
@@ -150,7 +152,7 @@ pub(crate) fn deleted_topic_tombstones(
     for (name, group) in state.groups() {
         for (key, offset) in group.offsets.committed() {
             if is_deleted(offset.topic_id) {
-                records.push(tombstone(name, key));
+                records.push(offset_tombstone(name, key));
             }
         }
     }

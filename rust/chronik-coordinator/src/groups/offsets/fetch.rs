@@ -31,8 +31,8 @@ pub(crate) fn fetch(
     let group_id = request.group_id;
     let (member_id, epoch) = (request.member_id.as_deref(), request.member_epoch);
     let checked = match state.group(&group_id).map(|group| &group.membership) {
-        Some(Membership::Consumer(consumer)) => consumer.check_fetch(member_id, epoch),
-        Some(Membership::Streams(streams)) => streams.check_fetch(member_id, epoch),
+        Some(Membership::Consumer(consumer)) => consumer.check_offset_fetch(member_id, epoch),
+        Some(Membership::Streams(streams)) => streams.check_offset_fetch(member_id, epoch),
         _ => Ok(()),
     };
     if let Err(error_code) = checked {

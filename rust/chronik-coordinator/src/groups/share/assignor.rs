@@ -41,11 +41,11 @@ pub(crate) fn assign(
         let topic_partitions = |(topic, partitions): (TopicId, &BTreeSet<i32>)| {
             partitions.iter().map(|partition| (topic, *partition)).collect()
         };
-        assignable.topics().map(topic_partitions).collect()
+        assignable.iter_by_topic().map(topic_partitions).collect()
     };
     for partition_set in partition_sets.iter().filter(|partition_set| !partition_set.is_empty()) {
         let subscribes_to_set = |subscription: &MemberSubscription| {
-            partition_set.topics().all(|(topic, _)| subscription.topics.contains(&topic))
+            partition_set.iter_by_topic().all(|(topic, _)| subscription.topics.contains(&topic))
         };
         let members: Vec<_> = member_subscriptions
             .iter()

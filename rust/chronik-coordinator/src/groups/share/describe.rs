@@ -17,7 +17,7 @@ use crate::groups::state::{GroupsState, ShareMember};
 /// Describes a share group. The result has `GROUP_ID_NOT_FOUND` if the group does not exist or is of another
 /// type.
 pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String) -> DescribedGroup {
-    let Some(share) = state.share(&group_id) else {
+    let Some(share) = state.share_group(&group_id) else {
         return DescribedGroup {
             error_code: ErrorCode::GROUP_ID_NOT_FOUND,
             error_message: Some(format!("Group {group_id} not found, or it is not a share group.")),
@@ -58,5 +58,5 @@ fn describe_assignment(image: &MetaImage, partitions: &Partitions) -> Assignment
             partitions: partitions.iter().copied().collect(),
         })
     };
-    Assignment { topic_partitions: partitions.topics().filter_map(list).collect() }
+    Assignment { topic_partitions: partitions.iter_by_topic().filter_map(list).collect() }
 }

@@ -107,7 +107,7 @@ fn join_or_update_member(
         find_group(ctx, classics, &group, request.member_epoch == JOIN_EPOCH)?.unwrap_or(&empty_group);
     let existing = share.members.get(&id);
     if existing.is_none() && share.members.len() >= ctx.config.share.members_max {
-        let message = messages::group_full("share", ctx.config.share.members_max);
+        let message = messages::group_full_message("share", ctx.config.share.members_max);
         return Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message));
     }
     validate_member_epoch(&group, &id, existing, request.member_epoch)?;
@@ -117,7 +117,7 @@ fn join_or_update_member(
     let resubscribed =
         existing.is_none_or(|existing| existing.subscribed_topic_names != metadata.subscribed_topic_names);
     if existing != Some(&metadata) {
-        write_member(ctx, &group, &id, metadata)?;
+        write_member_metadata(ctx, &group, &id, metadata)?;
     }
     update::bump_epoch_if_changed(ctx, &group, resubscribed);
     update::update_target_assignment(ctx, &group);
@@ -125,7 +125,7 @@ fn join_or_update_member(
     let initialization = states::prepare_state_initialization(ctx, &group);
     restart_session(ctx, &group, &id);
     let mut response = build_response(ctx, &group, &id)?;
-    let updated_member = ctx.state.share(&group).and_then(|share| share.members.get(&id));
+    let updated_member = ctx.state.share_group(&group).and_then(|share| share.members.get(&id));
     let changed = previous_assignment.as_ref() != updated_member.map(|member| &member.assigned);
     if !(changed || request.member_epoch == JOIN_EPOCH || request.subscribed_topic_names.is_some()) {
         response.assignment = None;
@@ -140,7 +140,7 @@ fn find_group<'a>(
     group: &Arc<str>,
     is_joining: bool,
 ) -> Result<Option<&'a ShareGroup>, ShareHeartbeatError> {
-    if let Some(share) = ctx.state.share(group) {
+    if let Some(share) = ctx.state.share_group(group) {
         return Ok(Some(share));
     }
     let not_found = |message: String| Err(heartbeat_error(ErrorCode::GROUP_ID_NOT_FOUND, message));
@@ -164,14 +164,14 @@ fn validate_member_epoch(
         return Ok(());
     }
     let Some(existing) = existing else {
-        let message = messages::unknown_member(id, group);
+        let message = messages::unknown_member_message(id, group);
         return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, message));
     };
     // Accept the previous epoch too: the response with the current epoch may have been lost.
     if epoch == existing.epoch || epoch == existing.previous_epoch {
         return Ok(());
     }
-    let message = messages::fenced_epoch("share", epoch, existing.epoch);
+    let message = messages::fenced_epoch_message("share", epoch, existing.epoch);
     Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
 }
 
@@ -191,7 +191,7 @@ fn updated_metadata(
     }
 }
 
-fn write_member(
+fn write_member_metadata(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
     id: &Arc<str>,
@@ -216,11 +216,14 @@ pub(super) fn build_response(
     group: &Arc<str>,
     id: &Arc<str>,
 ) -> Result<ShareGroupHeartbeatResponse, ShareHeartbeatError> {
-    let member = ctx.state.share(group).and_then(|share| share.members.get(id));
+    let member = ctx.state.share_group(group).and_then(|share| share.members.get(id));
     let Some(member) = member else {
-        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
+        return Err(heartbeat_error(
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            messages::unknown_member_message(id, group),
+        ));
     };
-    let topics = member.assigned.topics().map(|(topic_id, partitions)| TopicPartitions {
+    let topics = member.assigned.iter_by_topic().map(|(topic_id, partitions)| TopicPartitions {
         topic_id,
         partitions: partitions.iter().copied().collect(),
     });
@@ -239,14 +242,17 @@ fn leave(
 ) -> Result<ShareGroupHeartbeatResponse, ShareHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
-    let Some(share) = ctx.state.share(&group) else {
+    let Some(share) = ctx.state.share_group(&group) else {
         return Err(heartbeat_error(
             ErrorCode::GROUP_ID_NOT_FOUND,
             format!("Share group {group} not found."),
         ));
     };
     if !share.members.contains_key(&id) {
-        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            messages::unknown_member_message(&id, &group),
+        ));
     }
     remove_member(ctx, &group, &id);
     Ok(ShareGroupHeartbeatResponse {
@@ -258,7 +264,9 @@ fn leave(
 
 /// Removes a member from its group and bumps the group epoch.
 fn remove_member(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
-    let Some(share) = ctx.state.share(group).filter(|share| share.members.contains_key(id)) else { return };
+    let Some(share) = ctx.state.share_group(group).filter(|share| share.members.contains_key(id)) else {
+        return;
+    };
     let has_target = share.targets.contains_key(id);
     let (name, member) = (|| group.clone(), || id.clone());
     ctx.write(ShareGroupRecord::Current { group: name(), member: member(), value: None }.into());

@@ -37,7 +37,7 @@ pub(super) fn prepare_state_initialization(
     ctx: &mut Context<'_>,
     group: &Arc<str>,
 ) -> Option<ShareInitRequest> {
-    let share = ctx.state.share(group)?;
+    let share = ctx.state.share_group(group)?;
     let retry_ms = ctx.config.share.initialize_retry_ms;
     let is_recent = |requested_ms: &i64| ctx.inputs.now_ms.saturating_sub(*requested_ms) < retry_ms;
     let empty = NamedPartitions::new();
@@ -53,7 +53,7 @@ pub(super) fn prepare_state_initialization(
     let mut next = share.clone();
     next.initializing = merge_partitions(next.initializing, missing.clone());
     next.deleting.retain(|topic, _| !missing.contains_key(topic));
-    if !write_partitions(ctx, group, &next) {
+    if !try_write_partition_metadata(ctx, group, &next) {
         return None;
     }
     ctx.initializing_since_ms.insert(group.clone(), ctx.inputs.now_ms);
@@ -62,14 +62,14 @@ pub(super) fn prepare_state_initialization(
 
 /// Writes the partition metadata record of `next` if it differs from the current one. Returns `false`,
 /// without writing, if the record exceeds the size limit.
-fn write_partitions(ctx: &mut Context<'_>, group: &Arc<str>, next: &ShareGroup) -> bool {
-    let value = Some(next.partitions_record());
-    let current = ctx.state.share(group).map(ShareGroup::partitions_record);
+fn try_write_partition_metadata(ctx: &mut Context<'_>, group: &Arc<str>, next: &ShareGroup) -> bool {
+    let value = Some(next.partition_metadata_value());
+    let current = ctx.state.share_group(group).map(ShareGroup::partition_metadata_value);
     if current == value {
         return true;
     }
     let record: GroupRecord = ShareGroupRecord::Partitions { group: group.clone(), value }.into();
-    let fits = record.encode().bytes() <= limits::RECORD_BYTES_MAX;
+    let fits = record.encode().size_bytes() <= limits::RECORD_BYTES_MAX;
     if fits {
         ctx.write(record);
     }
@@ -101,13 +101,13 @@ pub(crate) fn on_states_initialized(
     report: ShareInitReport,
 ) -> ShareGroupHeartbeatResponse {
     let group: Arc<str> = Arc::from(report.group_id.as_str());
-    if let Some(share) = ctx.state.share(&group) {
+    if let Some(share) = ctx.state.share_group(&group) {
         let (succeeded, failed) =
             (named_partitions_from_lists(report.initialized), named_partitions_from_lists(report.failed));
         let mut next = share.clone();
         next.initializing = subtract_partitions(subtract_partitions(next.initializing, &succeeded), &failed);
         next.initialized = merge_partitions(next.initialized, succeeded);
-        write_partitions(ctx, &group, &next);
+        try_write_partition_metadata(ctx, &group, &next);
         if next.initializing.is_empty() {
             ctx.initializing_since_ms.remove(&group);
         }
@@ -121,10 +121,10 @@ pub(crate) fn on_states_initialized(
 
 /// Records that the share coordinators have deleted the group's share state for `topics`.
 pub(crate) fn on_states_deleted(ctx: &mut Context<'_>, group: &Arc<str>, topics: &[TopicId]) {
-    if let Some(share) = ctx.state.share(group) {
+    if let Some(share) = ctx.state.share_group(group) {
         let mut next = share.clone();
         next.deleting.retain(|topic, _| !topics.contains(topic));
-        write_partitions(ctx, group, &next);
+        try_write_partition_metadata(ctx, group, &next);
     }
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn initialized_partitions(
     classics: &ClassicGroups,
     group: &str,
 ) -> Result<Vec<ShareTopicPartitions>, ErrorCode> {
-    match state.share(group) {
+    match state.share_group(group) {
         Some(share) => Ok(named_partitions_to_lists(&share.initialized)),
         None if group_exists(state, classics, group) => Err(ErrorCode::GROUP_ID_NOT_FOUND),
         None => Ok(Vec::new()),
@@ -154,8 +154,8 @@ pub(crate) fn records_for_deleted_topics(
         next.initializing.retain(|topic, _| !is_deleted(*topic));
         next.initialized.retain(|topic, _| !is_deleted(*topic));
         next.deleting.retain(|topic, _| !is_deleted(*topic));
-        let value = next.partitions_record();
-        if value != share.partitions_record() {
+        let value = next.partition_metadata_value();
+        if value != share.partition_metadata_value() {
             let record = ShareGroupRecord::Partitions { group: name.clone(), value: Some(value) };
             records.push(record.into());
         }
@@ -170,7 +170,7 @@ fn find_empty_group<'a>(
     classics: &ClassicGroups,
     group: &Arc<str>,
 ) -> Result<Option<&'a ShareGroup>, ErrorCode> {
-    match ctx.state.share(group) {
+    match ctx.state.share_group(group) {
         Some(share) if share.members.is_empty() => Ok(Some(share)),
         Some(_) => Err(ErrorCode::NON_EMPTY_GROUP),
         None if group_exists(ctx.state, classics, group) => Err(ErrorCode::GROUP_ID_NOT_FOUND),
@@ -206,7 +206,7 @@ pub(crate) fn prepare_offset_reset(
     next.deleting.retain(|topic, _| !to_reset.contains_key(topic));
     next.initializing = merge_partitions(next.initializing, to_reset);
     ctx.write(ShareGroupRecord::Epoch { group: group.clone(), value }.into());
-    if !write_partitions(ctx, group, &next) {
+    if !try_write_partition_metadata(ctx, group, &next) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
     ctx.initializing_since_ms.insert(group.clone(), ctx.inputs.now_ms);
@@ -242,7 +242,7 @@ pub(crate) fn prepare_state_deletion(
     next.initializing = subtract_partitions(next.initializing, &to_delete);
     next.initialized = subtract_partitions(next.initialized, &to_delete);
     next.deleting.extend(to_delete.iter().map(|(topic, (name, _))| (*topic, name.clone())));
-    if !write_partitions(ctx, group, &next) {
+    if !try_write_partition_metadata(ctx, group, &next) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
     Ok(named_partitions_to_lists(&to_delete))

@@ -21,7 +21,7 @@ use crate::groups::state::{ShareGroup, ShareMember};
 /// Bumps the group epoch if `force` is set, if the metadata of the subscribed topics has changed, or if an
 /// assignable partition is missing from the target assignment.
 pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, force: bool) {
-    let Some(share) = ctx.state.share(group) else { return };
+    let Some(share) = ctx.state.share_group(group) else { return };
     let has_unassigned = share.epoch == share.target_epoch && has_unassigned_partitions(ctx, share);
     let image_offset = ctx.config.topics.offset;
     if !force && !has_unassigned && ctx.checked_image_offsets.get(group) == Some(&image_offset) {
@@ -50,7 +50,7 @@ fn has_unassigned_partitions(ctx: &Context<'_>, share: &ShareGroup) -> bool {
 
 /// Computes and writes a new target assignment if the group epoch has changed since the last one.
 pub(super) fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) {
-    let Some(share) = ctx.state.share(group) else { return };
+    let Some(share) = ctx.state.share_group(group) else { return };
     if share.epoch == share.target_epoch {
         return;
     }
@@ -78,7 +78,7 @@ pub(super) fn update_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>) 
 
 /// Moves a member to its target assignment and to the assignment epoch, unless it is already at that epoch.
 pub(super) fn reconcile(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
-    let Some(share) = ctx.state.share(group) else { return };
+    let Some(share) = ctx.state.share_group(group) else { return };
     let Some(member) = share.members.get(id).filter(|member| member.epoch != share.target_epoch) else {
         return;
     };

@@ -119,7 +119,7 @@ impl Member {
                 .map(|partition| self.assignment_epoch(topic_id, *partition).unwrap_or(self.epoch))
                 .collect(),
         };
-        partitions.topics().map(to_list).collect()
+        partitions.iter_by_topic().map(to_list).collect()
     }
 
     /// Returns the epoch at which a partition was assigned; `None` if the member neither has it nor is
@@ -255,7 +255,7 @@ impl ConsumerGroup {
             GroupRecord::Pattern { pattern, value: None, .. } => {
                 self.patterns.remove(&pattern);
             }
-            // Handled by `Membership::apply_consumer` and `GroupsState::apply_record`.
+            // Handled by `Membership::apply_consumer_record` and `GroupsState::apply_record`.
             GroupRecord::Epoch { value: None, .. }
             | GroupRecord::Offset { .. }
             | GroupRecord::Classic { .. }
@@ -268,7 +268,7 @@ impl ConsumerGroup {
 impl Membership {
     /// Applies a record of a consumer group. After compaction, other records may precede the epoch record, so
     /// any record that is not a tombstone creates the group.
-    pub(super) fn apply_consumer(&mut self, record: GroupRecord) {
+    pub(super) fn apply_consumer_record(&mut self, record: GroupRecord) {
         if let GroupRecord::Epoch { value: None, .. } = record {
             if matches!(self, Membership::Consumer(_)) {
                 *self = Membership::None;

@@ -26,7 +26,7 @@ pub(crate) use share::{
     NamedPartitions, ShareGroup, ShareMember, named_partitions_from_lists, named_partitions_to_lists,
 };
 pub(crate) use snapshot::{RECORD_OVERHEAD_BYTES, offset_bytes};
-pub(crate) use streams::{StreamsGroup, StreamsMember, target_record};
+pub(crate) use streams::{StreamsGroup, StreamsMember, target_assignment_value};
 
 use super::record::GroupRecord;
 use crate::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
@@ -73,7 +73,7 @@ impl GroupsState {
     }
 
     /// Returns the group with this id if it is a consumer group (KIP-848).
-    pub(crate) fn consumer(&self, name: &str) -> Option<&ConsumerGroup> {
+    pub(crate) fn consumer_group(&self, name: &str) -> Option<&ConsumerGroup> {
         match &self.group(name)?.membership {
             Membership::Consumer(group) => Some(group),
             _ => None,
@@ -81,7 +81,7 @@ impl GroupsState {
     }
 
     /// Returns the group with this id if it is a share group.
-    pub(crate) fn share(&self, name: &str) -> Option<&ShareGroup> {
+    pub(crate) fn share_group(&self, name: &str) -> Option<&ShareGroup> {
         match &self.group(name)?.membership {
             Membership::Share(group) => Some(group),
             _ => None,
@@ -89,7 +89,7 @@ impl GroupsState {
     }
 
     /// Returns the group with this id if it is a streams group.
-    pub(crate) fn streams(&self, name: &str) -> Option<&StreamsGroup> {
+    pub(crate) fn streams_group(&self, name: &str) -> Option<&StreamsGroup> {
         match &self.group(name)?.membership {
             Membership::Streams(group) => Some(group),
             _ => None,
@@ -151,9 +151,9 @@ impl GroupsState {
                     group.membership = Membership::None;
                 }
             }
-            GroupRecord::Share(record) => group.membership.apply_share(record),
-            GroupRecord::Streams(record) => group.membership.apply_streams(record),
-            consumer_record => group.membership.apply_consumer(consumer_record),
+            GroupRecord::Share(record) => group.membership.apply_share_record(record),
+            GroupRecord::Streams(record) => group.membership.apply_streams_record(record),
+            consumer_record => group.membership.apply_consumer_record(consumer_record),
         }
         self.remove_if_empty(&name);
         Ok(())

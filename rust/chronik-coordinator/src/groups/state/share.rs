@@ -98,7 +98,7 @@ pub(crate) fn named_partitions_to_lists(named: &NamedPartitions) -> Vec<ShareTop
 
 impl ShareGroup {
     /// Returns the record value that lists the initializing, initialized and deleting partitions.
-    pub(crate) fn partitions_record(&self) -> ShareGroupStatePartitionMetadataValue {
+    pub(crate) fn partition_metadata_value(&self) -> ShareGroupStatePartitionMetadataValue {
         let topic = |(topic_id, name): (&TopicId, &String)| ShareTopic {
             topic_id: *topic_id,
             topic_name: name.clone(),
@@ -111,7 +111,7 @@ impl ShareGroup {
     }
 
     /// Whether any partition of the group is initializing, initialized or being deleted.
-    pub(crate) fn has_partitions(&self) -> bool {
+    pub(crate) fn has_share_state(&self) -> bool {
         !self.initializing.is_empty() || !self.initialized.is_empty() || !self.deleting.is_empty()
     }
 
@@ -137,8 +137,8 @@ impl ShareGroup {
             let value = ShareGroupTargetAssignmentMemberValue { topic_partitions: target.to_record() };
             records.push(ShareGroupRecord::Target { group: name(), member: id.clone(), value: Some(value) });
         }
-        if self.has_partitions() {
-            let value = Some(self.partitions_record());
+        if self.has_share_state() {
+            let value = Some(self.partition_metadata_value());
             records.push(ShareGroupRecord::Partitions { group: name(), value });
         }
         records
@@ -150,7 +150,7 @@ impl ShareGroup {
                 self.epoch = value.epoch;
                 self.metadata_hash = value.metadata_hash;
             }
-            // Handled by `Membership::apply_share`.
+            // Handled by `Membership::apply_share_record`.
             ShareGroupRecord::Epoch { value: None, .. } => {}
             ShareGroupRecord::Member { member, value: Some(value), .. } => {
                 self.members.entry(member).or_default().metadata = value;
@@ -192,7 +192,7 @@ impl ShareGroup {
 impl Membership {
     /// Applies a record of a share group. After compaction, other records may precede the epoch record, so
     /// any record that is not a tombstone creates the group.
-    pub(super) fn apply_share(&mut self, record: ShareGroupRecord) {
+    pub(super) fn apply_share_record(&mut self, record: ShareGroupRecord) {
         if let ShareGroupRecord::Epoch { value: None, .. } = record {
             if matches!(self, Membership::Share(_)) {
                 *self = Membership::None;

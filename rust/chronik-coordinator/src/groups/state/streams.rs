@@ -177,7 +177,7 @@ fn tasks_to_record(tasks: &Tasks) -> Vec<OwnedTaskIds> {
 }
 
 /// Returns the record value for a member's target assignment.
-pub(crate) fn target_record(target: &Assignment) -> StreamsGroupTargetAssignmentMemberValue {
+pub(crate) fn target_assignment_value(target: &Assignment) -> StreamsGroupTargetAssignmentMemberValue {
     StreamsGroupTargetAssignmentMemberValue {
         active_tasks: tasks_to_lists(&target.active),
         standby_tasks: tasks_to_lists(&target.standby),
@@ -208,7 +208,7 @@ impl StreamsGroup {
             records.push(StreamsGroupRecord::Current { group: name(), member: id.clone(), value });
         }
         for (id, target) in &self.targets {
-            let value = Some(target_record(target));
+            let value = Some(target_assignment_value(target));
             records.push(StreamsGroupRecord::Target { group: name(), member: id.clone(), value });
         }
         records
@@ -217,7 +217,7 @@ impl StreamsGroup {
     fn apply(&mut self, record: StreamsGroupRecord) {
         match record {
             StreamsGroupRecord::Epoch { value: Some(value), .. } => self.metadata = value,
-            // Handled by `Membership::apply_streams`.
+            // Handled by `Membership::apply_streams_record`.
             StreamsGroupRecord::Epoch { value: None, .. } => {}
             StreamsGroupRecord::Topology { value, .. } => self.topology = value.map(Arc::new),
             StreamsGroupRecord::TargetEpoch { value, .. } => {
@@ -259,7 +259,7 @@ impl StreamsGroup {
 impl Membership {
     /// Applies a record of a streams group. After compaction, other records may precede the epoch record, so
     /// any record that is not a tombstone creates the group.
-    pub(super) fn apply_streams(&mut self, record: StreamsGroupRecord) {
+    pub(super) fn apply_streams_record(&mut self, record: StreamsGroupRecord) {
         if let StreamsGroupRecord::Epoch { value: None, .. } = record {
             if matches!(self, Membership::Streams(_)) {
                 *self = Membership::None;

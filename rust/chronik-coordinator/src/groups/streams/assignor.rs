@@ -151,7 +151,8 @@ impl<'a> AssignmentBuilder<'a> {
             })
         });
         tasks.retain(|task| {
-            let previous_owner = self.least_loaded(self.previous_standbys.get(task).into_iter().flatten());
+            let previous_owner =
+                self.least_loaded_member(self.previous_standbys.get(task).into_iter().flatten());
             !previous_owner.is_some_and(|id| {
                 self.is_below_quota(&id, TaskRole::Active) && self.assign_task(&id, task, TaskRole::Active)
             })
@@ -175,7 +176,7 @@ impl<'a> AssignmentBuilder<'a> {
                     self.previous_active.get(&task).filter(|id| self.can_take_standby(id, &task)).cloned();
                 let standby_owners = self.previous_standbys.get(&task).into_iter().flatten();
                 let Some(id) = previous_active.or_else(|| {
-                    self.least_loaded(standby_owners.filter(|id| self.can_take_standby(id, &task)))
+                    self.least_loaded_member(standby_owners.filter(|id| self.can_take_standby(id, &task)))
                 }) else {
                     break;
                 };
@@ -212,7 +213,7 @@ impl<'a> AssignmentBuilder<'a> {
     }
 
     /// Returns the member whose process has the lowest load. Ties go to the member with the fewest tasks.
-    fn least_loaded<'b>(&self, ids: impl Iterator<Item = &'b Arc<str>>) -> Option<Arc<str>> {
+    fn least_loaded_member<'b>(&self, ids: impl Iterator<Item = &'b Arc<str>>) -> Option<Arc<str>> {
         let load = |id: &&Arc<str>| {
             let process = self.members.get(*id).and_then(|member| self.processes.get(member.process));
             (process.map(Process::load), self.task_counts.get(*id).copied())
@@ -256,7 +257,7 @@ mod tests {
 
     type Targets = BTreeMap<Arc<str>, Assignment>;
 
-    fn subtopologies(specs: &[(i32, bool)]) -> BTreeMap<Arc<str>, ConfiguredSubtopology> {
+    fn build_subtopologies(specs: &[(i32, bool)]) -> BTreeMap<Arc<str>, ConfiguredSubtopology> {
         let subtopology = |(id, &(tasks, has_state)): (usize, &(i32, bool))| {
             (Arc::from(id.to_string()), ConfiguredSubtopology { tasks, has_state })
         };
@@ -279,7 +280,7 @@ mod tests {
         let members = ids.iter().map(|(id, process)| {
             (id.clone(), AssignorMember { process, previous_target: previous_target.get(id) })
         });
-        assign(&members.collect(), &subtopologies(specs), replicas)
+        assign(&members.collect(), &build_subtopologies(specs), replicas)
     }
 
     #[test]
@@ -322,7 +323,7 @@ mod tests {
             let targets = run_assignor(&members, &specs, replicas, &before);
             let mut active: Vec<Task> = targets.values().flat_map(|target| target.active.iter()).collect();
             active.sort();
-            let all: Vec<Task> = subtopologies(&specs)
+            let all: Vec<Task> = build_subtopologies(&specs)
                 .iter()
                 .flat_map(|(id, subtopology)| (0..subtopology.tasks).map(|task| (id.clone(), task)))
                 .collect();
@@ -339,7 +340,7 @@ mod tests {
                     own.standby.iter().for_each(|task| *standby_counts.entry(task).or_default() += 1);
                 }
             }
-            for (id, subtopology) in subtopologies(&specs).iter().filter(|(_, subtopology)| subtopology.has_state) {
+            for (id, subtopology) in build_subtopologies(&specs).iter().filter(|(_, subtopology)| subtopology.has_state) {
                 for task in 0..subtopology.tasks {
                     let expected = replicas.min(processes.len() - 1);
                     prop_assert_eq!(standby_counts.get(&(id.clone(), task)).copied().unwrap_or(0), expected);

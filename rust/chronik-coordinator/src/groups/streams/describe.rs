@@ -17,7 +17,7 @@ use crate::groups::state::{GroupsState, StreamsGroup, StreamsMember};
 /// Describes a streams group. The result has `GROUP_ID_NOT_FOUND` if the group does not exist or is of
 /// another type.
 pub(crate) fn describe(state: &GroupsState, image: &MetaImage, group_id: String) -> DescribedGroup {
-    let Some(streams) = state.streams(&group_id) else {
+    let Some(streams) = state.streams_group(&group_id) else {
         return DescribedGroup {
             error_code: ErrorCode::GROUP_ID_NOT_FOUND,
             error_message: Some(format!("Group {group_id} not found, or it is not a streams group.")),

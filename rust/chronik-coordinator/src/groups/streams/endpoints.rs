@@ -8,7 +8,7 @@ use chronik_wire::messages::streams_common::Topology;
 use chronik_wire::messages::streams_group_heartbeat::{EndpointToPartitions, TopicPartition};
 
 use super::tasks::Tasks;
-use super::topology::sources;
+use super::topology::input_topics;
 use crate::groups::state::StreamsGroup;
 
 /// Returns the active and standby partitions of every member that has a user endpoint.
@@ -27,11 +27,12 @@ pub(super) fn partitions_by_endpoint(streams: &StreamsGroup, image: &MetaImage) 
 /// Returns the source partitions that `tasks` read. A topic with fewer partitions than its subtopology has
 /// tasks contributes none for the higher task numbers.
 fn source_partitions(topology: &Topology, image: &MetaImage, tasks: &Tasks) -> Vec<TopicPartition> {
-    let by_id: BTreeMap<&str, &BTreeSet<i32>> = tasks.lists().map(|(id, tasks)| (&**id, tasks)).collect();
+    let by_id: BTreeMap<&str, &BTreeSet<i32>> =
+        tasks.iter_by_key().map(|(id, tasks)| (&**id, tasks)).collect();
     let mut partitions: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
     for subtopology in &topology.subtopologies {
         let Some(tasks) = by_id.get(subtopology.subtopology_id.as_str()) else { continue };
-        for topic in sources(subtopology).filter_map(|name| image.topic(name)) {
+        for topic in input_topics(subtopology).filter_map(|name| image.topic(name)) {
             let exists = |partition: &&i32| {
                 usize::try_from(**partition).is_ok_and(|index| index < topic.partitions.len())
             };

@@ -8,7 +8,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
 use super::record::StreamsGroupRecord;
-use super::topology::sources;
+use super::topology::input_topics;
 use crate::groups::offsets::{Committer, MEMBER_EPOCH_FROM};
 use crate::groups::state::{MemberState, StreamsGroup, StreamsMember};
 
@@ -35,13 +35,13 @@ impl StreamsGroup {
     pub(crate) fn required_topics(&self) -> BTreeSet<&str> {
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let changelogs = subtopologies.clone().flat_map(|subtopology| &subtopology.state_changelog_topics);
-        subtopologies.flat_map(sources).chain(changelogs.map(|topic| topic.name.as_str())).collect()
+        subtopologies.flat_map(input_topics).chain(changelogs.map(|topic| topic.name.as_str())).collect()
     }
 
     /// Returns the names of the source and repartition topics. A group without members subscribes to none.
     pub(crate) fn subscribed_topics(&self) -> BTreeSet<&str> {
         let topology = self.topology.iter().filter(|_| !self.members.is_empty());
-        topology.flat_map(|topology| &topology.subtopologies).flat_map(sources).collect()
+        topology.flat_map(|topology| &topology.subtopologies).flat_map(input_topics).collect()
     }
 
     /// Checks that `committer` may commit offsets for `partitions`.
@@ -84,13 +84,13 @@ impl StreamsGroup {
     fn subtopology_for_source(&self, topic: &str) -> Option<Arc<str>> {
         let mut subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let subtopology =
-            subtopologies.find(|subtopology| sources(subtopology).any(|source| source == topic))?;
+            subtopologies.find(|subtopology| input_topics(subtopology).any(|source| source == topic))?;
         Some(Arc::from(&*subtopology.subtopology_id))
     }
 
     /// Checks an offset fetch. A request that has a member ID or an epoch must match a member and its current
     /// epoch.
-    pub(crate) fn check_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
+    pub(crate) fn check_offset_fetch(&self, member_id: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         if member_id.is_none() && epoch < 0 {
             return Ok(());
         }

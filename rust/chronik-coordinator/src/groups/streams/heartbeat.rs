@@ -163,14 +163,14 @@ fn find_group<'a>(
     group: &Arc<str>,
     is_joining: bool,
 ) -> Result<Option<&'a StreamsGroup>, StreamsHeartbeatError> {
-    if let Some(streams) = ctx.state.streams(group) {
+    if let Some(streams) = ctx.state.streams_group(group) {
         return Ok(Some(streams));
     }
     let not_found = |message: String| Err(heartbeat_error(ErrorCode::GROUP_ID_NOT_FOUND, message));
     if !is_joining {
         return not_found(format!("Streams group {group} not found. Join it with epoch 0."));
     }
-    let is_other_type = ctx.state.consumer(group).is_some() || ctx.state.share(group).is_some();
+    let is_other_type = ctx.state.consumer_group(group).is_some() || ctx.state.share_group(group).is_some();
     if is_other_type || classics.get(group).is_some_and(|classic| !classic.members().is_empty()) {
         return not_found(format!("Group {group} is not a streams group."));
     }
@@ -192,11 +192,11 @@ fn validate_member(
 ) -> Result<(), StreamsHeartbeatError> {
     match existing {
         None if epoch != JOIN_EPOCH => {
-            let message = messages::unknown_member(id, group);
+            let message = messages::unknown_member_message(id, group);
             Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, message))
         }
         None if streams.members.len() >= ctx.config.streams.members_max => {
-            let message = messages::group_full("streams", ctx.config.streams.members_max);
+            let message = messages::group_full_message("streams", ctx.config.streams.members_max);
             Err(heartbeat_error(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
         }
         None => Ok(()),
@@ -215,7 +215,7 @@ fn validate_member(
             if epoch == JOIN_EPOCH || epoch == existing.epoch || is_retry {
                 return Ok(());
             }
-            let message = messages::fenced_epoch("streams", epoch, existing.epoch);
+            let message = messages::fenced_epoch_message("streams", epoch, existing.epoch);
             Err(heartbeat_error(ErrorCode::FENCED_MEMBER_EPOCH, message))
         }
     }
@@ -309,7 +309,7 @@ fn updated_metadata(
 
 /// Delays the first assignment of a previously empty group, to give other members time to join.
 fn start_initial_rebalance_delay(ctx: &mut Context<'_>, group: &Arc<str>) {
-    let delay_ms = ctx.config.for_group(ctx.config.streams.initial_rebalance_delay_ms, group);
+    let delay_ms = ctx.config.setting_for_group(ctx.config.streams.initial_rebalance_delay_ms, group);
     if delay_ms > 0 && !ctx.timers.is_set(group, Timer::Rebalance) {
         ctx.set_timer(group, Timer::Rebalance, delay_ms);
     }
@@ -322,10 +322,13 @@ fn build_response(
     request: &StreamsGroupHeartbeatRequest,
     known_assignment: Option<&Assignment>,
 ) -> Result<StreamsGroupHeartbeatResponse, StreamsHeartbeatError> {
-    let streams = ctx.state.streams(group);
+    let streams = ctx.state.streams_group(group);
     let Some((streams, member)) = streams.and_then(|streams| Some((streams, streams.members.get(id)?)))
     else {
-        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(id, group)));
+        return Err(heartbeat_error(
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            messages::unknown_member_message(id, group),
+        ));
     };
     let sends_assignment = request.member_epoch == JOIN_EPOCH || known_assignment != Some(&member.assigned);
     let soft = ctx.streams.entry(group.clone()).or_default();
@@ -334,7 +337,7 @@ fn build_response(
     }
     let has_current_endpoints = soft.endpoint_epoch == request.endpoint_information_epoch;
     let tasks = |tasks| sends_assignment.then(|| tasks_to_lists(tasks));
-    let interval_ms = ctx.config.for_group(ctx.config.streams.heartbeat_interval_ms, group);
+    let interval_ms = ctx.config.setting_for_group(ctx.config.streams.heartbeat_interval_ms, group);
     Ok(StreamsGroupHeartbeatResponse {
         member_id: id.to_string(),
         member_epoch: member.epoch,
@@ -362,7 +365,7 @@ fn build_statuses(
     let mut statuses = Vec::new();
     let mut add_status =
         |status_code, status_detail: String| statuses.push(Status { status_code, status_detail });
-    let streams = ctx.state.streams(group);
+    let streams = ctx.state.streams_group(group);
     let current_epoch = streams.and_then(|streams| Some(streams.topology.as_ref()?.epoch)).unwrap_or(0);
     let own_epoch =
         streams.and_then(|streams| Some(streams.members.get(id)?.metadata.topology_epoch)).unwrap_or(0);

@@ -19,14 +19,17 @@ pub(super) fn leave(
 ) -> Result<StreamsGroupHeartbeatResponse, StreamsHeartbeatError> {
     let group: Arc<str> = Arc::from(request.group_id.as_str());
     let id: Arc<str> = Arc::from(request.member_id.as_str());
-    let Some(streams) = ctx.state.streams(&group) else {
+    let Some(streams) = ctx.state.streams_group(&group) else {
         return Err(heartbeat_error(
             ErrorCode::GROUP_ID_NOT_FOUND,
             format!("Streams group {group} not found."),
         ));
     };
     if !streams.members.contains_key(&id) {
-        return Err(heartbeat_error(ErrorCode::UNKNOWN_MEMBER_ID, messages::unknown_member(&id, &group)));
+        return Err(heartbeat_error(
+            ErrorCode::UNKNOWN_MEMBER_ID,
+            messages::unknown_member_message(&id, &group),
+        ));
     }
     if request.shutdown_application {
         request_shutdown(ctx, &group, &id);
@@ -49,7 +52,8 @@ pub(super) fn request_shutdown(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc
 /// Removes a member from its group and bumps the group epoch. Removing the last member also drops the group's
 /// soft state.
 fn remove_member(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
-    let Some(streams) = ctx.state.streams(group).filter(|streams| streams.members.contains_key(id)) else {
+    let Some(streams) = ctx.state.streams_group(group).filter(|streams| streams.members.contains_key(id))
+    else {
         return;
     };
     let (has_target, is_last) = (streams.targets.contains_key(id), streams.members.len() == 1);

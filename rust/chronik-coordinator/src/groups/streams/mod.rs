@@ -79,6 +79,6 @@ pub(crate) fn restart_timers(ctx: &mut Context<'_>) {
 
 /// Resets a member's session timer to the full session timeout.
 fn restart_session(ctx: &mut Context<'_>, group: &Arc<str>, id: &Arc<str>) {
-    let timeout_ms = ctx.config.for_group(ctx.config.streams.session_timeout_ms, group);
+    let timeout_ms = ctx.config.setting_for_group(ctx.config.streams.session_timeout_ms, group);
     ctx.set_timer(group, Timer::Session(id.clone()), timeout_ms);
 }

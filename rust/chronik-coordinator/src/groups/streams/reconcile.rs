@@ -27,7 +27,7 @@ pub(super) fn reconcile_member(
     let member = streams.members.get(id)?;
     let epoch = match member.state {
         MemberState::Stable if member.epoch == streams.target_epoch => return None,
-        MemberState::UnrevokedPartitions if still_owns(owned, &member.revoking) => return None,
+        MemberState::UnrevokedPartitions if still_owns_any(owned, &member.revoking) => return None,
         // The member has completed its revocation, but a newer target may require another one.
         MemberState::UnrevokedPartitions => member.epoch.saturating_add(1).min(streams.target_epoch),
         MemberState::Unknown => streams.target_epoch,
@@ -42,7 +42,7 @@ pub(super) fn reconcile_member(
 }
 
 /// Whether the member still owns any of `tasks`. If the heartbeat omits the owned tasks, assume that it does.
-fn still_owns(owned: Option<&Assignment>, tasks: &Assignment) -> bool {
+fn still_owns_any(owned: Option<&Assignment>, tasks: &Assignment) -> bool {
     owned.is_none_or(|owned| owned.intersects(tasks))
 }
 
@@ -57,7 +57,7 @@ fn next_member_state(
     let target = streams.targets.get(id).unwrap_or(&empty);
     let retained = member.assigned.intersection(target);
     let revoking = member.assigned.difference(target);
-    if !revoking.is_empty() && still_owns(owned, &revoking) {
+    if !revoking.is_empty() && still_owns_any(owned, &revoking) {
         return member.with_assignment(epoch, MemberState::UnrevokedPartitions, retained, revoking);
     }
     let missing = target.difference(&retained);

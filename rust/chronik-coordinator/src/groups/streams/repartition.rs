@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use chronik_wire::messages::streams_common::Subtopology;
 
-use super::topology::{PartitionCounts, TopologyError, invalid_topology, sources};
+use super::topology::{PartitionCounts, TopologyError, input_topics, invalid_topology};
 
 /// Computes the partition count of every repartition topic and stores it in `counts`.
 pub(super) fn compute_partition_counts<'a>(
@@ -35,8 +35,9 @@ pub(super) fn compute_partition_counts<'a>(
     counts.computed.extend(fixed.map(|topic| (topic.name.as_str(), topic.partitions)));
     let mut traversal = TopologyTraversal::new(subtopologies, counts);
     while let Some((index, subtopology)) = traversal.next() {
-        let largest =
-            sources(subtopology).filter_map(|source| traversal.source_partition_count(counts, source)).max();
+        let largest = input_topics(subtopology)
+            .filter_map(|source| traversal.source_partition_count(counts, source))
+            .max();
         let Some(largest) = largest else {
             let id = &subtopology.subtopology_id;
             return Err(invalid_topology(format!(
@@ -88,7 +89,7 @@ impl<'a> TopologyTraversal<'a> {
             traversal.unresolved_sources.push(Some(unresolved_sources));
             if unresolved_sources == 0 {
                 traversal.ready.push_back(index);
-            } else if sources(subtopology).count() > unresolved_sources {
+            } else if input_topics(subtopology).count() > unresolved_sources {
                 traversal.partially_resolved.insert(index);
             }
         }

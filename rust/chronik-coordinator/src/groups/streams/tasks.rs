@@ -56,21 +56,21 @@ impl Assignment {
 
     /// Returns the tasks that `other` has in the same role.
     pub(crate) fn intersection(&self, other: &Assignment) -> Assignment {
-        self.combine(other, |own, other| {
+        self.combine_per_role(other, |own, other| {
             own.filtered(|subtopology, partition| other.contains(subtopology, partition))
         })
     }
 
     /// Returns the tasks that `other` does not have in the same role.
     pub(crate) fn difference(&self, other: &Assignment) -> Assignment {
-        self.combine(other, |own, other| {
+        self.combine_per_role(other, |own, other| {
             own.filtered(|subtopology, partition| !other.contains(subtopology, partition))
         })
     }
 
     /// Returns the tasks of both assignments, role by role.
     pub(crate) fn union(&self, other: &Assignment) -> Assignment {
-        self.combine(other, Tasks::union)
+        self.combine_per_role(other, Tasks::union)
     }
 
     /// Iterates over the tasks of all roles.
@@ -78,7 +78,7 @@ impl Assignment {
         self.active.iter().chain(self.standby.iter()).chain(self.warmup.iter())
     }
 
-    fn combine(&self, other: &Assignment, per_role: impl Fn(&Tasks, &Tasks) -> Tasks) -> Assignment {
+    fn combine_per_role(&self, other: &Assignment, per_role: impl Fn(&Tasks, &Tasks) -> Tasks) -> Assignment {
         Assignment {
             active: per_role(&self.active, &other.active),
             standby: per_role(&self.standby, &other.standby),
@@ -97,5 +97,5 @@ pub(crate) fn tasks_to_lists(tasks: &Tasks) -> Vec<TaskIds> {
         subtopology_id: subtopology.to_string(),
         partitions: partitions.iter().copied().collect(),
     };
-    tasks.lists().map(list).collect()
+    tasks.iter_by_key().map(list).collect()
 }

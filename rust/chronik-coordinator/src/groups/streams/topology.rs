@@ -56,7 +56,7 @@ pub(super) fn invalid_topology(message: impl Into<String>) -> TopologyError {
     TopologyError::Invalid(message.into())
 }
 
-pub(super) fn incorrectly_partitioned(message: String) -> TopologyError {
+pub(super) fn incorrectly_partitioned_error(message: String) -> TopologyError {
     TopologyError::TopicMismatch(Status {
         status_code: status::INCORRECTLY_PARTITIONED_TOPICS,
         status_detail: message,
@@ -79,7 +79,7 @@ pub(super) fn configure(topology: &Topology, image: &MetaImage) -> Result<Config
 }
 
 /// Returns the names of all topics that a subtopology reads: external source topics and repartition topics.
-pub(super) fn sources(subtopology: &Subtopology) -> impl Iterator<Item = &str> {
+pub(super) fn input_topics(subtopology: &Subtopology) -> impl Iterator<Item = &str> {
     let repartition = subtopology.repartition_source_topics.iter().map(|topic| topic.name.as_str());
     subtopology.source_topics.iter().map(String::as_str).chain(repartition)
 }
@@ -95,7 +95,7 @@ impl<'a> PartitionCounts<'a> {
     fn compute(topology: &'a Topology, image: &'a MetaImage) -> Result<PartitionCounts<'a>, TopologyError> {
         let subtopologies = &topology.subtopologies;
         if let Some(subtopology) =
-            subtopologies.iter().find(|subtopology| sources(subtopology).next().is_none())
+            subtopologies.iter().find(|subtopology| input_topics(subtopology).next().is_none())
         {
             return Err(no_source_topics_error(subtopology));
         }
@@ -134,7 +134,7 @@ impl<'a> PartitionCounts<'a> {
         existing.and_then(|count| i32::try_from(count).ok()).or_else(|| self.computed.get(topic).copied())
     }
 
-    fn require_count(&self, topic: &str) -> Result<i32, TopologyError> {
+    fn require_partition_count(&self, topic: &str) -> Result<i32, TopologyError> {
         self.get(topic).ok_or_else(|| {
             invalid_topology(format!("The number of partitions of topic {topic} cannot be determined."))
         })
@@ -142,8 +142,8 @@ impl<'a> PartitionCounts<'a> {
 
     fn max_source_partitions(&self, subtopology: &Subtopology) -> Result<i32, TopologyError> {
         let mut largest = None;
-        for source in sources(subtopology) {
-            largest = largest.max(Some(self.require_count(source)?));
+        for source in input_topics(subtopology) {
+            largest = largest.max(Some(self.require_partition_count(source)?));
         }
         largest.ok_or_else(|| no_source_topics_error(subtopology))
     }
@@ -170,7 +170,7 @@ impl<'a> PartitionCounts<'a> {
         };
         let mut counts: BTreeMap<&str, i32> = BTreeMap::new();
         for name in &authoritative {
-            counts.insert(name, self.require_count(name)?);
+            counts.insert(name, self.require_partition_count(name)?);
         }
         let required = match counts.values().next() {
             Some(first) if counts.values().all(|count| count == first) => *first,
@@ -178,14 +178,14 @@ impl<'a> PartitionCounts<'a> {
                 let listed: Vec<String> =
                     counts.iter().map(|(name, count)| format!("{name}={count}")).collect();
                 let listed = listed.join(", ");
-                return Err(incorrectly_partitioned(format!(
+                return Err(incorrectly_partitioned_error(format!(
                     "Following topics do not have the same number of partitions: [{listed}]"
                 )));
             }
             None => {
                 let mut largest = 0;
                 for name in &internal {
-                    largest = largest.max(self.require_count(name)?);
+                    largest = largest.max(self.require_partition_count(name)?);
                 }
                 largest
             }
@@ -193,7 +193,7 @@ impl<'a> PartitionCounts<'a> {
         for name in internal {
             let own_count = declared.get(name).copied().filter(|count| *count != 0);
             if let Some(own_count) = own_count.filter(|own_count| *own_count != required) {
-                return Err(incorrectly_partitioned(format!(
+                return Err(incorrectly_partitioned_error(format!(
                     "Number of partitions [{own_count}] of repartition topic [{name}] doesn't match number of partitions [{required}] \
                      of the source topic."
                 )));
@@ -229,7 +229,7 @@ impl<'a> PartitionCounts<'a> {
                 None => missing_topics.push(TopicInfo { partitions: expected, ..topic.clone() }),
                 Some(found) if i32::try_from(found) == Ok(expected) => {}
                 Some(found) => {
-                    return Err(incorrectly_partitioned(format!(
+                    return Err(incorrectly_partitioned_error(format!(
                         "Existing topic {name} has different number of partitions: expected {expected}, found {found}"
                     )));
                 }

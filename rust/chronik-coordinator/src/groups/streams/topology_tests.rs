@@ -4,7 +4,7 @@ use chronik_wire::messages::streams_common::{CopartitionGroup, Subtopology, Topi
 use chronik_wire::messages::streams_group_heartbeat::status;
 
 use super::topology::{ConfiguredTopology, configure};
-use crate::groups::tests::topics;
+use crate::groups::tests::image_with_topics;
 
 /// Names and declared partition counts; 0 means undeclared.
 type RepartitionTopics<'a> = &'a [(&'a str, i32)];
@@ -32,7 +32,7 @@ fn subtopology(
 }
 
 /// Puts all sources of a subtopology into one copartition group.
-fn copartitioned(mut spec: Subtopology) -> Subtopology {
+fn with_copartitioned_sources(mut spec: Subtopology) -> Subtopology {
     let indexes = |count: usize| (0..).take(count).collect();
     spec.copartition_groups = vec![CopartitionGroup {
         source_topics: indexes(spec.source_topics.len()),
@@ -44,14 +44,14 @@ fn copartitioned(mut spec: Subtopology) -> Subtopology {
 
 /// Configures a topology in a cluster with the topics `t` (4 partitions) and `u` (2 partitions).
 fn configure_topology(subtopologies: Vec<Subtopology>) -> Result<ConfiguredTopology, String> {
-    configure(&Topology { epoch: 0, subtopologies }, &topics(&[("t", 1, 4), ("u", 2, 2)]))
+    configure(&Topology { epoch: 0, subtopologies }, &image_with_topics(&[("t", 1, 4), ("u", 2, 2)]))
 }
 
 fn partition_counts(subtopologies: Vec<Subtopology>) -> Vec<(String, i32)> {
     configure_topology(subtopologies).expect("valid").partition_counts.into_iter().collect()
 }
 
-fn problem(subtopologies: Vec<Subtopology>) -> (i8, String) {
+fn topic_mismatch_status(subtopologies: Vec<Subtopology>) -> (i8, String) {
     let problem = configure_topology(subtopologies).expect("valid").problem.expect("a problem");
     (problem.status_code, problem.status_detail)
 }
@@ -123,28 +123,33 @@ fn copartitioned_sources_get_the_same_partition_count() {
     };
     // External source topics determine the count; without them a declared count does, and otherwise the
     // largest count.
-    let with_source_topic = copartitioned(subtopology("1", &["u"], &[("r", 0), ("s", 0)], &[]));
+    let with_source_topic = with_copartitioned_sources(subtopology("1", &["u"], &[("r", 0), ("s", 0)], &[]));
     assert_eq!(count_of(vec![writer.clone(), with_source_topic], "r"), 2);
-    let with_declared_count = copartitioned(subtopology("1", &[], &[("r", 0), ("s", 7)], &[]));
+    let with_declared_count = with_copartitioned_sources(subtopology("1", &[], &[("r", 0), ("s", 7)], &[]));
     assert_eq!(count_of(vec![writer.clone(), with_declared_count], "r"), 7);
-    let undeclared = copartitioned(subtopology("1", &[], &[("r", 0), ("s", 0)], &[]));
+    let undeclared = with_copartitioned_sources(subtopology("1", &[], &[("r", 0), ("s", 0)], &[]));
     assert_eq!(count_of(vec![writer.clone(), undeclared], "r"), 4);
 
-    let sources_differ = copartitioned(subtopology("1", &["t", "u"], &[], &[]));
-    let (code, detail) = problem(vec![sources_differ]);
+    let sources_differ = with_copartitioned_sources(subtopology("1", &["t", "u"], &[], &[]));
+    let (code, detail) = topic_mismatch_status(vec![sources_differ]);
     assert_eq!(code, status::INCORRECTLY_PARTITIONED_TOPICS);
     assert!(detail.ends_with("[t=4, u=2]"), "{detail}");
-    let declared_counts_differ = copartitioned(subtopology("1", &[], &[("r", 3), ("s", 7)], &[]));
-    assert!(problem(vec![writer.clone(), declared_counts_differ]).1.ends_with("[r=3, s=7]"));
-    let source_and_declared_differ = copartitioned(subtopology("1", &["u"], &[("r", 3)], &[]));
-    assert!(problem(vec![writer, source_and_declared_differ]).1.contains("[3] of repartition topic [r]"));
+    let declared_counts_differ =
+        with_copartitioned_sources(subtopology("1", &[], &[("r", 3), ("s", 7)], &[]));
+    assert!(topic_mismatch_status(vec![writer.clone(), declared_counts_differ]).1.ends_with("[r=3, s=7]"));
+    let source_and_declared_differ = with_copartitioned_sources(subtopology("1", &["u"], &[("r", 3)], &[]));
+    assert!(
+        topic_mismatch_status(vec![writer, source_and_declared_differ])
+            .1
+            .contains("[3] of repartition topic [r]")
+    );
 }
 
 #[test]
 fn internal_topic_with_wrong_partition_count_is_reported() {
     let mut subtopologies = vec![subtopology("0", &["t"], &[], &[])];
     subtopologies[0].state_changelog_topics[0].name = "u".to_owned();
-    let (code, detail) = problem(subtopologies);
+    let (code, detail) = topic_mismatch_status(subtopologies);
     assert_eq!(code, status::INCORRECTLY_PARTITIONED_TOPICS);
     assert!(detail.ends_with("expected 4, found 2"), "{detail}");
 }

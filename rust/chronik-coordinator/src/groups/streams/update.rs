@@ -16,7 +16,7 @@ use super::tasks::Assignment;
 use super::topology::{ConfiguredTopology, configure};
 use crate::groups::consumer::topics_hash;
 use crate::groups::context::Context;
-use crate::groups::state::{MemberState, StreamsGroup, target_record};
+use crate::groups::state::{MemberState, StreamsGroup, target_assignment_value};
 use crate::groups::timers::Timer;
 
 /// Kafka's name for the only configuration that the assignment depends on.
@@ -32,7 +32,7 @@ pub(super) fn bump_epoch_if_changed(
     configured: &ConfiguredTopology,
     force: bool,
 ) {
-    let Some(streams) = ctx.state.streams(group) else { return };
+    let Some(streams) = ctx.state.streams_group(group) else { return };
     let replicas = standby_replicas(ctx, group);
     let metadata = StreamsGroupMetadataValue {
         epoch: streams.metadata.epoch,
@@ -53,7 +53,7 @@ pub(super) fn bump_epoch_if_changed(
 
 /// Bumps the group epoch unconditionally, after a member has been removed.
 pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
-    if let Some(streams) = ctx.state.streams(group) {
+    if let Some(streams) = ctx.state.streams_group(group) {
         write_next_epoch(ctx, group, streams.metadata.clone());
     }
 }
@@ -65,7 +65,7 @@ fn write_next_epoch(ctx: &mut Context<'_>, group: &Arc<str>, metadata: StreamsGr
 }
 
 fn standby_replicas(ctx: &Context<'_>, group: &str) -> usize {
-    usize::try_from(ctx.config.for_group(ctx.config.streams.standby_replicas, group)).unwrap_or(0)
+    usize::try_from(ctx.config.setting_for_group(ctx.config.streams.standby_replicas, group)).unwrap_or(0)
 }
 
 /// Computes a new target assignment if the group epoch has changed since the last one. If the initial
@@ -79,11 +79,11 @@ pub(super) fn update_target_assignment(
     if ctx.timers.is_set(group, Timer::Rebalance) {
         return Some("Assignment delayed due to the configured initial rebalance delay.");
     }
-    let streams = ctx.state.streams(group)?;
+    let streams = ctx.state.streams_group(group)?;
     if streams.metadata.epoch == streams.target_epoch {
         return None;
     }
-    let interval_ms = ctx.config.for_group(ctx.config.streams.assignment_interval_ms, group);
+    let interval_ms = ctx.config.setting_for_group(ctx.config.streams.assignment_interval_ms, group);
     let last_ms = ctx.streams.get(group).and_then(|soft| soft.assigned_at_ms);
     if last_ms.is_some_and(|last_ms| ctx.inputs.now_ms < last_ms.saturating_add(interval_ms)) {
         return Some("Assignment delayed due to the configured assignment interval.");
@@ -94,14 +94,14 @@ pub(super) fn update_target_assignment(
 
 /// Computes the target assignment when the initial rebalance delay ends.
 pub(super) fn on_initial_delay_expired(ctx: &mut Context<'_>, group: &Arc<str>) {
-    let topology = ctx.state.streams(group).and_then(|streams| streams.topology.clone());
+    let topology = ctx.state.streams_group(group).and_then(|streams| streams.topology.clone());
     if let Some(Ok(configured)) = topology.map(|topology| configure(&topology, &ctx.config.topics)) {
         update_target_assignment(ctx, group, &configured);
     }
 }
 
 fn write_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>, configured: &ConfiguredTopology) {
-    let Some(streams) = ctx.state.streams(group) else { return };
+    let Some(streams) = ctx.state.streams_group(group) else { return };
     let targets = match configured.problem {
         None => {
             let replicas = standby_replicas(ctx, group);
@@ -113,7 +113,7 @@ fn write_target_assignment(ctx: &mut Context<'_>, group: &Arc<str>, configured: 
     let changed: Vec<(Arc<str>, Assignment)> =
         targets.into_iter().filter(|(id, target)| streams.targets.get(id) != Some(target)).collect();
     for (member, target) in changed {
-        let value = Some(target_record(&target));
+        let value = Some(target_assignment_value(&target));
         ctx.write(StreamsGroupRecord::Target { group: group.clone(), member, value }.into());
     }
     // Write the assignment epoch last: a new leader that finds only the targets in the log computes them
@@ -142,7 +142,7 @@ pub(super) fn reconcile_and_write(
     id: &Arc<str>,
     owned: Option<&Assignment>,
 ) {
-    let Some(streams) = ctx.state.streams(group) else { return };
+    let Some(streams) = ctx.state.streams_group(group) else { return };
     let Some(next) = reconcile::reconcile_member(streams, id, owned) else { return };
     let is_revoking = next.state == MemberState::UnrevokedPartitions;
     let timeout_ms = is_revoking.then_some(i64::from(next.metadata.rebalance_timeout_ms));

@@ -28,17 +28,23 @@ fn delete(broker: &mut TestBroker, group: &str) -> ErrorCode {
     }
 }
 
-fn row(group: &str, protocol_type: &str, state: &str, group_type: &str) -> (String, String, String, String) {
+fn listed_group_row(
+    group: &str,
+    protocol_type: &str,
+    state: &str,
+    group_type: &str,
+) -> (String, String, String, String) {
     (group.to_owned(), protocol_type.to_owned(), state.to_owned(), group_type.to_owned())
 }
 
 #[test]
 fn groups_are_listed_by_state_and_type() {
-    let mut broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", "3000")]));
+    let mut broker =
+        TestBroker::with_config(config_with_test_topics(&[("group.initial.rebalance.delay.ms", "3000")]));
     broker.send_first_join(join_request());
     broker.commit(OffsetCommitRequest { group_id: "only-offsets".to_owned(), ..commit_request(0, 1) });
-    let joining = row(GROUP, "consumer", "PreparingRebalance", "classic");
-    let offsets = row("only-offsets", "", "Empty", "classic");
+    let joining = listed_group_row(GROUP, "consumer", "PreparingRebalance", "classic");
+    let offsets = listed_group_row("only-offsets", "", "Empty", "classic");
     assert_eq!(list(&mut broker, &[], &[]), [joining.clone(), offsets.clone()]);
     assert_eq!(list(&mut broker, &["empty"], &["CLASSIC"]), [offsets]);
     assert_eq!(list(&mut broker, &["preparingrebalance", "stable"], &[]), [joining]);
@@ -96,7 +102,7 @@ fn only_empty_group_can_be_deleted_and_its_offsets_are_removed() {
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::NONE);
     assert_eq!(broker.log.groups().count(), 0);
     broker.write_marker(7, 0, true);
-    assert_eq!(broker.fetch(1, false).0, -1, "the marker must not restore a deleted offset");
+    assert_eq!(broker.fetch_offset(1, false).0, -1, "the marker must not restore a deleted offset");
     assert_eq!(list(&mut broker, &[], &[]), []);
     assert_eq!(describe(&mut broker, GROUP, 5).group_state, "Dead");
     assert_eq!(
@@ -110,7 +116,7 @@ fn only_empty_group_can_be_deleted_and_its_offsets_are_removed() {
 fn deleting_group_discards_pending_member_ids() {
     let mut broker = TestBroker::new();
     let first_response = broker.join(join_request());
-    assert_eq!(list(&mut broker, &[], &[]), [row(GROUP, "", "Empty", "classic")]);
+    assert_eq!(list(&mut broker, &[], &[]), [listed_group_row(GROUP, "", "Empty", "classic")]);
     assert_eq!(delete(&mut broker, GROUP), ErrorCode::NONE);
     assert_eq!(list(&mut broker, &[], &[]), []);
     let late = broker.join(JoinGroupRequest { member_id: first_response.member_id, ..join_request() });

@@ -49,7 +49,7 @@ impl RandomClients {
                 member_id,
                 group_instance_id,
                 protocol_type: if variant > 250 { "connect" } else { "consumer" }.to_owned(),
-                protocols: self.protocols(variant),
+                protocols: self.pick_join_protocols(variant),
                 reason: None,
             }),
             3..5 => GroupCall::Sync(SyncGroupRequest {
@@ -98,23 +98,25 @@ impl RandomClients {
                     partitions: vec![offset_delete::OffsetDeleteRequestPartition { partition_index: number }],
                 }],
             }),
-            _ => GroupCall::ConsumerHeartbeat(self.consumer_heartbeat(group_id, member_id, number, variant)),
+            _ => GroupCall::ConsumerHeartbeat(
+                self.build_consumer_heartbeat(group_id, member_id, number, variant),
+            ),
         }
     }
 
-    fn protocols(&self, variant: u8) -> Vec<JoinGroupRequestProtocol> {
+    fn pick_join_protocols(&self, variant: u8) -> Vec<JoinGroupRequestProtocol> {
         let subscription = ConsumerProtocolSubscription { topics: vec!["t".into()], ..Default::default() };
         let metadata = write_versioned(&subscription, i16::from(variant % 4)).expect("encodes");
         let range = JoinGroupRequestProtocol { name: "range".into(), metadata };
         match variant % 8 {
             0 => Vec::new(),
-            1 => vec![protocol("other", "garbage"), range],
-            2 => vec![protocol("range", "garbage")],
+            1 => vec![join_protocol("other", "garbage"), range],
+            2 => vec![join_protocol("range", "garbage")],
             _ => vec![range],
         }
     }
 
-    fn consumer_heartbeat(
+    fn build_consumer_heartbeat(
         &self,
         group_id: String,
         member_id: String,
@@ -148,7 +150,7 @@ impl RandomClients {
         match kind {
             240.. => self.broker.fail_over(),
             225.. => self.broker.write_marker(i64::from(variant % 3), 0, member.is_multiple_of(2)),
-            200.. => self.broker.advance(i64::from(variant) * 100),
+            200.. => self.broker.advance_clock(i64::from(variant) * 100),
             _ => {
                 let version = i16::from(member % 10);
                 let request_id = self.broker.send(self.build_call((kind, member, number, variant)), version);
@@ -184,13 +186,13 @@ proptest! {
     ) {
         let delay = if delayed { "3000" } else { "0" };
         let static_configs = [("group.initial.rebalance.delay.ms", delay), ("group.max.size", "5")];
-        let mut clients = RandomClients { broker: TestBroker::with_config(config(&static_configs)), member_ids: Vec::new(), parked: Vec::new() };
+        let mut clients = RandomClients { broker: TestBroker::with_config(config_with_test_topics(&static_configs)), member_ids: Vec::new(), parked: Vec::new() };
         for choice in choices {
             clients.run_action(choice);
         }
         // All clients stop. Once the timeouts have expired, no request is parked and no consumer group has
         // members.
-        clients.broker.advance(3_600_000);
+        clients.broker.advance_clock(3_600_000);
         prop_assert!(clients.broker.outstanding.is_empty());
         for (_, group) in clients.broker.log.groups() {
             if let state::Membership::Consumer(group) = &group.membership {
@@ -230,7 +232,7 @@ proptest! {
         let mut broker = TestBroker::new();
         broker.create_two_member_group();
         broker.commit_in_transaction(txn_commit_request(7, 1, 0, 5));
-        let group = ConsumerGroupHeartbeatRequest { group_id: "h".to_owned(), ..consumer("m", &["t"]).heartbeat() };
+        let group = ConsumerGroupHeartbeatRequest { group_id: "h".to_owned(), ..new_consumer("m", &["t"]).full_heartbeat_request() };
         broker.consumer_heartbeat(group);
         let mut snapshot = broker.log.snapshot().to_vec();
         let at = at.index(snapshot.len());

@@ -49,7 +49,7 @@ fn second_member_waits_until_first_member_rejoins() {
 fn protocol_is_chosen_by_vote_among_those_all_members_support() {
     let mut broker = TestBroker::new();
     let join_with = |names: &[&str]| JoinGroupRequest {
-        protocols: names.iter().map(|name| protocol(name, name)).collect(),
+        protocols: names.iter().map(|name| join_protocol(name, name)).collect(),
         ..join_request()
     };
     let (a, request_id) = broker.send_first_join(join_with(&["sticky", "range", "roundrobin"]));
@@ -94,10 +94,10 @@ fn invalid_joins_are_rejected() {
     let no_type = JoinGroupRequest { protocol_type: String::new(), ..join_request() };
     assert_error(no_type, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     let metadata = "x".repeat(limits::MEMBER_METADATA_BYTES_MAX);
-    let oversized = JoinGroupRequest { protocols: vec![protocol("range", &metadata)], ..join_request() };
+    let oversized = JoinGroupRequest { protocols: vec![join_protocol("range", &metadata)], ..join_request() };
     assert_error(oversized, ErrorCode::INVALID_REQUEST);
     let at_limit = &metadata[..limits::MEMBER_METADATA_BYTES_MAX - "range".len()];
-    let request = JoinGroupRequest { protocols: vec![protocol("range", at_limit)], ..join_request() };
+    let request = JoinGroupRequest { protocols: vec![join_protocol("range", at_limit)], ..join_request() };
     assert_error(request, ErrorCode::MEMBER_ID_REQUIRED);
 }
 
@@ -105,7 +105,7 @@ fn invalid_joins_are_rejected() {
 fn total_member_metadata_size_is_limited() {
     let mut broker = TestBroker::new();
     let metadata = "x".repeat(limits::MEMBER_METADATA_BYTES_MAX - "range".len());
-    let large = JoinGroupRequest { protocols: vec![protocol("range", &metadata)], ..join_request() };
+    let large = JoinGroupRequest { protocols: vec![join_protocol("range", &metadata)], ..join_request() };
     let members = limits::GROUP_METADATA_BYTES_MAX / limits::MEMBER_METADATA_BYTES_MAX;
     for _ in 0..members {
         let request_id = broker.send(GroupCall::Join(large.clone()), 3);
@@ -119,7 +119,7 @@ fn total_member_metadata_size_is_limited() {
 
 #[test]
 fn full_group_rejects_new_members_but_allows_rejoin() {
-    let mut broker = TestBroker::with_config(config(&[("group.max.size", "1")]));
+    let mut broker = TestBroker::with_config(config_with_test_topics(&[("group.max.size", "1")]));
     let member = broker.create_single_member_group();
     assert_eq!(broker.join(join_request()).error_code, ErrorCode::GROUP_MAX_SIZE_REACHED);
     let rejoin = broker.join(JoinGroupRequest { member_id: member.member_id, ..join_request() });
@@ -134,9 +134,9 @@ fn unused_pending_member_id_expires_and_unblocks_rebalance() {
     assert_eq!(pending.error_code, ErrorCode::MEMBER_ID_REQUIRED);
     let rejoin = broker.send_join(JoinGroupRequest { member_id: first.member_id.clone(), ..join_request() });
     assert!(broker.take_reply(rejoin).is_none(), "the rebalance waits for the pending member");
-    broker.advance(9_999);
+    broker.advance_clock(9_999);
     assert!(broker.take_reply(rejoin).is_none());
-    broker.advance(1);
+    broker.advance_clock(1);
     assert_eq!(broker.take_join_reply(rejoin).generation_id, 2);
     let late = broker.join(JoinGroupRequest { member_id: pending.member_id, ..join_request() });
     assert_eq!(late.error_code, ErrorCode::UNKNOWN_MEMBER_ID);
@@ -148,11 +148,11 @@ fn member_is_removed_if_it_does_not_rejoin_within_rebalance_timeout() {
     let (leader, follower) = broker.create_two_member_group();
     let rejoin = broker.send_join(JoinGroupRequest { member_id: leader.member_id.clone(), ..join_request() });
     for _ in 0..5 {
-        broker.advance(5_999);
+        broker.advance_clock(5_999);
         assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::REBALANCE_IN_PROGRESS);
     }
     assert!(broker.take_reply(rejoin).is_none(), "the rebalance still waits for the follower");
-    broker.advance(5);
+    broker.advance_clock(5);
     let next = broker.take_join_reply(rejoin);
     assert_eq!((next.generation_id, next.members.len()), (3, 1));
     assert_eq!(broker.heartbeat(&follower.member_id, 3), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -162,9 +162,9 @@ fn member_is_removed_if_it_does_not_rejoin_within_rebalance_timeout() {
 fn session_expiry_removes_member_and_triggers_rebalance() {
     let mut broker = TestBroker::new();
     let (leader, follower) = broker.create_two_member_group();
-    broker.advance(9_000);
+    broker.advance_clock(9_000);
     assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::NONE);
-    broker.advance(1_000);
+    broker.advance_clock(1_000);
     assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::REBALANCE_IN_PROGRESS);
     let next = broker.join(JoinGroupRequest { member_id: follower.member_id.clone(), ..join_request() });
@@ -177,7 +177,7 @@ fn session_does_not_expire_while_join_is_parked() {
     let (leader, follower) = broker.create_two_member_group();
     let rejoin = broker.send_join(JoinGroupRequest { member_id: leader.member_id, ..join_request() });
     for _ in 0..3 {
-        broker.advance(9_000);
+        broker.advance_clock(9_000);
         assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::REBALANCE_IN_PROGRESS);
     }
     let other = broker.join(JoinGroupRequest { member_id: follower.member_id, ..join_request() });
@@ -186,25 +186,27 @@ fn session_does_not_expire_while_join_is_parked() {
 
 #[test]
 fn initial_rebalance_delay_is_extended_up_to_rebalance_timeout() {
-    let mut broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", "3000")]));
+    let mut broker =
+        TestBroker::with_config(config_with_test_topics(&[("group.initial.rebalance.delay.ms", "3000")]));
     let (_, first) = broker.send_first_join(join_request());
-    broker.advance(2_000);
+    broker.advance_clock(2_000);
     let (_, second) = broker.send_first_join(join_request());
-    broker.advance(1_000);
+    broker.advance_clock(1_000);
     assert!(broker.take_reply(first).is_none(), "a new member extends the initial delay");
-    broker.advance(3_000);
+    broker.advance_clock(3_000);
     let (first, second) = (broker.take_join_reply(first), broker.take_join_reply(second));
     assert_eq!((first.generation_id, first.members.len(), second.generation_id), (1, 2, 1));
 
     let request =
         JoinGroupRequest { rebalance_timeout_ms: 7_000, session_timeout_ms: 60_000, ..join_request() };
-    let mut broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", "3000")]));
+    let mut broker =
+        TestBroker::with_config(config_with_test_topics(&[("group.initial.rebalance.delay.ms", "3000")]));
     let (_, first) = broker.send_first_join(request.clone());
     for _ in 0..3 {
-        broker.advance(2_333);
+        broker.advance_clock(2_333);
         broker.send_first_join(request.clone());
     }
-    broker.advance(1);
+    broker.advance_clock(1);
     assert_eq!(
         broker.take_join_reply(first).members.len(),
         4,
@@ -221,11 +223,11 @@ fn member_that_does_not_sync_in_time_is_removed_and_group_rebalances() {
     let follower = broker.take_join_reply(second);
     let waiting = broker.send_sync(&follower, &[]);
     for _ in 0..3 {
-        broker.advance(9_999);
+        broker.advance_clock(9_999);
         assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::NONE);
     }
     assert!(broker.take_reply(waiting).is_none());
-    broker.advance(3);
+    broker.advance_clock(3);
     assert_eq!(broker.take_sync_reply(waiting).error_code, ErrorCode::REBALANCE_IN_PROGRESS);
     assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::UNKNOWN_MEMBER_ID);
     let next = broker.join(JoinGroupRequest { member_id: follower.member_id, ..join_request() });
@@ -245,7 +247,7 @@ fn follower_rejoin_triggers_rebalance_only_if_its_metadata_changed() {
     assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::NONE);
     let changed = JoinGroupRequest {
         member_id: follower.member_id.clone(),
-        protocols: vec![protocol("range", "wants u")],
+        protocols: vec![join_protocol("range", "wants u")],
         ..join_request()
     };
     let waiting = broker.send_join(changed);
@@ -348,7 +350,7 @@ fn disconnected_client_does_not_block_rebalance() {
     let waiting = broker.send_sync(&leader_response, &[]);
     assert_eq!(broker.take_sync_reply(waiting).error_code, ErrorCode::NONE);
     for _ in 0..2 {
-        broker.advance(5_000);
+        broker.advance_clock(5_000);
         broker.heartbeat(&leader_response.member_id, 2);
     }
     assert_eq!(broker.heartbeat(&leader_response.member_id, 2), ErrorCode::REBALANCE_IN_PROGRESS);

@@ -6,9 +6,9 @@ use super::*;
 fn stable_group_survives_failover_and_sessions_restart() {
     let mut broker = TestBroker::new();
     let (leader, follower) = broker.create_two_member_group();
-    broker.advance(9_000);
+    broker.advance_clock(9_000);
     broker.fail_over();
-    broker.advance(9_000);
+    broker.advance_clock(9_000);
     assert_eq!(broker.heartbeat(&leader.member_id, 2), ErrorCode::NONE);
     assert_eq!(broker.heartbeat(&follower.member_id, 2), ErrorCode::NONE);
     let request_id = broker.send_sync(&follower, &[]);
@@ -19,7 +19,7 @@ fn stable_group_survives_failover_and_sessions_restart() {
     );
     let rejoined = broker.join(JoinGroupRequest { member_id: follower.member_id.clone(), ..join_request() });
     assert_eq!(rejoined.generation_id, 2);
-    broker.advance(10_000);
+    broker.advance_clock(10_000);
     assert_eq!(
         broker.heartbeat(&leader.member_id, 2),
         ErrorCode::UNKNOWN_MEMBER_ID,
@@ -76,10 +76,10 @@ fn static_members_and_open_transactions_survive_failover() {
         (restarted.error_code, restarted.generation_id, restarted.skip_assignment),
         (ErrorCode::NONE, 1, true)
     );
-    assert_eq!(broker.fetch(0, true).1, ErrorCode::UNSTABLE_OFFSET_COMMIT);
+    assert_eq!(broker.fetch_offset(0, true).1, ErrorCode::UNSTABLE_OFFSET_COMMIT);
     broker.write_marker(7, 1, true);
     broker.fail_over();
-    assert_eq!(broker.fetch(0, true), (5, ErrorCode::NONE));
+    assert_eq!(broker.fetch_offset(0, true), (5, ErrorCode::NONE));
 }
 
 #[test]

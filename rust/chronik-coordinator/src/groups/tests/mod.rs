@@ -57,7 +57,7 @@ pub(super) struct TestBroker {
 }
 
 /// Builds a metadata image from `(topic name, topic id, partition count)` tuples.
-pub(super) fn topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage> {
+pub(super) fn image_with_topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage> {
     let assignment = Assignment::initial(vec![NodeId(1)], &BTreeMap::new());
     let mut image = MetaImage::default();
     for &(name, id, partitions) in names {
@@ -73,18 +73,18 @@ pub(super) fn topics(names: &[(&str, u128, usize)]) -> Arc<MetaImage> {
 
 /// Builds a configuration with the given static broker settings and two topics: `t` (id 1, 4 partitions) and
 /// `u` (id 2, 2 partitions).
-pub(super) fn config(static_configs: &[(&str, &str)]) -> GroupsConfig {
+pub(super) fn config_with_test_topics(static_configs: &[(&str, &str)]) -> GroupsConfig {
     let mut all: BTreeMap<String, String> =
         [("group.initial.rebalance.delay.ms", "0"), ("group.min.session.timeout.ms", "1")]
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .into();
     all.extend(static_configs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())));
-    GroupsConfig::from_image(&topics(&[("t", 1, 4), ("u", 2, 2)]), NodeId(1), &all)
+    GroupsConfig::from_image(&image_with_topics(&[("t", 1, 4), ("u", 2, 2)]), NodeId(1), &all)
 }
 
 impl TestBroker {
     pub(super) fn new() -> TestBroker {
-        TestBroker::with_config(config(&[]))
+        TestBroker::with_config(config_with_test_topics(&[]))
     }
 
     pub(super) fn with_config(config: GroupsConfig) -> TestBroker {
@@ -106,7 +106,7 @@ impl TestBroker {
         1_000_000 + self.now_ms
     }
 
-    fn inputs(&mut self) -> Inputs {
+    fn next_inputs(&mut self) -> Inputs {
         self.calls += 1;
         let random = u128::from(self.calls) << 64;
         Inputs { now_ms: self.now_ms, wall_ms: self.wall_ms(), random }
@@ -139,7 +139,7 @@ impl TestBroker {
 
     /// Sends a request that the coordinator may park. Use `take_reply` to get its reply.
     pub(super) fn send(&mut self, call: GroupCall, version: i16) -> RequestId {
-        let inputs = self.inputs();
+        let inputs = self.next_inputs();
         let request_id = RequestId(self.calls);
         self.outstanding.insert(request_id);
         let caller = Caller {
@@ -165,11 +165,11 @@ impl TestBroker {
     }
 
     /// Advances the clock, and runs the coordinator's timers at each deadline on the way.
-    pub(super) fn advance(&mut self, by_ms: i64) {
+    pub(super) fn advance_clock(&mut self, by_ms: i64) {
         let until_ms = self.now_ms + by_ms;
         while let Some(due_ms) = self.machine.next_deadline_ms().filter(|due_ms| *due_ms <= until_ms) {
             self.now_ms = self.now_ms.max(due_ms);
-            let inputs = self.inputs();
+            let inputs = self.next_inputs();
             let output = self.machine.on_time(inputs);
             self.apply_output(output);
         }
@@ -179,7 +179,7 @@ impl TestBroker {
     /// Replaces the coordinator with a new leader that starts from a snapshot of the log. Parked requests
     /// never get a reply.
     pub(super) fn fail_over(&mut self) {
-        let inputs = self.inputs();
+        let inputs = self.next_inputs();
         let restored = GroupsState::restore(&self.log.snapshot()).expect("restores");
         self.machine = Groups::activate(restored, self.config.clone(), inputs);
         self.outstanding.clear();
@@ -187,7 +187,7 @@ impl TestBroker {
 
     pub(super) fn write_marker(&mut self, producer: i64, epoch: i16, committed: bool) {
         let transaction = OpenTransaction { producer, epoch };
-        let inputs = self.inputs();
+        let inputs = self.next_inputs();
         self.log.apply_marker(transaction, committed);
         let output = self.machine.on_marker(transaction, committed, inputs);
         self.apply_output(output);
@@ -210,12 +210,12 @@ impl TestBroker {
     }
 
     /// Fetches the committed offset and the error code for a partition of topic `t`.
-    pub(super) fn fetch(&mut self, partition: i32, require_stable: bool) -> (i64, ErrorCode) {
-        let fetched = self.fetch_partition(GROUP, "t", partition, require_stable);
+    pub(super) fn fetch_offset(&mut self, partition: i32, require_stable: bool) -> (i64, ErrorCode) {
+        let fetched = self.fetch_partition_offset(GROUP, "t", partition, require_stable);
         (fetched.committed_offset, fetched.error_code)
     }
 
-    pub(super) fn fetch_partition(
+    pub(super) fn fetch_partition_offset(
         &mut self,
         group: &str,
         topic: &str,
@@ -393,7 +393,7 @@ impl TestBroker {
     }
 }
 
-pub(super) fn protocol(name: &str, metadata: &str) -> JoinGroupRequestProtocol {
+pub(super) fn join_protocol(name: &str, metadata: &str) -> JoinGroupRequestProtocol {
     JoinGroupRequestProtocol { name: name.to_owned(), metadata: Bytes::from(metadata.to_owned()) }
 }
 
@@ -403,7 +403,7 @@ pub(super) fn join_request() -> JoinGroupRequest {
         session_timeout_ms: 10_000,
         rebalance_timeout_ms: 30_000,
         protocol_type: "consumer".to_owned(),
-        protocols: vec![protocol("range", "wants t")],
+        protocols: vec![join_protocol("range", "wants t")],
         ..Default::default()
     }
 }
@@ -434,7 +434,7 @@ pub(super) struct Consumer {
 }
 
 /// Creates a client that subscribes to `topics` and has not joined yet.
-pub(super) fn consumer(id: &str, topics: &[&str]) -> Consumer {
+pub(super) fn new_consumer(id: &str, topics: &[&str]) -> Consumer {
     let base_request = ConsumerGroupHeartbeatRequest {
         group_id: GROUP.to_owned(),
         rebalance_timeout_ms: 30_000,
@@ -446,7 +446,7 @@ pub(super) fn consumer(id: &str, topics: &[&str]) -> Consumer {
 
 impl Consumer {
     /// Builds a full heartbeat, which includes the subscription and the owned partitions.
-    pub(super) fn heartbeat(&self) -> ConsumerGroupHeartbeatRequest {
+    pub(super) fn full_heartbeat_request(&self) -> ConsumerGroupHeartbeatRequest {
         let mut lists: BTreeMap<u128, Vec<i32>> = BTreeMap::new();
         for (topic, partition) in &self.owned {
             lists.entry(*topic).or_default().push(*partition);
@@ -465,7 +465,7 @@ impl Consumer {
 
     /// Sends a full heartbeat and, on success, adopts the epoch and the assignment from the response.
     pub(super) fn send_heartbeat(&mut self, broker: &mut TestBroker) -> ErrorCode {
-        let response = broker.consumer_heartbeat(self.heartbeat());
+        let response = broker.consumer_heartbeat(self.full_heartbeat_request());
         if response.error_code == ErrorCode::NONE {
             self.epoch = response.member_epoch;
             if let Some(assignment) = response.assignment {
@@ -494,7 +494,7 @@ impl TestBroker {
         }
     }
 
-    pub(super) fn describe_consumers(&mut self) -> consumer_group_describe::DescribedGroup {
+    pub(super) fn describe_consumer_group(&mut self) -> consumer_group_describe::DescribedGroup {
         match self.call(GroupCall::ConsumerDescribe { group_id: GROUP.to_owned() }, 1) {
             GroupReply::ConsumerDescribe(described) => described,
             other => panic!("{other:?}"),
@@ -502,7 +502,7 @@ impl TestBroker {
     }
 
     /// Sends heartbeats from all clients until their epochs and assignments stop changing.
-    pub(super) fn converge(&mut self, clients: &mut [&mut Consumer]) {
+    pub(super) fn heartbeat_until_stable(&mut self, clients: &mut [&mut Consumer]) {
         for _ in 0..20 {
             let before: Vec<_> = clients.iter().map(|client| (client.epoch, client.owned.clone())).collect();
             for client in clients.iter_mut() {

@@ -7,9 +7,9 @@ const DAY_MS: i64 = 24 * 3_600_000;
 
 /// Builds a JoinGroup request whose metadata is a version 0 consumer subscription to `topic`. The topic name
 /// must be one byte long.
-fn join_subscribed_to(topic: &str) -> JoinGroupRequest {
+fn join_request_for_topic(topic: &str) -> JoinGroupRequest {
     let metadata = format!("\0\0\0\0\0\x01\0\x01{topic}\u{0}\0\0\0");
-    JoinGroupRequest { protocols: vec![protocol("range", &metadata)], ..join_request() }
+    JoinGroupRequest { protocols: vec![join_protocol("range", &metadata)], ..join_request() }
 }
 
 fn delete_offset(broker: &mut TestBroker, topic: &str, partition: i32) -> (ErrorCode, ErrorCode) {
@@ -32,7 +32,7 @@ fn delete_offset(broker: &mut TestBroker, topic: &str, partition: i32) -> (Error
 #[test]
 fn uncommitted_offset_is_minus_one_without_error() {
     let mut broker = TestBroker::new();
-    let fetched = broker.fetch_partition("unknown", "t", 0, true);
+    let fetched = broker.fetch_partition_offset("unknown", "t", 0, true);
     assert_eq!((fetched.committed_offset, fetched.error_code), (-1, ErrorCode::NONE));
     assert_eq!((fetched.committed_leader_epoch, fetched.metadata.as_deref()), (-1, Some("")));
 }
@@ -41,12 +41,12 @@ fn uncommitted_offset_is_minus_one_without_error() {
 fn commit_creates_group_and_fetch_returns_committed_values() {
     let mut broker = TestBroker::new();
     assert_eq!(broker.commit(commit_request(2, 41)), ErrorCode::NONE);
-    let fetched = broker.fetch_partition(GROUP, "t", 2, false);
+    let fetched = broker.fetch_partition_offset(GROUP, "t", 2, false);
     assert_eq!((fetched.committed_offset, fetched.committed_leader_epoch), (41, 3));
     assert_eq!(fetched.metadata.as_deref(), Some("note"));
     assert_eq!(broker.commit(commit_request(2, 40)), ErrorCode::NONE, "committing a lower offset is allowed");
-    assert_eq!(broker.fetch(2, false).0, 40);
-    assert_eq!(broker.fetch(1, false), (-1, ErrorCode::NONE));
+    assert_eq!(broker.fetch_offset(2, false).0, 40);
+    assert_eq!(broker.fetch_offset(1, false), (-1, ErrorCode::NONE));
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn metadata_over_4096_characters_fails_only_its_partition() {
     };
     let errors: Vec<_> = response.topics[0].partitions.iter().map(|partition| partition.error_code).collect();
     assert_eq!(errors, [ErrorCode::NONE, ErrorCode::OFFSET_METADATA_TOO_LARGE]);
-    assert_eq!((broker.fetch(0, false).0, broker.fetch(1, false).0), (5, -1));
+    assert_eq!((broker.fetch_offset(0, false).0, broker.fetch_offset(1, false).0), (5, -1));
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_commit_keeps_its_member_alive() {
     let mut broker = TestBroker::new();
     let (leader, follower) = broker.create_two_member_group();
     for _ in 0..4 {
-        broker.advance(6_000);
+        broker.advance_clock(6_000);
         let request = OffsetCommitRequest {
             member_id: leader.member_id.clone(),
             generation_id_or_member_epoch: 2,
@@ -170,14 +170,14 @@ fn transactional_offsets_take_effect_only_at_commit_marker() {
     let mut broker = TestBroker::new();
     broker.commit(commit_request(0, 1));
     assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 0, 5)), ErrorCode::NONE);
-    assert_eq!(broker.fetch(0, false), (1, ErrorCode::NONE));
-    assert_eq!(broker.fetch(0, true), (-1, ErrorCode::UNSTABLE_OFFSET_COMMIT));
-    assert_eq!(broker.fetch(1, true), (-1, ErrorCode::NONE));
+    assert_eq!(broker.fetch_offset(0, false), (1, ErrorCode::NONE));
+    assert_eq!(broker.fetch_offset(0, true), (-1, ErrorCode::UNSTABLE_OFFSET_COMMIT));
+    assert_eq!(broker.fetch_offset(1, true), (-1, ErrorCode::NONE));
     broker.write_marker(7, 0, true);
-    assert_eq!(broker.fetch(0, true), (5, ErrorCode::NONE));
+    assert_eq!(broker.fetch_offset(0, true), (5, ErrorCode::NONE));
     assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 0, 8)), ErrorCode::NONE);
     broker.write_marker(7, 0, false);
-    assert_eq!(broker.fetch(0, true), (5, ErrorCode::NONE), "aborted");
+    assert_eq!(broker.fetch_offset(0, true), (5, ErrorCode::NONE), "aborted");
     broker.write_marker(99, 0, true);
 }
 
@@ -195,12 +195,12 @@ fn stale_producer_epoch_is_rejected_and_newer_marker_ends_transaction() {
     );
     broker.write_marker(7, 2, true);
     assert_eq!(
-        broker.fetch(0, true).1,
+        broker.fetch_offset(0, true).1,
         ErrorCode::UNSTABLE_OFFSET_COMMIT,
         "a marker with an older epoch does not end the transaction"
     );
     broker.write_marker(7, 4, false);
-    assert_eq!(broker.fetch(0, true), (-1, ErrorCode::NONE));
+    assert_eq!(broker.fetch_offset(0, true), (-1, ErrorCode::NONE));
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn later_commit_overrides_transactional_offset_regardless_of_marker_order() {
     broker.commit_in_transaction(txn_commit_request(7, 0, 0, 5));
     broker.commit(commit_request(0, 6));
     broker.write_marker(7, 0, true);
-    assert_eq!(broker.fetch(0, true), (6, ErrorCode::NONE));
+    assert_eq!(broker.fetch_offset(0, true), (6, ErrorCode::NONE));
 
     // A follower may apply the marker before the later record, and the leader after it. Both must reach the
     // same state.
@@ -265,7 +265,7 @@ fn offset_delete_is_rejected_while_group_subscribes_to_topic() {
     assert_eq!(delete_offset(&mut broker, "t", 0).0, ErrorCode::GROUP_ID_NOT_FOUND);
     broker.commit(commit_request(0, 1));
     broker.commit(commit_request(1, 1));
-    let (_, request_id) = broker.send_first_join(join_subscribed_to("t"));
+    let (_, request_id) = broker.send_first_join(join_request_for_topic("t"));
     let joined = broker.take_join_reply(request_id);
     let request_id = broker.send_sync(&joined, &[]);
     broker.take_sync_reply(request_id);
@@ -281,9 +281,9 @@ fn offset_delete_is_rejected_while_group_subscribes_to_topic() {
         delete_offset(&mut broker, "t", 999),
         (ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     );
-    assert_eq!(broker.fetch(999, false).0, 7, "a rejected deletion keeps the offset");
+    assert_eq!(broker.fetch_offset(999, false).0, 7, "a rejected deletion keeps the offset");
     assert_eq!(delete_offset(&mut broker, "t", 0), (ErrorCode::NONE, ErrorCode::NONE));
-    assert_eq!((broker.fetch(0, false).0, broker.fetch(1, false).0), (-1, 1));
+    assert_eq!((broker.fetch_offset(0, false).0, broker.fetch_offset(1, false).0), (-1, 1));
 
     let mut broker = TestBroker::new();
     let connect = JoinGroupRequest { protocol_type: "connect".to_owned(), ..join_request() };
@@ -295,22 +295,22 @@ fn offset_delete_is_rejected_while_group_subscribes_to_topic() {
 fn standalone_consumer_offsets_expire_from_commit_time() {
     let mut broker = TestBroker::new();
     broker.commit(commit_request(0, 1));
-    broker.advance(4 * DAY_MS);
+    broker.advance_clock(4 * DAY_MS);
     broker.commit(commit_request(1, 1));
     broker.commit_in_transaction(txn_commit_request(7, 0, 0, 9));
-    broker.advance(4 * DAY_MS);
-    assert_eq!(broker.fetch(0, false).0, 1, "an open transaction prevents expiry");
+    broker.advance_clock(4 * DAY_MS);
+    assert_eq!(broker.fetch_offset(0, false).0, 1, "an open transaction prevents expiry");
     broker.write_marker(7, 0, false);
-    broker.advance(600_000);
-    assert_eq!((broker.fetch(0, false).0, broker.fetch(1, false).0), (-1, 1));
-    broker.advance(4 * DAY_MS);
+    broker.advance_clock(600_000);
+    assert_eq!((broker.fetch_offset(0, false).0, broker.fetch_offset(1, false).0), (-1, 1));
+    broker.advance_clock(4 * DAY_MS);
     assert_eq!(broker.log.groups().count(), 0, "the group expires with its last offset");
 }
 
 #[test]
 fn subscribed_offsets_expire_only_after_group_becomes_empty() {
     let mut broker = TestBroker::new();
-    let long = JoinGroupRequest { session_timeout_ms: 1_800_000, ..join_subscribed_to("t") };
+    let long = JoinGroupRequest { session_timeout_ms: 1_800_000, ..join_request_for_topic("t") };
     let (id, request_id) = broker.send_first_join(long);
     let joined = broker.take_join_reply(request_id);
     let request_id = broker.send_sync(&joined, &[]);
@@ -325,19 +325,22 @@ fn subscribed_offsets_expire_only_after_group_becomes_empty() {
     unsubscribed.topics[0].name = "u".to_owned();
     broker.commit(unsubscribed);
     for _ in 0..(8 * DAY_MS / 1_000_000) {
-        broker.advance(1_000_000);
+        broker.advance_clock(1_000_000);
         assert_eq!(broker.heartbeat(&id, 1), ErrorCode::NONE);
     }
     assert_eq!(
-        (broker.fetch(0, false).0, broker.fetch_partition(GROUP, "u", 0, false).committed_offset),
+        (
+            broker.fetch_offset(0, false).0,
+            broker.fetch_partition_offset(GROUP, "u", 0, false).committed_offset
+        ),
         (1, -1)
     );
     broker.leave(&id, None);
     broker.fail_over();
-    broker.advance(7 * DAY_MS - 1);
-    assert_eq!(broker.fetch(0, false).0, 1);
-    broker.advance(600_001);
-    assert_eq!(broker.fetch(0, false).0, -1);
+    broker.advance_clock(7 * DAY_MS - 1);
+    assert_eq!(broker.fetch_offset(0, false).0, 1);
+    broker.advance_clock(600_001);
+    assert_eq!(broker.fetch_offset(0, false).0, -1);
     assert_eq!(broker.log.groups().count(), 0);
 }
 
@@ -346,10 +349,10 @@ fn retention_time_in_old_commit_version_overrides_default() {
     let mut broker = TestBroker::new();
     let request = OffsetCommitRequest { retention_time_ms: DAY_MS, ..commit_request(0, 1) };
     assert_eq!(broker.commit_with_version(request, 3), ErrorCode::NONE);
-    broker.advance(DAY_MS - 1);
-    assert_eq!(broker.fetch(0, false).0, 1);
-    broker.advance(600_001);
-    assert_eq!(broker.fetch(0, false).0, -1);
+    broker.advance_clock(DAY_MS - 1);
+    assert_eq!(broker.fetch_offset(0, false).0, 1);
+    broker.advance_clock(600_001);
+    assert_eq!(broker.fetch_offset(0, false).0, -1);
 }
 
 #[test]
@@ -378,10 +381,10 @@ fn recreated_topic_does_not_inherit_offsets() {
         }
     };
     assert_eq!(fetch_by_new_topic_id(&mut broker), -1);
-    broker.configure(GroupsConfig { topics: topics(&[("t", 9, 4)]), ..broker.config.clone() });
-    broker.advance(1_000);
-    assert_eq!(broker.fetch(0, false).0, -1);
-    let response = broker.fetch_partition(GROUP, "not in our image", 0, false);
+    broker.configure(GroupsConfig { topics: image_with_topics(&[("t", 9, 4)]), ..broker.config.clone() });
+    broker.advance_clock(1_000);
+    assert_eq!(broker.fetch_offset(0, false).0, -1);
+    let response = broker.fetch_partition_offset(GROUP, "not in our image", 0, false);
     assert_eq!(response.committed_offset, 8, "our metadata may lag behind the client's");
 }
 
@@ -412,7 +415,7 @@ fn offset_with_unknown_topic_id_needs_current_metadata() {
     };
     assert_eq!(fetch_first_offset(&mut broker, by_name(), false), (Some(7), false));
     assert_eq!(fetch_first_offset(&mut broker, None, false), (Some(7), false));
-    broker.configure(GroupsConfig { topics: topics(&[("t", 9, 4)]), ..broker.config.clone() });
+    broker.configure(GroupsConfig { topics: image_with_topics(&[("t", 9, 4)]), ..broker.config.clone() });
     assert_eq!(fetch_first_offset(&mut broker, by_name(), false), (Some(7), true));
     assert_eq!(fetch_first_offset(&mut broker, by_name(), true), (Some(-1), false));
     assert_eq!(fetch_first_offset(&mut broker, None, true), (None, false));

@@ -99,7 +99,10 @@ struct ClassicSimulation {
 
 impl ClassicSimulation {
     fn new(delay_ms: &str) -> ClassicSimulation {
-        let broker = TestBroker::with_config(config(&[("group.initial.rebalance.delay.ms", delay_ms)]));
+        let broker = TestBroker::with_config(config_with_test_topics(&[(
+            "group.initial.rebalance.delay.ms",
+            delay_ms,
+        )]));
         let client = |index: usize| Client {
             member_id: String::new(),
             // The last client is a static member.
@@ -138,8 +141,8 @@ impl ClassicSimulation {
                 self.commit_in_transaction(producer, partition)
             }
             ClassicEvent::Marker(producer, committed) => self.write_marker(producer, committed),
-            ClassicEvent::Fetch(partition) => self.fetch(partition),
-            ClassicEvent::Wait(ms) => self.broker.advance(ms),
+            ClassicEvent::Fetch(partition) => self.check_offset_fetch(partition),
+            ClassicEvent::Wait(ms) => self.broker.advance_clock(ms),
             ClassicEvent::FailOver => {
                 self.broker.fail_over();
                 for client in &mut self.clients {
@@ -160,7 +163,7 @@ impl ClassicSimulation {
             // Let the rebalance timeout expire, so that the coordinator stops waiting for members that do not
             // join.
             if participants().any(|client| matches!(self.clients[client].phase, Phase::Joining(_))) {
-                self.broker.advance(5_000);
+                self.broker.advance_clock(5_000);
                 (0..CLIENTS).for_each(|client| self.poll(client));
             }
         }
@@ -326,11 +329,11 @@ impl ClassicSimulation {
         }
     }
 
-    fn fetch(&mut self, partition: i32) {
+    fn check_offset_fetch(&mut self, partition: i32) {
         let expected = self.model.offsets.get(&partition).copied().unwrap_or(-1);
-        assert_eq!(self.broker.fetch(partition, false), (expected, ErrorCode::NONE));
+        assert_eq!(self.broker.fetch_offset(partition, false), (expected, ErrorCode::NONE));
         let unstable = self.model.pending_offsets.values().any(|offsets| offsets.contains_key(&partition));
-        let (_, error) = self.broker.fetch(partition, true);
+        let (_, error) = self.broker.fetch_offset(partition, true);
         assert_eq!(error == ErrorCode::UNSTABLE_OFFSET_COMMIT, unstable);
     }
 }
@@ -388,11 +391,12 @@ impl ConsumerSimulation {
                 }
             }
             ConsumerEvent::ResponseLost(client) => {
-                self.broker.consumer_heartbeat(self.clients[client].heartbeat());
+                self.broker.consumer_heartbeat(self.clients[client].full_heartbeat_request());
             }
             ConsumerEvent::Leave(client) => {
                 let client = &mut self.clients[client];
-                let leave = ConsumerGroupHeartbeatRequest { member_epoch: -1, ..client.heartbeat() };
+                let leave =
+                    ConsumerGroupHeartbeatRequest { member_epoch: -1, ..client.full_heartbeat_request() };
                 self.broker.consumer_heartbeat(leave);
                 (client.epoch, client.owned) = (0, Vec::new());
             }
@@ -406,7 +410,7 @@ impl ConsumerSimulation {
             }
             ConsumerEvent::ChangeTopics(topic_set) => {
                 self.image_offset += 1;
-                let mut image = MetaImage::clone(&topics(TOPIC_SETS[topic_set]));
+                let mut image = MetaImage::clone(&image_with_topics(TOPIC_SETS[topic_set]));
                 image.offset = Offset(self.image_offset);
                 self.broker.configure(GroupsConfig { topics: Arc::new(image), ..self.broker.config.clone() });
             }
@@ -424,7 +428,7 @@ impl ConsumerSimulation {
                 assert_eq!(other, None, "{partition:?} is also owned by {}", client.id);
             }
         }
-        let Some(group) = self.broker.log.consumer(GROUP) else { return };
+        let Some(group) = self.broker.log.consumer_group(GROUP) else { return };
         let mut owners: BTreeMap<(TopicId, i32), &str> = BTreeMap::new();
         for (id, member) in &group.members {
             for partition in member.assigned.iter().chain(member.revoking.iter()) {
@@ -445,7 +449,7 @@ proptest! {
             simulation.run(event);
         }
         for partition in 0..PARTITIONS {
-            simulation.fetch(partition);
+            simulation.check_offset_fetch(partition);
         }
     }
 
@@ -456,8 +460,8 @@ proptest! {
     ) {
         let assignors = if range { "range" } else { "uniform" };
         let mut simulation = ConsumerSimulation {
-            broker: TestBroker::with_config(config(&[("group.consumer.assignors", assignors)])),
-            clients: (0..CLIENTS).map(|index| consumer(&format!("m{index}"), &["t"])).collect(),
+            broker: TestBroker::with_config(config_with_test_topics(&[("group.consumer.assignors", assignors)])),
+            clients: (0..CLIENTS).map(|index| new_consumer(&format!("m{index}"), &["t"])).collect(),
             image_offset: 0,
         };
         for event in &events {
@@ -467,12 +471,12 @@ proptest! {
             for client in 0..CLIENTS {
                 simulation.run(&ConsumerEvent::Heartbeat(client));
             }
-            if round > 3 && simulation.broker.describe_consumers().group_state == "Stable" {
+            if round > 3 && simulation.broker.describe_consumer_group().group_state == "Stable" {
                 break;
             }
         }
         let ConsumerSimulation { mut broker, clients, .. } = simulation;
-        prop_assert_eq!(broker.describe_consumers().group_state, "Stable");
+        prop_assert_eq!(broker.describe_consumer_group().group_state, "Stable");
         let owned: BTreeSet<_> = clients.iter().flat_map(|client| client.owned.iter().copied()).collect();
         for topic in broker.config.topics.topics() {
             let is_subscribed = clients.iter().any(|client| {

@@ -7,7 +7,7 @@ use super::*;
 const LIMIT: usize = 3_500;
 const FULL: ErrorCode = ErrorCode::INVALID_COMMIT_OFFSET_SIZE;
 
-fn commit_with_metadata(partition: i32, bytes: usize) -> OffsetCommitRequest {
+fn commit_request_with_metadata(partition: i32, bytes: usize) -> OffsetCommitRequest {
     let mut request = commit_request(partition, 1 + bytes as i64);
     request.topics[0].partitions[0].committed_metadata = Some("m".repeat(bytes));
     request
@@ -16,9 +16,10 @@ fn commit_with_metadata(partition: i32, bytes: usize) -> OffsetCommitRequest {
 /// Returns a broker with three offsets that have 1,000 bytes of metadata each, so that a fourth exceeds
 /// `LIMIT`.
 fn nearly_full_broker() -> TestBroker {
-    let mut broker = TestBroker::with_config(GroupsConfig { state_bytes_max: LIMIT, ..config(&[]) });
+    let mut broker =
+        TestBroker::with_config(GroupsConfig { state_bytes_max: LIMIT, ..config_with_test_topics(&[]) });
     for partition in 0..3 {
-        assert_eq!(broker.commit(commit_with_metadata(partition, 1_000)), ErrorCode::NONE);
+        assert_eq!(broker.commit(commit_request_with_metadata(partition, 1_000)), ErrorCode::NONE);
     }
     broker
 }
@@ -27,9 +28,9 @@ fn nearly_full_broker() -> TestBroker {
 fn new_offsets_are_rejected_at_the_limit_by_every_leader() {
     let mut broker = nearly_full_broker();
     for _ in 0..2 {
-        assert_eq!(broker.commit(commit_with_metadata(3, 1_000)), FULL);
-        assert_eq!(broker.commit(commit_with_metadata(0, 2_000)), FULL);
-        assert_eq!(broker.machine.take_rejection().map(|full| full.limit), Some(LIMIT));
+        assert_eq!(broker.commit(commit_request_with_metadata(3, 1_000)), FULL);
+        assert_eq!(broker.commit(commit_request_with_metadata(0, 2_000)), FULL);
+        assert_eq!(broker.machine.take_state_full_rejection().map(|full| full.limit), Some(LIMIT));
         broker.fail_over();
     }
     assert_eq!(broker.batches, 3);
@@ -40,16 +41,16 @@ fn new_offsets_are_rejected_at_the_limit_by_every_leader() {
 fn offsets_can_be_replaced_and_deleted_above_the_limit() {
     let mut broker = nearly_full_broker();
     broker.configure(GroupsConfig { state_bytes_max: 1_500, ..broker.config.clone() });
-    assert_eq!(broker.commit(commit_with_metadata(3, 0)), FULL);
+    assert_eq!(broker.commit(commit_request_with_metadata(3, 0)), FULL);
     assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 3, 5)), FULL);
-    assert_eq!(broker.commit(commit_with_metadata(0, 1_000)), ErrorCode::NONE);
+    assert_eq!(broker.commit(commit_request_with_metadata(0, 1_000)), ErrorCode::NONE);
     assert_eq!(broker.commit_in_transaction(txn_commit_request(7, 0, 1, 5)), ErrorCode::NONE);
     broker.write_marker(7, 0, true);
     let partitions = vec![OffsetDeleteRequestPartition { partition_index: 2 }];
     let topics = vec![OffsetDeleteRequestTopic { name: "t".to_owned(), partitions }];
     broker.call(GroupCall::OffsetDelete(OffsetDeleteRequest { group_id: GROUP.to_owned(), topics }), 0);
     assert_eq!(
-        broker.commit(commit_with_metadata(3, 0)),
+        broker.commit(commit_request_with_metadata(3, 0)),
         ErrorCode::NONE,
         "the marker and the deletion freed space"
     );

@@ -41,7 +41,7 @@ fn stateless_topology(topics: &[&str]) -> Topology {
     Topology { epoch: 0, subtopologies: vec![subtopology] }
 }
 
-pub(super) fn join_heartbeat(id: &str, topology: Topology) -> StreamsGroupHeartbeatRequest {
+pub(super) fn join_heartbeat_request(id: &str, topology: Topology) -> StreamsGroupHeartbeatRequest {
     StreamsGroupHeartbeatRequest {
         group_id: GROUP.into(),
         member_id: id.into(),
@@ -55,7 +55,7 @@ pub(super) fn join_heartbeat(id: &str, topology: Topology) -> StreamsGroupHeartb
     }
 }
 
-pub(super) fn heartbeat(id: &str, epoch: i32) -> StreamsGroupHeartbeatRequest {
+pub(super) fn heartbeat_request(id: &str, epoch: i32) -> StreamsGroupHeartbeatRequest {
     StreamsGroupHeartbeatRequest {
         group_id: GROUP.into(),
         member_id: id.into(),
@@ -64,12 +64,12 @@ pub(super) fn heartbeat(id: &str, epoch: i32) -> StreamsGroupHeartbeatRequest {
     }
 }
 
-fn heartbeat_with_tasks(id: &str, epoch: i32, active: &[TaskIds]) -> StreamsGroupHeartbeatRequest {
+fn heartbeat_request_with_tasks(id: &str, epoch: i32, active: &[TaskIds]) -> StreamsGroupHeartbeatRequest {
     StreamsGroupHeartbeatRequest {
         active_tasks: Some(active.to_vec()),
         standby_tasks: Some(vec![]),
         warmup_tasks: Some(vec![]),
-        ..heartbeat(id, epoch)
+        ..heartbeat_request(id, epoch)
     }
 }
 
@@ -80,7 +80,7 @@ pub(super) fn flatten_tasks(tasks: Option<&Vec<TaskIds>>) -> TaskList {
         .collect()
 }
 
-fn tasks(subtopology_id: &str, partitions: std::ops::Range<i32>) -> TaskList {
+fn task_range(subtopology_id: &str, partitions: std::ops::Range<i32>) -> TaskList {
     partitions.map(|partition| (subtopology_id.to_owned(), partition)).collect()
 }
 
@@ -97,9 +97,9 @@ pub(super) fn streams_config(static_configs: &[(&str, &str)], with_internal_topi
         ("group.streams.min.session.timeout.ms", "1"),
     ];
     all.extend(static_configs);
-    let mut config = config(&all);
+    let mut config = config_with_test_topics(&all);
     if with_internal_topics {
-        config.topics = topics(&[("t", 1, 4), ("u", 2, 2), ("r", 3, 4), ("c", 4, 4)]);
+        config.topics = image_with_topics(&[("t", 1, 4), ("u", 2, 2), ("r", 3, 4), ("c", 4, 4)]);
     }
     config
 }
@@ -133,7 +133,7 @@ impl TestBroker {
         response
     }
 
-    fn streams_error(&mut self, request: StreamsGroupHeartbeatRequest) -> ErrorCode {
+    fn streams_heartbeat_error(&mut self, request: StreamsGroupHeartbeatRequest) -> ErrorCode {
         let before = self.batches;
         let (response, topics_to_create) = self.call_streams_heartbeat(request, None);
         assert_eq!((self.batches, topics_to_create), (before, None), "a rejected heartbeat changes nothing");
@@ -141,7 +141,7 @@ impl TestBroker {
         response.error_code
     }
 
-    fn describe_streams(&mut self) -> streams_group_describe::DescribedGroup {
+    fn describe_streams_group(&mut self) -> streams_group_describe::DescribedGroup {
         match self.call(GroupCall::StreamsDescribe { group_id: GROUP.to_owned() }, 0) {
             GroupReply::StreamsDescribe(described) => described,
             other => panic!("{other:?}"),
@@ -153,7 +153,7 @@ impl TestBroker {
 fn tasks_are_assigned_only_after_internal_topics_exist() {
     let mut broker = TestBroker::with_config(streams_config(&[], false));
     let (response, topics_to_create) =
-        broker.call_streams_heartbeat(join_heartbeat("a", stateful_topology()), None);
+        broker.call_streams_heartbeat(join_heartbeat_request("a", stateful_topology()), None);
     assert_eq!(response, StreamsGroupHeartbeatResponse::default());
     assert_eq!(topics_to_create, Some(vec![internal_topic("c", 4), internal_topic("r", 4)]));
     assert_eq!(
@@ -163,23 +163,23 @@ fn tasks_are_assigned_only_after_internal_topics_exist() {
     );
     // Topic creation fails. The member receives the error in its status and gets no tasks.
     let (response, topics_to_create) =
-        broker.call_streams_heartbeat(join_heartbeat("a", stateful_topology()), Some("c: no room"));
+        broker.call_streams_heartbeat(join_heartbeat_request("a", stateful_topology()), Some("c: no room"));
     assert_eq!((status_codes(&response), topics_to_create), (vec![status::MISSING_INTERNAL_TOPICS], None));
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Internal topics are missing: c, r; creation errors: c: no room");
     assert_eq!((response.member_epoch, flatten_tasks(response.active_tasks.as_ref())), (2, vec![]));
-    assert_eq!(broker.describe_streams().group_state, "NotReady");
+    assert_eq!(broker.describe_streams_group().group_state, "NotReady");
     // The topics now exist, and the next heartbeat detects them.
     broker.configure(streams_config(&[], true));
-    let response = broker.streams_heartbeat(heartbeat("a", 2));
+    let response = broker.streams_heartbeat(heartbeat_request("a", 2));
     assert_eq!((status_codes(&response), response.member_epoch), (vec![], 3));
-    let all = [tasks("0", 0..4), tasks("1", 0..4)].concat();
+    let all = [task_range("0", 0..4), task_range("1", 0..4)].concat();
     assert_eq!(flatten_tasks(response.active_tasks.as_ref()), all);
     assert_eq!(response.heartbeat_interval_ms, 5_000);
     let batches = broker.batches;
-    let response = broker.streams_heartbeat(heartbeat("a", 3));
+    let response = broker.streams_heartbeat(heartbeat_request("a", 3));
     assert_eq!((response.active_tasks, broker.batches), (None, batches), "nothing has changed");
-    let described = broker.describe_streams();
+    let described = broker.describe_streams_group();
     assert_eq!(
         (described.group_state.as_str(), described.group_epoch, described.assignment_epoch),
         ("Stable", 3, 3)
@@ -201,22 +201,22 @@ fn tasks_are_assigned_only_after_internal_topics_exist() {
 #[test]
 fn missing_or_mispartitioned_source_topics_are_reported_in_status() {
     let mut broker = TestBroker::with_config(streams_config(&[], false));
-    let response = broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t", "z"])));
+    let response = broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t", "z"])));
     assert_eq!(status_codes(&response), [status::MISSING_SOURCE_TOPICS]);
     let detail = &response.status.as_ref().unwrap()[0].status_detail;
     assert_eq!(detail, "Source topics z are missing.");
     let mut new_config = streams_config(&[], false);
-    new_config.topics = topics(&[("t", 1, 4), ("z", 9, 6)]);
+    new_config.topics = image_with_topics(&[("t", 1, 4), ("z", 9, 6)]);
     broker.configure(new_config.clone());
-    let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
+    let response = broker.streams_heartbeat(heartbeat_request("a", response.member_epoch));
     assert_eq!(
         (status_codes(&response), flatten_tasks(response.active_tasks.as_ref())),
-        (vec![], tasks("0", 0..6))
+        (vec![], task_range("0", 0..6))
     );
     // A source topic is deleted, so the member is left without tasks.
-    new_config.topics = topics(&[("t", 1, 4)]);
+    new_config.topics = image_with_topics(&[("t", 1, 4)]);
     broker.configure(new_config);
-    let response = broker.streams_heartbeat(heartbeat("a", response.member_epoch));
+    let response = broker.streams_heartbeat(heartbeat_request("a", response.member_epoch));
     assert_eq!(status_codes(&response), [status::MISSING_SOURCE_TOPICS]);
     assert_eq!(flatten_tasks(response.active_tasks.as_ref()), []);
 
@@ -224,38 +224,38 @@ fn missing_or_mispartitioned_source_topics_are_reported_in_status() {
     let mut copartitioned = stateless_topology(&["t", "u"]);
     copartitioned.subtopologies[0].copartition_groups =
         vec![CopartitionGroup { source_topics: vec![0, 1], ..Default::default() }];
-    let response = broker.streams_heartbeat(join_heartbeat("a", copartitioned));
+    let response = broker.streams_heartbeat(join_heartbeat_request("a", copartitioned));
     assert_eq!(status_codes(&response), [status::INCORRECTLY_PARTITIONED_TOPICS], "4 and 2 partitions");
 }
 
 #[test]
 fn task_moves_only_after_previous_owner_revokes_it() {
     let mut broker = TestBroker::with_config(streams_config(&[], true));
-    let first = broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
-    assert_eq!(flatten_tasks(first.active_tasks.as_ref()), tasks("0", 0..4));
-    let second = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
+    let first = broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
+    assert_eq!(flatten_tasks(first.active_tasks.as_ref()), task_range("0", 0..4));
+    let second = broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
     assert_eq!(
         (second.member_epoch, flatten_tasks(second.active_tasks.as_ref())),
         (3, vec![]),
         "a still owns all tasks"
     );
-    let revoking = broker.streams_heartbeat(heartbeat_with_tasks(
+    let revoking = broker.streams_heartbeat(heartbeat_request_with_tasks(
         "a",
         first.member_epoch,
         first.active_tasks.as_ref().unwrap(),
     ));
     let kept = revoking.active_tasks.clone().expect("a must revoke two tasks");
     assert_eq!((revoking.member_epoch, flatten_tasks(Some(&kept)).len()), (first.member_epoch, 2));
-    let waiting = broker.streams_heartbeat(heartbeat("b", 3));
+    let waiting = broker.streams_heartbeat(heartbeat_request("b", 3));
     assert_eq!(waiting.active_tasks, None, "a has not revoked the tasks yet");
-    assert_eq!(broker.describe_streams().group_state, "Reconciling");
-    let revoked = broker.streams_heartbeat(heartbeat_with_tasks("a", revoking.member_epoch, &kept));
+    assert_eq!(broker.describe_streams_group().group_state, "Reconciling");
+    let revoked = broker.streams_heartbeat(heartbeat_request_with_tasks("a", revoking.member_epoch, &kept));
     assert_eq!((revoked.member_epoch, revoked.active_tasks), (3, None));
-    let reassigned = broker.streams_heartbeat(heartbeat("b", 3));
+    let reassigned = broker.streams_heartbeat(heartbeat_request("b", 3));
     let mut all = [flatten_tasks(Some(&kept)), flatten_tasks(reassigned.active_tasks.as_ref())].concat();
     all.sort();
-    assert_eq!(all, tasks("0", 0..4));
-    assert_eq!(broker.describe_streams().group_state, "Stable");
+    assert_eq!(all, task_range("0", 0..4));
+    assert_eq!(broker.describe_streams_group().group_state, "Stable");
 }
 
 #[test]
@@ -264,22 +264,29 @@ fn member_is_removed_on_revocation_or_session_timeout() {
         TestBroker::with_config(streams_config(&[("group.streams.session.timeout.ms", "60000")], true));
     let short = StreamsGroupHeartbeatRequest {
         rebalance_timeout_ms: 1_000,
-        ..join_heartbeat("a", stateless_topology(&["t"]))
+        ..join_heartbeat_request("a", stateless_topology(&["t"]))
     };
     let first = broker.streams_heartbeat(short);
-    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
-    broker.streams_heartbeat(heartbeat_with_tasks(
+    broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
+    broker.streams_heartbeat(heartbeat_request_with_tasks(
         "a",
         first.member_epoch,
         first.active_tasks.as_ref().unwrap(),
     ));
-    broker.advance(1_000);
-    assert_eq!(broker.streams_error(heartbeat("a", first.member_epoch)), ErrorCode::UNKNOWN_MEMBER_ID);
-    let response = broker.streams_heartbeat(heartbeat("b", 3));
-    assert_eq!(flatten_tasks(response.active_tasks.as_ref()), tasks("0", 0..4));
-    broker.advance(60_000);
-    assert_eq!(broker.streams_error(heartbeat("b", 4)), ErrorCode::UNKNOWN_MEMBER_ID, "the session expired");
-    assert_eq!(broker.describe_streams().group_state, "Empty");
+    broker.advance_clock(1_000);
+    assert_eq!(
+        broker.streams_heartbeat_error(heartbeat_request("a", first.member_epoch)),
+        ErrorCode::UNKNOWN_MEMBER_ID
+    );
+    let response = broker.streams_heartbeat(heartbeat_request("b", 3));
+    assert_eq!(flatten_tasks(response.active_tasks.as_ref()), task_range("0", 0..4));
+    broker.advance_clock(60_000);
+    assert_eq!(
+        broker.streams_heartbeat_error(heartbeat_request("b", 4)),
+        ErrorCode::UNKNOWN_MEMBER_ID,
+        "the session expired"
+    );
+    assert_eq!(broker.describe_streams_group().group_state, "Empty");
 }
 
 #[test]
@@ -288,17 +295,20 @@ fn first_assignment_waits_for_initial_rebalance_delay() {
         &[("group.streams.initial.rebalance.delay.ms", "3000")],
         true,
     ));
-    let first = broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
+    let first = broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
     assert_eq!((status_codes(&first), first.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 1));
     assert_eq!(flatten_tasks(first.active_tasks.as_ref()), []);
-    let second = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
+    let second = broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
     assert_eq!(status_codes(&second), [status::ASSIGNMENT_DELAYED]);
-    broker.advance(2_999);
-    assert_eq!(status_codes(&broker.streams_heartbeat(heartbeat("a", 1))), [status::ASSIGNMENT_DELAYED]);
-    broker.advance(1);
+    broker.advance_clock(2_999);
+    assert_eq!(
+        status_codes(&broker.streams_heartbeat(heartbeat_request("a", 1))),
+        [status::ASSIGNMENT_DELAYED]
+    );
+    broker.advance_clock(1);
     let mut all = TaskList::new();
     for id in ["a", "b"] {
-        let response = broker.streams_heartbeat(heartbeat(id, 1));
+        let response = broker.streams_heartbeat(heartbeat_request(id, 1));
         assert_eq!(
             (status_codes(&response), flatten_tasks(response.active_tasks.as_ref()).len()),
             (vec![], 2)
@@ -306,21 +316,21 @@ fn first_assignment_waits_for_initial_rebalance_delay() {
         all.extend(flatten_tasks(response.active_tasks.as_ref()));
     }
     all.sort();
-    assert_eq!(all, tasks("0", 0..4), "the first assignment covers all tasks");
+    assert_eq!(all, task_range("0", 0..4), "the first assignment covers all tasks");
 }
 
 #[test]
 fn reassignment_waits_for_assignment_interval() {
     let mut broker =
         TestBroker::with_config(streams_config(&[("group.streams.assignment.interval.ms", "1000")], true));
-    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
-    let second = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
+    broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
+    let second = broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
     assert_eq!((status_codes(&second), second.member_epoch), (vec![status::ASSIGNMENT_DELAYED], 2));
-    broker.advance(1_000);
+    broker.advance_clock(1_000);
     assert_eq!(
         (
-            status_codes(&broker.streams_heartbeat(heartbeat("b", 2))),
-            broker.describe_streams().assignment_epoch
+            status_codes(&broker.streams_heartbeat(heartbeat_request("b", 2))),
+            broker.describe_streams_group().assignment_epoch
         ),
         (vec![], 3)
     );
@@ -330,20 +340,23 @@ fn reassignment_waits_for_assignment_interval() {
 fn standby_tasks_are_assigned_to_other_processes() {
     let mut broker =
         TestBroker::with_config(streams_config(&[("group.streams.num.standby.replicas", "1")], true));
-    let mut first = broker.streams_heartbeat(join_heartbeat("a", stateful_topology()));
+    let mut first = broker.streams_heartbeat(join_heartbeat_request("a", stateful_topology()));
     assert_eq!(flatten_tasks(first.standby_tasks.as_ref()), [], "there is no other process for standbys");
-    broker.streams_heartbeat(join_heartbeat("b", stateful_topology()));
+    broker.streams_heartbeat(join_heartbeat_request("b", stateful_topology()));
     for _ in 0..4 {
         let epoch = first.member_epoch;
-        let response =
-            broker.streams_heartbeat(heartbeat_with_tasks("a", epoch, first.active_tasks.as_ref().unwrap()));
+        let response = broker.streams_heartbeat(heartbeat_request_with_tasks(
+            "a",
+            epoch,
+            first.active_tasks.as_ref().unwrap(),
+        ));
         first = StreamsGroupHeartbeatResponse {
             active_tasks: response.active_tasks.clone().or(first.active_tasks),
             ..response
         };
-        broker.streams_heartbeat(heartbeat("b", 3));
+        broker.streams_heartbeat(heartbeat_request("b", 3));
     }
-    let described = broker.describe_streams();
+    let described = broker.describe_streams_group();
     assert_eq!(described.group_state, "Stable");
     let [a, b] = &described.members[..] else { panic!("two members") };
     for (member, other) in [(a, b), (b, a)] {
@@ -365,7 +378,7 @@ fn endpoints_are_sent_only_if_endpoint_epoch_is_stale() {
     let endpoint = Endpoint { host: "h".into(), port: 9 };
     let request = StreamsGroupHeartbeatRequest {
         user_endpoint: Some(endpoint.clone()),
-        ..join_heartbeat("a", stateless_topology(&["t", "u"]))
+        ..join_heartbeat_request("a", stateless_topology(&["t", "u"]))
     };
     let response = broker.streams_heartbeat(request);
     let all = response.partitions_by_user_endpoint.expect("a new member receives the endpoints");
@@ -374,10 +387,11 @@ fn endpoints_are_sent_only_if_endpoint_epoch_is_stale() {
         all[0].active_partitions.iter().map(|list| (list.topic.as_str(), list.partitions.clone())).collect();
     assert_eq!(partitions, [("t", vec![0, 1, 2, 3]), ("u", vec![0, 1])], "u has only two partitions");
     let epoch = response.endpoint_information_epoch;
-    let known = StreamsGroupHeartbeatRequest { endpoint_information_epoch: epoch, ..heartbeat("a", 2) };
+    let known =
+        StreamsGroupHeartbeatRequest { endpoint_information_epoch: epoch, ..heartbeat_request("a", 2) };
     assert_eq!(broker.streams_heartbeat(known).partitions_by_user_endpoint, None);
     assert!(
-        broker.streams_heartbeat(heartbeat("a", 2)).partitions_by_user_endpoint.is_some(),
+        broker.streams_heartbeat(heartbeat_request("a", 2)).partitions_by_user_endpoint.is_some(),
         "a stale endpoint epoch gets the endpoints again"
     );
 }
@@ -385,25 +399,28 @@ fn endpoints_are_sent_only_if_endpoint_epoch_is_stale() {
 #[test]
 fn shutdown_request_is_sent_to_members_until_group_is_empty() {
     let mut broker = TestBroker::with_config(streams_config(&[], true));
-    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
-    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
-    let leaving = StreamsGroupHeartbeatRequest { shutdown_application: true, ..heartbeat("a", -1) };
+    broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
+    broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
+    let leaving = StreamsGroupHeartbeatRequest { shutdown_application: true, ..heartbeat_request("a", -1) };
     let response = broker.streams_heartbeat(leaving);
     assert_eq!((response.member_id.as_str(), response.member_epoch), ("a", -1));
-    assert_eq!(status_codes(&broker.streams_heartbeat(heartbeat("b", 3))), [status::SHUTDOWN_APPLICATION]);
-    broker.streams_heartbeat(heartbeat("b", -1));
-    let response = broker.streams_heartbeat(join_heartbeat("c", stateless_topology(&["t"])));
+    assert_eq!(
+        status_codes(&broker.streams_heartbeat(heartbeat_request("b", 3))),
+        [status::SHUTDOWN_APPLICATION]
+    );
+    broker.streams_heartbeat(heartbeat_request("b", -1));
+    let response = broker.streams_heartbeat(join_heartbeat_request("c", stateless_topology(&["t"])));
     assert_eq!(status_codes(&response), [], "the shutdown request is cleared when the group is empty");
 }
 
 #[test]
 fn invalid_heartbeats_are_rejected() {
     type Request = StreamsGroupHeartbeatRequest;
-    let good = || join_heartbeat("a", stateful_topology());
+    let good = || join_heartbeat_request("a", stateful_topology());
     let subtopology = |change: &dyn Fn(&mut Subtopology)| {
         let mut topology = stateful_topology();
         change(&mut topology.subtopologies[1]);
-        join_heartbeat("a", topology)
+        join_heartbeat_request("a", topology)
     };
     let invalid = [
         Request { member_id: String::new(), ..good() },
@@ -439,61 +456,72 @@ fn invalid_heartbeats_are_rejected() {
                 vec![CopartitionGroup { repartition_source_topics: vec![7], ..Default::default() }];
         }),
         subtopology(&|subtopology| subtopology.repartition_source_topics[0].partitions = i32::MAX),
-        join_heartbeat("a", Topology { epoch: -1, ..stateful_topology() }),
-        join_heartbeat("a", Topology { epoch: 0, subtopologies: vec![Subtopology::default(); 2_000] }),
+        join_heartbeat_request("a", Topology { epoch: -1, ..stateful_topology() }),
+        join_heartbeat_request(
+            "a",
+            Topology { epoch: 0, subtopologies: vec![Subtopology::default(); 2_000] },
+        ),
     ];
     let mut broker = TestBroker::with_config(streams_config(&[], false));
     for request in invalid {
-        assert_eq!(broker.streams_error(request.clone()), ErrorCode::INVALID_REQUEST, "{request:?}");
+        assert_eq!(
+            broker.streams_heartbeat_error(request.clone()),
+            ErrorCode::INVALID_REQUEST,
+            "{request:?}"
+        );
     }
     for request in topologies {
-        assert_eq!(broker.streams_error(request.clone()), ErrorCode::STREAMS_INVALID_TOPOLOGY, "{request:?}");
+        assert_eq!(
+            broker.streams_heartbeat_error(request.clone()),
+            ErrorCode::STREAMS_INVALID_TOPOLOGY,
+            "{request:?}"
+        );
     }
-    assert_eq!(broker.streams_error(heartbeat("a", 1)), ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(broker.streams_error(heartbeat("a", -1)), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(broker.streams_heartbeat_error(heartbeat_request("a", 1)), ErrorCode::GROUP_ID_NOT_FOUND);
+    assert_eq!(broker.streams_heartbeat_error(heartbeat_request("a", -1)), ErrorCode::GROUP_ID_NOT_FOUND);
     broker.configure(streams_config(&[("group.streams.max.size", "1")], true));
     broker.streams_heartbeat(good());
     assert_eq!(
-        broker.streams_error(join_heartbeat("b", stateful_topology())),
+        broker.streams_heartbeat_error(join_heartbeat_request("b", stateful_topology())),
         ErrorCode::GROUP_MAX_SIZE_REACHED
     );
-    assert_eq!(broker.streams_error(heartbeat("b", 2)), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(broker.streams_error(heartbeat("b", -1)), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(broker.streams_error(heartbeat("a", 7)), ErrorCode::FENCED_MEMBER_EPOCH);
+    assert_eq!(broker.streams_heartbeat_error(heartbeat_request("b", 2)), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.streams_heartbeat_error(heartbeat_request("b", -1)), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(broker.streams_heartbeat_error(heartbeat_request("a", 7)), ErrorCode::FENCED_MEMBER_EPOCH);
     let unknown_tasks = [TaskIds { subtopology_id: "1".into(), partitions: vec![4] }];
     assert_eq!(
-        broker.streams_error(heartbeat_with_tasks("a", 2, &unknown_tasks)),
+        broker.streams_heartbeat_error(heartbeat_request_with_tasks("a", 2, &unknown_tasks)),
         ErrorCode::INVALID_REQUEST
     );
     assert_eq!(
-        broker.streams_error(join_heartbeat("a", stateless_topology(&["t"]))),
+        broker.streams_heartbeat_error(join_heartbeat_request("a", stateless_topology(&["t"]))),
         ErrorCode::INVALID_REQUEST,
         "the topology differs from the group's"
     );
     broker.configure(streams_config(&[("group.coordinator.rebalance.protocols", "classic")], true));
-    assert_eq!(broker.streams_error(good()), ErrorCode::UNSUPPORTED_VERSION);
+    assert_eq!(broker.streams_heartbeat_error(good()), ErrorCode::UNSUPPORTED_VERSION);
 }
 
 #[test]
 fn member_recovers_from_lost_heartbeat_response() {
     let mut broker = TestBroker::with_config(streams_config(&[], true));
-    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
-    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
-    broker.streams_heartbeat(heartbeat("a", -1));
-    let lost = broker.streams_heartbeat(heartbeat("b", 3));
+    broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
+    broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
+    broker.streams_heartbeat(heartbeat_request("a", -1));
+    let lost = broker.streams_heartbeat(heartbeat_request("b", 3));
     assert_eq!((lost.member_epoch, flatten_tasks(lost.active_tasks.as_ref()).len()), (4, 4));
     assert_eq!(
-        broker.streams_heartbeat(heartbeat_with_tasks("b", 3, &[])).member_epoch,
+        broker.streams_heartbeat(heartbeat_request_with_tasks("b", 3, &[])).member_epoch,
         4,
         "the response with epoch 4 was lost"
     );
-    let fenced = StreamsGroupHeartbeatRequest { active_tasks: None, ..heartbeat("b", 3) };
+    let fenced = StreamsGroupHeartbeatRequest { active_tasks: None, ..heartbeat_request("b", 3) };
     assert_eq!(
-        broker.streams_error(fenced),
+        broker.streams_heartbeat_error(fenced),
         ErrorCode::FENCED_MEMBER_EPOCH,
         "an old epoch requires the owned tasks"
     );
-    let rejoined = broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
+    let rejoined = broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
     assert_eq!(
         flatten_tasks(rejoined.active_tasks.as_ref()).len(),
         4,
@@ -504,7 +532,7 @@ fn member_recovers_from_lost_heartbeat_response() {
 #[test]
 fn commit_is_validated_against_assignment_epoch_of_task() {
     let mut broker = TestBroker::with_config(streams_config(&[], true));
-    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
+    broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
     let commit = |id: &str, epoch| OffsetCommitRequest {
         group_id: GROUP.into(),
         member_id: id.into(),
@@ -523,16 +551,16 @@ fn commit_is_validated_against_assignment_epoch_of_task() {
     assert_eq!(broker.commit_with_version(commit("", -1), 9), ErrorCode::UNKNOWN_MEMBER_ID);
     // Another member joins and leaves, which bumps the epoch. `a` can still commit with its old epoch for a
     // task that it has owned throughout.
-    broker.streams_heartbeat(join_heartbeat("b", stateless_topology(&["t"])));
-    broker.streams_heartbeat(heartbeat("b", -1));
-    broker.streams_heartbeat(heartbeat("a", 2));
+    broker.streams_heartbeat(join_heartbeat_request("b", stateless_topology(&["t"])));
+    broker.streams_heartbeat(heartbeat_request("b", -1));
+    broker.streams_heartbeat(heartbeat_request("a", 2));
     assert_eq!(broker.commit_with_version(commit("a", 2), 9), ErrorCode::NONE);
     assert_eq!(
         broker.commit_with_version(commit("a", 1), 9),
         ErrorCode::STALE_MEMBER_EPOCH,
         "the task was assigned after epoch 1"
     );
-    broker.streams_heartbeat(heartbeat("a", -1));
+    broker.streams_heartbeat(heartbeat_request("a", -1));
     assert_eq!(
         broker.commit_with_version(commit("", -1), 9),
         ErrorCode::NONE,
@@ -558,12 +586,12 @@ fn empty_classic_and_streams_groups_can_replace_each_other() {
     let (error, member_id) = joined(broker.call(GroupCall::Join(join()), 2));
     assert_eq!(error, ErrorCode::NONE);
     assert_eq!(
-        broker.streams_error(join_heartbeat("a", stateless_topology(&["t"]))),
+        broker.streams_heartbeat_error(join_heartbeat_request("a", stateless_topology(&["t"]))),
         ErrorCode::GROUP_ID_NOT_FOUND
     );
     let leave = LeaveGroupRequest { group_id: GROUP.into(), member_id, ..Default::default() };
     broker.call(GroupCall::Leave(leave), 2);
-    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
+    broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
     assert_eq!(joined(broker.call(GroupCall::Join(join()), 2)).0, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
     let listed = |broker: &mut TestBroker| match broker
         .call(GroupCall::List { states_filter: vec![], types_filter: vec!["Streams".into()] }, 5)
@@ -574,7 +602,7 @@ fn empty_classic_and_streams_groups_can_replace_each_other() {
     assert_eq!(listed(&mut broker), ["Stable"]);
     let delete = || GroupCall::DeleteGroup { group_id: GROUP.to_owned() };
     assert_eq!(broker.call(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NON_EMPTY_GROUP));
-    broker.streams_heartbeat(heartbeat("a", -1));
+    broker.streams_heartbeat(heartbeat_request("a", -1));
     for invalid_join in [
         JoinGroupRequest { member_id: "who".into(), ..join() },
         JoinGroupRequest { protocols: Vec::new(), ..join() },
@@ -586,8 +614,8 @@ fn empty_classic_and_streams_groups_can_replace_each_other() {
     assert_eq!(listed(&mut broker), Vec::<String>::new());
 
     let mut broker = TestBroker::with_config(streams_config(&[], true));
-    broker.streams_heartbeat(join_heartbeat("a", stateless_topology(&["t"])));
-    broker.streams_heartbeat(heartbeat("a", -1));
+    broker.streams_heartbeat(join_heartbeat_request("a", stateless_topology(&["t"])));
+    broker.streams_heartbeat(heartbeat_request("a", -1));
     assert_eq!(broker.call(delete(), 2), GroupReply::DeleteGroup(ErrorCode::NONE));
     assert_eq!(broker.log.group(GROUP), None);
 }

@@ -4,7 +4,9 @@
 use chronik_wire::messages::streams_common::TaskIds;
 use proptest::prelude::*;
 
-use super::streams::{TaskList, flatten_tasks, heartbeat, join_heartbeat, stateful_topology, streams_config};
+use super::streams::{
+    TaskList, flatten_tasks, heartbeat_request, join_heartbeat_request, stateful_topology, streams_config,
+};
 use super::*;
 
 /// A random event. The number identifies the member.
@@ -20,7 +22,7 @@ enum Event {
     FailOver,
 }
 
-fn event() -> impl Strategy<Value = Event> {
+fn any_event() -> impl Strategy<Value = Event> {
     let member = 0..4_u8;
     prop_oneof![
         3 => member.clone().prop_map(Event::Join),
@@ -55,7 +57,7 @@ impl StreamsSimulation {
     fn join(&mut self, member: u8) {
         let request = StreamsGroupHeartbeatRequest {
             process_id: StreamsSimulation::process_id(member),
-            ..join_heartbeat(&member.to_string(), stateful_topology())
+            ..join_heartbeat_request(&member.to_string(), stateful_topology())
         };
         self.clients.insert(member, Client::default());
         self.send(member, request, false);
@@ -67,7 +69,7 @@ impl StreamsSimulation {
             active_tasks: Some(client.active.clone()),
             standby_tasks: Some(client.standby.clone()),
             warmup_tasks: Some(vec![]),
-            ..heartbeat(&member.to_string(), client.epoch)
+            ..heartbeat_request(&member.to_string(), client.epoch)
         };
         self.send(member, request, lost);
     }
@@ -125,7 +127,7 @@ proptest! {
 
     #[test]
     fn every_task_is_eventually_active_and_never_on_two_members(
-        events in prop::collection::vec(event(), 1..60),
+        events in prop::collection::vec(any_event(), 1..60),
         standbys in 0..2_u8,
     ) {
         let replicas = standbys.to_string();
@@ -139,7 +141,7 @@ proptest! {
                 Event::Leave(member) => {
                     if simulation.clients.remove(&member).is_some() {
                         simulation.broker.call(
-                            GroupCall::StreamsHeartbeat { request: heartbeat(&member.to_string(), -1), creation_errors: None },
+                            GroupCall::StreamsHeartbeat { request: heartbeat_request(&member.to_string(), -1), creation_errors: None },
                             0,
                         );
                     }
@@ -148,7 +150,7 @@ proptest! {
                     simulation.clients.remove(&member);
                     // Let the 45 s session expire, while the other members send a heartbeat every 15 s.
                     for _ in 0..4 {
-                        simulation.broker.advance(15_000);
+                        simulation.broker.advance_clock(15_000);
                         for other in 0..4 {
                             simulation.send_heartbeat(other, false);
                         }

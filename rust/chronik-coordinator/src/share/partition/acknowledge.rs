@@ -28,7 +28,7 @@ pub enum AcknowledgeType {
 
 impl AcknowledgeType {
     /// Parses Kafka's numeric code.
-    pub fn from_number(number: i8) -> Option<AcknowledgeType> {
+    pub fn from_code(number: i8) -> Option<AcknowledgeType> {
         match number {
             0 => Some(AcknowledgeType::Gap),
             1 => Some(AcknowledgeType::Accept),
@@ -73,8 +73,8 @@ pub(super) fn acknowledge(
     validate(window, member, acknowledgements)?;
     let mut needs_write = false;
     for ack in acknowledgements {
-        for (first, end, kind) in ack.spans() {
-            window.update(first..end, |run| {
+        for (first, end, kind) in ack.split_by_type() {
+            window.update_runs(first..end, |run| {
                 let RecordState::Acquired(lock) = &run.state else { return None };
                 let target_state = rules.target_state(kind, run.delivery_count);
                 needs_write |= target_state.is_some();
@@ -131,7 +131,7 @@ fn validate(
 }
 
 /// Returns the earliest expiry of an acquisition lock, on the broker clock.
-pub(super) fn next_deadline_ms(window: &InFlightWindow) -> Option<i64> {
+pub(super) fn next_lock_expiry_ms(window: &InFlightWindow) -> Option<i64> {
     let locks = window.runs().filter_map(|(_, run)| match &run.state {
         RecordState::Acquired(lock) => Some(lock.expires_ms),
         _ => None,
@@ -146,7 +146,7 @@ pub(super) fn release_locks(
     should_release: impl Fn(&AcquisitionLock) -> bool,
 ) -> bool {
     let mut released_any = false;
-    window.update(window.start()..window.end(), |run| match &run.state {
+    window.update_runs(window.start()..window.end(), |run| match &run.state {
         RecordState::Acquired(lock) if should_release(lock) => {
             released_any = true;
             let state = RecordState::from_delivery_state(rules.state_after_release(run.delivery_count));
@@ -162,7 +162,7 @@ pub(super) fn release_locks(
 
 impl Acknowledgement {
     /// Splits the range into spans of one type each, as `(first offset, exclusive end, type)`.
-    fn spans(&self) -> Vec<(i64, i64, AcknowledgeType)> {
+    fn split_by_type(&self) -> Vec<(i64, i64, AcknowledgeType)> {
         if let [only] = self.types[..] {
             return vec![(self.first.0, self.last.0 + 1, only)];
         }

@@ -71,14 +71,14 @@ fn in_flight_capacity(window: &InFlightWindow, rules: &DeliveryRules) -> i64 {
     if window.run_count() >= limits::RUNS_BEFORE_NEW_RECORDS_MAX {
         return 0;
     }
-    rules.in_flight_records_max.saturating_sub(window.incomplete_records())
+    rules.in_flight_records_max.saturating_sub(window.incomplete_record_count())
 }
 
 /// Reverts an acquisition whose records never reached the member, including the increment of the delivery
 /// count.
 pub(super) fn undo_acquire(window: &mut InFlightWindow, member: &str, ranges: &[AcquiredRange]) {
     for range in ranges {
-        window.update(range.first.0..range.last.0.saturating_add(1), |run| match &run.state {
+        window.update_runs(range.first.0..range.last.0.saturating_add(1), |run| match &run.state {
             RecordState::Acquired(lock) if *lock.member == *member => {
                 let delivery_count = run.delivery_count.saturating_sub(1);
                 let persisted = if delivery_count == 0 { Persisted::Yes } else { Persisted::No };
@@ -127,9 +127,9 @@ impl<'a> Acquisition<'a> {
             if records.is_empty() {
                 continue;
             }
-            self.archive(offset..records.start);
+            self.archive_undeliverable(offset..records.start);
             if !batch.deliverable {
-                self.archive(records);
+                self.archive_undeliverable(records);
             } else if !self.acquire_batch(records) {
                 break;
             }
@@ -140,11 +140,12 @@ impl<'a> Acquisition<'a> {
     }
 
     /// Archives offsets that have no deliverable record. Offsets that a member holds are left unchanged.
-    fn archive(&mut self, offsets: Range<i64>) {
-        self.window
-            .update(offsets.clone(), |run| (run.state == RecordState::Available).then_some(RecordRun::GAP));
+    fn archive_undeliverable(&mut self, offsets: Range<i64>) {
+        self.window.update_runs(offsets.clone(), |run| {
+            (run.state == RecordState::Available).then_some(RecordRun::GAP)
+        });
         if offsets.start <= self.window.end() {
-            self.window.extend(offsets.end, RecordRun::GAP);
+            self.window.extend_to(offsets.end, RecordRun::GAP);
         }
     }
 
@@ -158,11 +159,11 @@ impl<'a> Acquisition<'a> {
             .map(|(range, run)| (range, run.delivery_count))
             .collect();
         for (range, delivery_count) in available {
-            let throttled = self.rules.throttled_length(delivery_count, range.end - range.start);
+            let throttled = self.rules.throttled_record_count(delivery_count, range.end - range.start);
             if throttled.is_some() && !self.ranges.is_empty() {
                 return false;
             }
-            let length = self.limit_length(throttled.unwrap_or(range.end - range.start));
+            let length = self.acquirable_record_count(throttled.unwrap_or(range.end - range.start));
             self.lock_records(range.start..range.start.saturating_add(length).min(range.end));
             if throttled.is_some() || self.remaining <= 0 && self.request.mode == AcquireMode::RecordLimit {
                 return false;
@@ -176,16 +177,18 @@ impl<'a> Acquisition<'a> {
             }
             let length = match self.request.mode {
                 AcquireMode::BatchOptimized => records.end - first_new,
-                AcquireMode::RecordLimit => self.limit_length(records.end - first_new).min(capacity),
+                AcquireMode::RecordLimit => {
+                    self.acquirable_record_count(records.end - first_new).min(capacity)
+                }
             };
-            self.window.extend(first_new + length, RecordRun::NEW);
+            self.window.extend_to(first_new + length, RecordRun::NEW);
             self.lock_records(first_new..first_new + length);
         }
         self.remaining > 0 && self.window.end() >= records.end
     }
 
     /// Returns how many of `available` records the acquire mode allows this fetch to take.
-    fn limit_length(&self, available: i64) -> i64 {
+    fn acquirable_record_count(&self, available: i64) -> i64 {
         match self.request.mode {
             AcquireMode::BatchOptimized => available,
             AcquireMode::RecordLimit => available.min(self.remaining),
@@ -194,7 +197,7 @@ impl<'a> Acquisition<'a> {
 
     fn lock_records(&mut self, offsets: Range<i64>) {
         let mut delivery_count = 0;
-        self.window.update(offsets.clone(), |run| {
+        self.window.update_runs(offsets.clone(), |run| {
             delivery_count = run.delivery_count.saturating_add(1);
             Some(RecordRun {
                 state: RecordState::Acquired(self.lock.clone()),
@@ -223,7 +226,7 @@ impl DeliveryRules {
     ///
     /// Throttling starts at half of the delivery limit, but not below a count of 2, and each further delivery
     /// halves the number again. If the limit is above 2, the last attempt delivers a single record.
-    fn throttled_length(&self, delivery_count: i16, length: i64) -> Option<i64> {
+    fn throttled_record_count(&self, delivery_count: i16, length: i64) -> Option<i64> {
         let throttle_from = (self.delivery_count_max + 1) / 2;
         let throttle_from = throttle_from.max(2);
         if self.delivery_count_max > 2 && delivery_count >= self.delivery_count_max - 1 {

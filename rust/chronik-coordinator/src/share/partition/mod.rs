@@ -57,29 +57,30 @@ impl SharePartition {
     pub fn load(start: Offset, batches: &[StateBatch]) -> SharePartition {
         let mut window = InFlightWindow::new(start.0);
         for batch in delivery::merge_batches(&[], batches, start) {
-            window.extend(batch.first.0, RecordRun::NEW);
+            window.extend_to(batch.first.0, RecordRun::NEW);
             let (state, delivery_count) =
                 (RecordState::from_delivery_state(batch.state), batch.delivery_count);
-            window.extend(batch.last.0 + 1, RecordRun { state, delivery_count, persisted: Persisted::Yes });
+            window
+                .extend_to(batch.last.0 + 1, RecordRun { state, delivery_count, persisted: Persisted::Yes });
         }
         window.drop_complete_prefix();
         SharePartition { window, writes: WriteTracker::new(start.0) }
     }
 
     /// Returns the start offset: the first record that is not complete.
-    pub fn start(&self) -> Offset {
+    pub fn start_offset(&self) -> Offset {
         Offset(self.window.start())
     }
 
     /// Returns the exclusive end of the tracked offsets. New records are acquired from here on.
-    pub fn end(&self) -> Offset {
+    pub fn end_offset(&self) -> Offset {
         Offset(self.window.end())
     }
 
     /// Returns the number of incomplete records between start and end, including those available for
     /// redelivery.
-    pub fn in_flight_records(&self) -> i64 {
-        self.window.incomplete_records()
+    pub fn in_flight_record_count(&self) -> i64 {
+        self.window.incomplete_record_count()
     }
 
     /// Returns the number of runs (ranges of records in the same state), which determines the memory use.
@@ -164,12 +165,12 @@ impl SharePartition {
 
     /// Returns when [`SharePartition::expire_locks`] should be called next, on the broker clock.
     pub fn next_deadline_ms(&self) -> Option<i64> {
-        acknowledge::next_deadline_ms(&self.window)
+        acknowledge::next_lock_expiry_ms(&self.window)
     }
 
     /// Starts the next state write. Returns `None` if there are no changes or a write is already in flight.
-    pub fn take_write(&mut self) -> Option<StateWrite> {
-        self.writes.take(&mut self.window)
+    pub fn start_next_write(&mut self) -> Option<StateWrite> {
+        self.writes.start_next_write(&mut self.window)
     }
 
     /// Completes the in-flight write. If it succeeded, its acknowledgements take effect; otherwise the
@@ -180,7 +181,7 @@ impl SharePartition {
     }
 
     /// Returns the number of the in-flight write, if there is one.
-    pub fn in_flight_write(&self) -> Option<u64> {
+    pub fn in_flight_write_number(&self) -> Option<u64> {
         self.writes.in_flight_number()
     }
 

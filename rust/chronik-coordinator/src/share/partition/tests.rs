@@ -16,7 +16,7 @@ use crate::share::limits;
 const RULES: DeliveryRules =
     DeliveryRules { lock_duration_ms: 30_000, delivery_count_max: 5, in_flight_records_max: 100 };
 
-fn request(member: &str, records_max: i64) -> AcquireRequest {
+fn acquire_request(member: &str, records_max: i64) -> AcquireRequest {
     AcquireRequest {
         member: Arc::from(member),
         records_max,
@@ -29,7 +29,7 @@ fn log_batch(first: i64, last: i64) -> LogBatchRange {
     LogBatchRange { first: Offset(first), last: Offset(last), deliverable: true }
 }
 
-fn acquired(first: i64, last: i64, delivery_count: i16) -> AcquiredRange {
+fn acquired_range(first: i64, last: i64, delivery_count: i16) -> AcquiredRange {
     AcquiredRange { first: Offset(first), last: Offset(last), delivery_count }
 }
 
@@ -37,7 +37,7 @@ fn ack_range(first: i64, last: i64, kind: AcknowledgeType) -> Acknowledgement {
     Acknowledgement { first: Offset(first), last: Offset(last), types: vec![kind] }
 }
 
-fn batch(first: i64, last: i64, state: DeliveryState, delivery_count: i16) -> StateBatch {
+fn state_batch(first: i64, last: i64, state: DeliveryState, delivery_count: i16) -> StateBatch {
     StateBatch { first: Offset(first), last: Offset(last), state, delivery_count }
 }
 
@@ -48,7 +48,7 @@ impl SharePartition {
         let first = from.0 / 10 * 10;
         let log: Vec<LogBatchRange> =
             (0..5).map(|batch| log_batch(first + batch * 10, first + batch * 10 + 9)).collect();
-        self.acquire(&request(member, records_max), from, &log, &RULES, now_ms)
+        self.acquire(&acquire_request(member, records_max), from, &log, &RULES, now_ms)
     }
 
     fn ack(
@@ -61,8 +61,8 @@ impl SharePartition {
     }
 
     /// Starts the next write and completes it successfully.
-    fn flush(&mut self) -> StateWrite {
-        let write = self.take_write().expect("something to write");
+    fn complete_next_write(&mut self) -> StateWrite {
+        let write = self.start_next_write().expect("something to write");
         self.on_write_complete(true);
         write
     }
@@ -71,24 +71,27 @@ impl SharePartition {
 #[test]
 fn members_acquire_disjoint_records_in_whole_batches_unless_limited() {
     let mut share = SharePartition::load(Offset(0), &[]);
-    assert_eq!(share.fetch("one", 5, 0), [acquired(0, 9, 1)]);
-    assert_eq!(share.fetch("two", 15, 0), [acquired(10, 29, 1)]);
-    let strict = AcquireRequest { mode: AcquireMode::RecordLimit, ..request("three", 3) };
+    assert_eq!(share.fetch("one", 5, 0), [acquired_range(0, 9, 1)]);
+    assert_eq!(share.fetch("two", 15, 0), [acquired_range(10, 29, 1)]);
+    let strict = AcquireRequest { mode: AcquireMode::RecordLimit, ..acquire_request("three", 3) };
     let log = [log_batch(30, 39)];
-    assert_eq!(share.acquire(&strict, Offset(30), &log, &RULES, 0), [acquired(30, 32, 1)]);
-    assert_eq!(share.acquire(&strict, Offset(33), &log, &RULES, 0), [acquired(33, 35, 1)]);
-    assert_eq!((share.start(), share.end(), share.in_flight_records()), (Offset(0), Offset(36), 36));
+    assert_eq!(share.acquire(&strict, Offset(30), &log, &RULES, 0), [acquired_range(30, 32, 1)]);
+    assert_eq!(share.acquire(&strict, Offset(33), &log, &RULES, 0), [acquired_range(33, 35, 1)]);
+    assert_eq!(
+        (share.start_offset(), share.end_offset(), share.in_flight_record_count()),
+        (Offset(0), Offset(36), 36)
+    );
     // Acquisitions are not persisted.
-    assert_eq!(share.take_write(), None);
+    assert_eq!(share.start_next_write(), None);
 }
 
 #[test]
 fn acquired_ranges_are_split_at_batch_boundaries() {
     let mut share = SharePartition::load(Offset(0), &[]);
-    let sized_request = AcquireRequest { batch_size: 20, ..request("one", 50) };
+    let sized_request = AcquireRequest { batch_size: 20, ..acquire_request("one", 50) };
     let log: Vec<LogBatchRange> = (0..5).map(|batch| log_batch(batch * 10, batch * 10 + 9)).collect();
     let ranges = share.acquire(&sized_request, Offset(0), &log, &RULES, 0);
-    assert_eq!(ranges, [acquired(0, 19, 1), acquired(20, 39, 1), acquired(40, 49, 1)]);
+    assert_eq!(ranges, [acquired_range(0, 19, 1), acquired_range(20, 39, 1), acquired_range(40, 49, 1)]);
 }
 
 #[test]
@@ -99,9 +102,9 @@ fn accepted_records_advance_the_start_offset_once_persisted() {
         share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0),
         Ok(AcknowledgeOutcome::AwaitingWrite(1))
     );
-    let write = share.take_write().expect("the acknowledgement");
+    let write = share.start_next_write().expect("the acknowledgement");
     assert_eq!(write, StateWrite { number: 1, start: Offset(5), complete_count: 0, batches: vec![] });
-    assert_eq!(share.start(), Offset(0), "unchanged until the write succeeds");
+    assert_eq!(share.start_offset(), Offset(0), "unchanged until the write succeeds");
     // A duplicate acknowledgement and one from another member are rejected. A valid one joins the next write.
     let again = share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0);
     assert_eq!(again, Err(ErrorCode::INVALID_RECORD_STATE));
@@ -111,11 +114,11 @@ fn accepted_records_advance_the_start_offset_once_persisted() {
         share.ack("one", ack_range(7, 8, AcknowledgeType::Reject), 0),
         Ok(AcknowledgeOutcome::AwaitingWrite(2))
     );
-    assert_eq!(share.take_write(), None, "one write at a time");
+    assert_eq!(share.start_next_write(), None, "one write at a time");
     share.on_write_complete(true);
-    assert_eq!(share.start(), Offset(5));
-    let write = share.flush();
-    let rejected = batch(7, 8, DeliveryState::Archived, 1);
+    assert_eq!(share.start_offset(), Offset(5));
+    let write = share.complete_next_write();
+    let rejected = state_batch(7, 8, DeliveryState::Archived, 1);
     assert_eq!(write, StateWrite { number: 2, start: Offset(5), complete_count: 2, batches: vec![rejected] });
     // Acknowledgements below the start offset are ignored without an error.
     assert_eq!(share.ack("one", ack_range(0, 4, AcknowledgeType::Accept), 0), Ok(AcknowledgeOutcome::Done));
@@ -134,23 +137,31 @@ fn released_records_go_to_the_next_member_with_a_higher_count_up_to_the_limit() 
         .collect();
     let acknowledgement = Acknowledgement { first: Offset(0), last: Offset(9), types };
     share.ack("one", acknowledgement, 0).expect("the member holds the records");
-    let write = share.flush();
-    let batches = [batch(0, 1, DeliveryState::Available, 1), batch(2, 9, DeliveryState::Acknowledged, 1)];
+    let write = share.complete_next_write();
+    let batches =
+        [state_batch(0, 1, DeliveryState::Available, 1), state_batch(2, 9, DeliveryState::Acknowledged, 1)];
     assert_eq!((write.complete_count, &write.batches[..]), (8, &batches[..]));
     let log = [log_batch(0, 9)];
     for count in 2..=5_i16 {
         // From the fourth delivery on, the records are delivered one at a time.
         for range in if count <= 3 { vec![(0, 1)] } else { vec![(0, 0), (1, 1)] } {
             let from = share.next_fetch_offset(&RULES).expect("a record is available");
-            let got = share.acquire(&request("two", 100), from, &log, &RULES, 0);
-            let expected =
-                if count == 3 { vec![acquired(0, 1, 3)] } else { vec![acquired(range.0, range.1, count)] };
+            let got = share.acquire(&acquire_request("two", 100), from, &log, &RULES, 0);
+            let expected = if count == 3 {
+                vec![acquired_range(0, 1, 3)]
+            } else {
+                vec![acquired_range(range.0, range.1, count)]
+            };
             assert_eq!(got, expected);
         }
         share.ack("two", ack_range(0, 1, AcknowledgeType::Release), 0).expect("the member holds the records");
-        share.flush();
+        share.complete_next_write();
     }
-    assert_eq!((share.start(), share.in_flight_records()), (Offset(10), 0), "archived after five deliveries");
+    assert_eq!(
+        (share.start_offset(), share.in_flight_record_count()),
+        (Offset(10), 0),
+        "archived after five deliveries"
+    );
 }
 
 #[test]
@@ -167,8 +178,8 @@ fn lock_expires_unless_renewed() {
     assert_eq!(share.next_deadline_ms(), Some(50_000));
     let late = share.ack("one", ack_range(5, 9, AcknowledgeType::Accept), 30_000);
     assert_eq!(late, Err(ErrorCode::INVALID_RECORD_STATE));
-    assert_eq!(share.flush().batches, [batch(5, 9, DeliveryState::Available, 1)]);
-    assert_eq!(share.fetch("two", 5, 30_000), [acquired(5, 9, 2)]);
+    assert_eq!(share.complete_next_write().batches, [state_batch(5, 9, DeliveryState::Available, 1)]);
+    assert_eq!(share.fetch("two", 5, 30_000), [acquired_range(5, 9, 2)]);
 }
 
 #[test]
@@ -176,14 +187,14 @@ fn failed_write_returns_records_to_their_member() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 10, 0);
     share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("the member holds the records");
-    share.take_write().expect("the acknowledgement");
+    share.start_next_write().expect("the acknowledgement");
     // The lock deadline passes, but the lock cannot expire while the write is in flight.
     assert!(!share.expire_locks(&RULES, 30_000));
     share.on_write_complete(false);
-    assert_eq!((share.start(), share.take_write()), (Offset(0), None));
+    assert_eq!((share.start_offset(), share.start_next_write()), (Offset(0), None));
     assert_eq!(share.next_deadline_ms(), Some(30_000));
     assert!(share.expire_locks(&RULES, 30_000));
-    assert_eq!(share.fetch("two", 10, 30_000), [acquired(0, 9, 2)]);
+    assert_eq!(share.fetch("two", 10, 30_000), [acquired_range(0, 9, 2)]);
 }
 
 #[test]
@@ -193,8 +204,8 @@ fn records_of_a_departed_member_are_redelivered() {
     share.fetch("two", 10, 0);
     assert!(share.release_member_records("one", &RULES));
     assert!(!share.release_member_records("one", &RULES));
-    assert_eq!(share.fetch("three", 10, 0), [acquired(0, 9, 2)]);
-    assert_eq!(share.fetch("three", 10, 0), [acquired(20, 29, 1)]);
+    assert_eq!(share.fetch("three", 10, 0), [acquired_range(0, 9, 2)]);
+    assert_eq!(share.fetch("three", 10, 0), [acquired_range(20, 29, 1)]);
 }
 
 #[test]
@@ -204,8 +215,8 @@ fn undone_acquisition_does_not_count_as_a_delivery() {
     share.undo_acquire("two", &got);
     assert!(share.has_acquired_records(), "only the holder can undo an acquisition");
     share.undo_acquire("one", &got);
-    assert_eq!((share.has_acquired_records(), share.take_write()), (false, None));
-    assert_eq!(share.fetch("two", 10, 0), [acquired(0, 9, 1)]);
+    assert_eq!((share.has_acquired_records(), share.start_next_write()), (false, None));
+    assert_eq!(share.fetch("two", 10, 0), [acquired_range(0, 9, 1)]);
 }
 
 #[test]
@@ -213,15 +224,15 @@ fn undeliverable_batches_and_compaction_gaps_are_archived() {
     let mut share = SharePartition::load(Offset(0), &[]);
     let marker = LogBatchRange { deliverable: false, ..log_batch(15, 15) };
     let log = [log_batch(5, 9), marker, log_batch(20, 24)];
-    let got = share.acquire(&request("one", 100), Offset(0), &log, &RULES, 0);
-    assert_eq!(got, [acquired(5, 9, 1), acquired(20, 24, 1)]);
-    assert_eq!(share.start(), Offset(5));
-    let write = share.flush();
+    let got = share.acquire(&acquire_request("one", 100), Offset(0), &log, &RULES, 0);
+    assert_eq!(got, [acquired_range(5, 9, 1), acquired_range(20, 24, 1)]);
+    assert_eq!(share.start_offset(), Offset(5));
+    let write = share.complete_next_write();
     assert_eq!((write.start, write.complete_count), (Offset(5), 10));
     // Records that are compacted after their delivery are archived when the next fetch finds the gap.
     share.release_member_records("one", &RULES);
-    share.acquire(&request("two", 100), Offset(5), &[log_batch(22, 24)], &RULES, 0);
-    assert_eq!((share.start(), share.end()), (Offset(22), Offset(25)));
+    share.acquire(&acquire_request("two", 100), Offset(5), &[log_batch(22, 24)], &RULES, 0);
+    assert_eq!((share.start_offset(), share.end_offset()), (Offset(22), Offset(25)));
 }
 
 #[test]
@@ -229,40 +240,55 @@ fn log_start_offset_advances_the_share_start_offset() {
     let mut share = SharePartition::load(Offset(0), &[]);
     share.fetch("one", 20, 0);
     share.on_log_start(Offset(12));
-    assert_eq!(share.start(), Offset(12));
+    assert_eq!(share.start_offset(), Offset(12));
     assert_eq!(
         share.ack("one", ack_range(0, 19, AcknowledgeType::Accept), 0),
         Ok(AcknowledgeOutcome::AwaitingWrite(1))
     );
-    assert_eq!(share.flush().start, Offset(20));
+    assert_eq!(share.complete_next_write().start, Offset(20));
     share.on_log_start(Offset(50));
-    assert_eq!((share.start(), share.end(), share.flush().start), (Offset(50), Offset(50), Offset(50)));
+    assert_eq!(
+        (share.start_offset(), share.end_offset(), share.complete_next_write().start),
+        (Offset(50), Offset(50), Offset(50))
+    );
 }
 
 #[test]
 fn new_leader_redelivers_incomplete_records() {
-    let persisted = [batch(3, 4, DeliveryState::Acknowledged, 1), batch(8, 9, DeliveryState::Available, 2)];
+    let persisted =
+        [state_batch(3, 4, DeliveryState::Acknowledged, 1), state_batch(8, 9, DeliveryState::Available, 2)];
     let mut share = SharePartition::load(Offset(0), &persisted);
-    assert_eq!((share.start(), share.end(), share.take_write()), (Offset(0), Offset(10), None));
+    assert_eq!(
+        (share.start_offset(), share.end_offset(), share.start_next_write()),
+        (Offset(0), Offset(10), None)
+    );
     let got = share.fetch("one", 100, 0);
-    assert_eq!(got, [acquired(0, 2, 1), acquired(5, 7, 1), acquired(8, 9, 3), acquired(10, 49, 1)]);
-    let done = SharePartition::load(Offset(0), &[batch(0, 4, DeliveryState::Archived, 1)]);
-    assert_eq!((done.start(), done.end(), done.run_count()), (Offset(5), Offset(5), 0));
+    assert_eq!(
+        got,
+        [
+            acquired_range(0, 2, 1),
+            acquired_range(5, 7, 1),
+            acquired_range(8, 9, 3),
+            acquired_range(10, 49, 1)
+        ]
+    );
+    let done = SharePartition::load(Offset(0), &[state_batch(0, 4, DeliveryState::Archived, 1)]);
+    assert_eq!((done.start_offset(), done.end_offset(), done.run_count()), (Offset(5), Offset(5), 0));
 }
 
 #[test]
 fn in_flight_record_limit_is_enforced() {
     let mut share = SharePartition::load(Offset(0), &[]);
-    assert_eq!(share.fetch("one", 50, 0), [acquired(0, 49, 1)]);
-    assert_eq!(share.fetch("one", 50, 0), [acquired(50, 99, 1)]);
+    assert_eq!(share.fetch("one", 50, 0), [acquired_range(0, 49, 1)]);
+    assert_eq!(share.fetch("one", 50, 0), [acquired_range(50, 99, 1)]);
     assert_eq!(share.next_fetch_offset(&RULES), None);
     share.ack("one", ack_range(60, 69, AcknowledgeType::Release), 0).expect("the member holds the records");
-    share.flush();
+    share.complete_next_write();
     assert_eq!(share.next_fetch_offset(&RULES), Some(Offset(60)));
-    assert_eq!(share.fetch("two", 100, 0), [acquired(60, 69, 2)], "no capacity for new records");
+    assert_eq!(share.fetch("two", 100, 0), [acquired_range(60, 69, 2)], "no capacity for new records");
     share.ack("one", ack_range(0, 9, AcknowledgeType::Accept), 0).expect("the member holds the records");
-    share.flush();
-    assert_eq!(share.fetch("two", 100, 0), [acquired(100, 109, 1)]);
+    share.complete_next_write();
+    assert_eq!(share.fetch("two", 100, 0), [acquired_range(100, 109, 1)]);
 }
 
 #[test]
@@ -270,7 +296,7 @@ fn run_count_grows_with_state_changes_and_is_bounded() {
     let rules = DeliveryRules { in_flight_records_max: i64::MAX, ..RULES };
     let mut share = SharePartition::load(Offset(0), &[]);
     let runs = limits::RUNS_BEFORE_NEW_RECORDS_MAX as i64;
-    share.acquire(&request("one", i64::MAX), Offset(0), &[log_batch(0, runs * 10)], &rules, 0);
+    share.acquire(&acquire_request("one", i64::MAX), Offset(0), &[log_batch(0, runs * 10)], &rules, 0);
     assert_eq!(share.run_count(), 1);
     let kind = |offset| if offset % 2 == 0 { AcknowledgeType::Accept } else { AcknowledgeType::Reject };
     let alternating_acks = |first: i64, count: i64| Acknowledgement {
@@ -282,15 +308,15 @@ fn run_count_grows_with_state_changes_and_is_bounded() {
     let too_many = share.acknowledge("one", &[alternating_acks(1, limits::RUNS_MAX as i64)], &rules, 0);
     assert_eq!(too_many, Err(ErrorCode::INVALID_REQUEST));
     share.acknowledge("one", &[alternating_acks(1, runs - 3)], &rules, 0).expect("within the run limit");
-    share.flush();
+    share.complete_next_write();
     assert!(share.next_fetch_offset(&rules).is_some());
     share.acknowledge("one", &[alternating_acks(runs - 2, 2)], &rules, 0).expect("within the run limit");
-    share.flush();
+    share.complete_next_write();
     assert_eq!((share.run_count() as i64, share.next_fetch_offset(&rules)), (runs + 1, None));
     share
         .acknowledge("one", &[ack_range(0, 0, AcknowledgeType::Accept)], &rules, 0)
         .expect("the member holds the record");
-    share.flush();
+    share.complete_next_write();
     assert_eq!(share.run_count(), 1);
 }
 
@@ -319,7 +345,7 @@ enum Event {
     Crash,
 }
 
-fn events() -> impl Strategy<Value = Vec<Event>> {
+fn any_events() -> impl Strategy<Value = Vec<Event>> {
     let member = || 0_usize..3;
     let event = prop_oneof![
         6 => (member(), 1_i64..12, any::<bool>(), 1_usize..4).prop_map(|(member, records_max, strict, batches)| {
@@ -340,7 +366,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
 
 /// Generates a log. Undeliverable batches represent markers and aborted transactions, and gaps represent
 /// compaction.
-fn log() -> impl Strategy<Value = Vec<LogBatchRange>> {
+fn any_log() -> impl Strategy<Value = Vec<LogBatchRange>> {
     let batch = (0_i64..3, 1_i64..7, prop_oneof![5 => Just(true), 1 => Just(false)]);
     proptest::collection::vec(batch, 1..20).prop_map(|batches| {
         let mut next = 0;
@@ -395,7 +421,7 @@ impl Simulation {
                 self.acknowledge(member, position, length, kind)
             }
             Event::Write => {
-                let taken = self.share.take_write();
+                let taken = self.share.start_next_write();
                 assert!(taken.is_none() || self.in_flight_write.is_none(), "one write at a time");
                 self.in_flight_write = taken.or(self.in_flight_write.take());
             }
@@ -439,8 +465,10 @@ impl Simulation {
         assert!(!strict || total <= records_max);
         assert!(
             total > 0
-                || batches_read.iter().all(|batch| !batch.deliverable || self.share.start() > batch.last)
-                || before.in_flight_records() > 0,
+                || batches_read
+                    .iter()
+                    .all(|batch| !batch.deliverable || self.share.start_offset() > batch.last)
+                || before.in_flight_record_count() > 0,
             "nothing was acquired although records were available"
         );
         for range in ranges {
@@ -471,9 +499,10 @@ impl Simulation {
 
     fn acknowledge(&mut self, member: usize, position: usize, length: i64, kind: usize) {
         let first = position as i64;
-        let records = first.max(self.share.start().0)..first + length;
+        let records = first.max(self.share.start_offset().0)..first + length;
         let owned = |offset: i64| self.model.locks.get(&offset).is_some_and(|(holder, _)| *holder == member);
-        let legal = records.clone().all(owned) && (records.is_empty() || records.end <= self.share.end().0);
+        let legal =
+            records.clone().all(owned) && (records.is_empty() || records.end <= self.share.end_offset().0);
         let acknowledgement = ack_range(first, first + length - 1, KINDS[kind]);
         let outcome = self.share.acknowledge(MEMBERS[member], &[acknowledgement], &TIGHT_RULES, self.now_ms);
         assert_eq!(outcome.is_ok(), legal, "{outcome:?}");
@@ -535,7 +564,7 @@ impl Simulation {
         let mut previous: Option<(i64, super::window::RecordRun)> = None;
         for (range, run) in self.share.window.runs() {
             assert!(!range.is_empty());
-            let expected_first = previous.as_ref().map_or(self.share.start().0, |(end, _)| *end);
+            let expected_first = previous.as_ref().map_or(self.share.start_offset().0, |(end, _)| *end);
             assert_eq!(range.start, expected_first, "no gap and no overlap");
             assert!(
                 previous.as_ref().is_none_or(|(_, before)| before != run),
@@ -555,7 +584,7 @@ impl Simulation {
             }
             previous = Some((range.end, run.clone()));
         }
-        assert_eq!(previous.map_or(self.share.start().0, |(end, _)| end), self.share.end().0);
+        assert_eq!(previous.map_or(self.share.start_offset().0, |(end, _)| end), self.share.end_offset().0);
         assert_eq!(locks, self.model.locks);
         let first = self.share.window.runs().next();
         assert!(
@@ -581,7 +610,7 @@ proptest! {
     /// acknowledgement was confirmed, even with failed writes and crashes. Every record is eventually
     /// completed.
     #[test]
-    fn share_partition_matches_a_per_record_model(log in log(), events in events()) {
+    fn share_partition_matches_a_per_record_model(log in any_log(), events in any_events()) {
         let share = SharePartition::load(Offset(0), &[]);
         let persisted = (Offset(0), Vec::new());
         let mut simulation = Simulation { log, share, persisted, in_flight_write: None, model: Model::default(), now_ms: 0 };
@@ -590,7 +619,7 @@ proptest! {
         }
         let end = simulation.log.last().map_or(0, |batch| batch.last.0 + 1);
         for _ in 0..1_000 {
-            if simulation.share.start().0 >= end && simulation.persisted.0 == simulation.share.start() {
+            if simulation.share.start_offset().0 >= end && simulation.persisted.0 == simulation.share.start_offset() {
                 break;
             }
             simulation.fetch(0, 100, false, 100);
@@ -601,7 +630,7 @@ proptest! {
             simulation.step(&Event::Write);
             simulation.step(&Event::Written(true));
         }
-        prop_assert!(simulation.share.start().0 >= end, "every record is completed");
-        prop_assert_eq!(simulation.persisted.0, simulation.share.start());
+        prop_assert!(simulation.share.start_offset().0 >= end, "every record is completed");
+        prop_assert_eq!(simulation.persisted.0, simulation.share.start_offset());
     }
 }

@@ -113,7 +113,7 @@ impl InFlightWindow {
     }
 
     /// Counts the records that are not complete.
-    pub(super) fn incomplete_records(&self) -> i64 {
+    pub(super) fn incomplete_record_count(&self) -> i64 {
         self.incomplete_runs().map(|(range, _)| range.end - range.start).sum()
     }
 
@@ -127,7 +127,7 @@ impl InFlightWindow {
 
     /// Replaces each run within `range` with the result of `update`, or keeps it if that is `None`. Runs are
     /// split at the bounds of `range` and merged again afterwards.
-    pub(super) fn update(
+    pub(super) fn update_runs(
         &mut self,
         range: Range<i64>,
         mut update: impl FnMut(&RecordRun) -> Option<RecordRun>,
@@ -147,7 +147,7 @@ impl InFlightWindow {
     }
 
     /// Extends the window to `end` with `run`. Does nothing if the window already reaches `end`.
-    pub(super) fn extend(&mut self, end: i64, run: RecordRun) {
+    pub(super) fn extend_to(&mut self, end: i64, run: RecordRun) {
         if end > self.end {
             let first = std::mem::replace(&mut self.end, end);
             self.runs.insert(first, (end, run));
@@ -206,7 +206,7 @@ impl InFlightWindow {
 mod tests {
     use super::*;
 
-    fn complete_run() -> RecordRun {
+    fn acknowledged_run() -> RecordRun {
         RecordRun {
             state: RecordState::Complete(DeliveryState::Acknowledged),
             delivery_count: 1,
@@ -214,26 +214,26 @@ mod tests {
         }
     }
 
-    fn ranges(window: &InFlightWindow) -> Vec<(Range<i64>, bool)> {
+    fn ranges_with_completion(window: &InFlightWindow) -> Vec<(Range<i64>, bool)> {
         window.runs().map(|(range, run)| (range, run.is_complete_after_write(0))).collect()
     }
 
     #[test]
     fn updates_split_runs_and_equal_adjacent_runs_merge() {
         let mut window = InFlightWindow::new(5);
-        window.extend(15, RecordRun::NEW);
-        window.extend(20, RecordRun::NEW);
-        assert_eq!(ranges(&window), [(5..20, false)]);
-        window.update(8..12, |_| Some(complete_run()));
-        window.update(12..14, |_| Some(complete_run()));
-        window.update(0..100, |_| None);
-        assert_eq!(ranges(&window), [(5..8, false), (8..14, true), (14..20, false)]);
+        window.extend_to(15, RecordRun::NEW);
+        window.extend_to(20, RecordRun::NEW);
+        assert_eq!(ranges_with_completion(&window), [(5..20, false)]);
+        window.update_runs(8..12, |_| Some(acknowledged_run()));
+        window.update_runs(12..14, |_| Some(acknowledged_run()));
+        window.update_runs(0..100, |_| None);
+        assert_eq!(ranges_with_completion(&window), [(5..8, false), (8..14, true), (14..20, false)]);
         let cut: Vec<_> = window.runs_in(7..9).map(|(range, _)| range).collect();
         assert_eq!(cut, [7..8, 8..9]);
         window.advance_start(10);
-        assert_eq!(ranges(&window), [(10..14, true), (14..20, false)]);
-        window.update(10..14, |_| Some(RecordRun::NEW));
-        assert_eq!((ranges(&window), window.run_count()), (vec![(10..20, false)], 1));
+        assert_eq!(ranges_with_completion(&window), [(10..14, true), (14..20, false)]);
+        window.update_runs(10..14, |_| Some(RecordRun::NEW));
+        assert_eq!((ranges_with_completion(&window), window.run_count()), (vec![(10..20, false)], 1));
         window.advance_start(30);
         assert_eq!((window.start(), window.end(), window.run_count()), (30, 30, 0));
     }

@@ -44,7 +44,7 @@ impl WriteTracker {
     }
 
     /// Starts the next write. Returns `None` if there are no changes or a write is already in flight.
-    pub(super) fn take(&mut self, window: &mut InFlightWindow) -> Option<StateWrite> {
+    pub(super) fn start_next_write(&mut self, window: &mut InFlightWindow) -> Option<StateWrite> {
         if self.in_flight.is_some() || !self.has_unwritten_changes(window) {
             return None;
         }
@@ -62,7 +62,7 @@ impl WriteTracker {
                 batches.push(StateBatch { first, last, state, delivery_count: run.delivery_count });
             }
         }
-        window.update(window.start()..window.end(), |run| {
+        window.update_runs(window.start()..window.end(), |run| {
             let unwritten = matches!(run.state, RecordState::Available | RecordState::Complete(_))
                 && run.persisted == Persisted::No;
             unwritten.then(|| RecordRun { persisted: Persisted::Writing(number), ..run.clone() })
@@ -77,7 +77,7 @@ impl WriteTracker {
     pub(super) fn on_write_complete(&mut self, window: &mut InFlightWindow, succeeded: bool) -> bool {
         let Some((number, start)) = self.in_flight.take() else { return false };
         let mut released_any = false;
-        window.update(window.start()..window.end(), |run| match (&run.state, run.persisted) {
+        window.update_runs(window.start()..window.end(), |run| match (&run.state, run.persisted) {
             (RecordState::Acknowledging { target, write, .. }, _) if *write == number && succeeded => {
                 released_any |= *target == DeliveryState::Available;
                 Some(RecordRun {

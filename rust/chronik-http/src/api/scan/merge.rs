@@ -41,11 +41,11 @@ impl Order {
 
     /// Returns the position of a scan that has yet to read `unread`. This is the inverse of
     /// [`Order::unread_offsets`].
-    pub(super) fn position(self, unread: &Range<i64>) -> i64 {
+    pub(super) fn position_from_unread(self, unread: &Range<i64>) -> i64 {
         if self == Order::NewestFirst { unread.end } else { unread.start }
     }
 
-    fn rank(self, timestamp: i64) -> i64 {
+    fn timestamp_sort_key(self, timestamp: i64) -> i64 {
         if self == Order::NewestFirst { timestamp.saturating_neg() } else { timestamp }
     }
 }
@@ -138,10 +138,10 @@ impl Merge {
             }
         }
         // This also skips the gaps that compaction leaves between batches.
-        self.advance(partition, offset..reached);
+        self.mark_offsets_read(partition, offset..reached);
     }
 
-    pub(super) fn on_failure(&mut self, partition: i32) {
+    pub(super) fn suspend_failed_partition(&mut self, partition: i32) {
         self.partition_mut(partition).is_suspended = true;
         // Counts as progress, so that the time limit also ends a series of failing fetches.
         self.has_advanced = true;
@@ -162,45 +162,50 @@ impl Merge {
     }
 
     /// Returns the offsets of a partition that are neither on the page nor rejected by the filter.
-    pub(super) fn unread(&self, partition: i32) -> Option<Range<i64>> {
+    pub(super) fn unread_offsets(&self, partition: i32) -> Option<Range<i64>> {
         self.partitions.get(&partition).map(|scan| scan.unread.clone())
     }
 
     /// Describes the first batch that could not be decoded.
-    pub(super) fn note(&self) -> Option<&str> {
+    pub(super) fn decode_failure_note(&self) -> Option<&str> {
         self.note.as_deref()
     }
 
     fn add_batch(&mut self, partition: i32, batch: &BatchView) {
         let (order, header) = (self.order, batch.header());
         // The header proves that the batch is too old for the page, which saves decoding it.
-        if order == Order::NewestFirst && !self.has_space_for(order.rank(header.max_timestamp)) {
+        if order == Order::NewestFirst && !self.has_space_for(order.timestamp_sort_key(header.max_timestamp))
+        {
             self.partition_mut(partition).is_suspended = true;
             return;
         }
         let Range { start: first, end } = offsets_of(header);
-        let found = self.search(partition, batch).unwrap_or_else(|error| {
+        let found = self.find_matches_in_batch(partition, batch).unwrap_or_else(|error| {
             let text = format!("skipped offsets {first} to {} of partition {partition}: {error}", end - 1);
             self.note.get_or_insert(text);
             VecDeque::new()
         });
-        self.advance(partition, first..end);
+        self.mark_offsets_read(partition, first..end);
         let mut rank = self.partition_mut(partition).rank;
         for record in found {
-            rank = rank.max(order.rank(record.timestamp));
+            rank = rank.max(order.timestamp_sort_key(record.timestamp));
             let index = self.matches.partition_point(|other| other.rank <= rank);
             self.matches
                 .insert(index, Match { partition, record, is_marker: header.attributes.is_control(), rank });
         }
         // Even without a match, the header shows up to which timestamp the partition has been read.
         let read_to = if order == Order::NewestFirst { header.max_timestamp } else { header.base_timestamp };
-        self.partition_mut(partition).rank = rank.max(order.rank(read_to));
+        self.partition_mut(partition).rank = rank.max(order.timestamp_sort_key(read_to));
         self.evict_overflow();
     }
 
     /// Returns the first unread matches of a batch in scan order. It keeps one more than fit on a page, so
     /// that the caller detects an overflow.
-    fn search(&mut self, partition: i32, batch: &BatchView) -> Result<VecDeque<Record>, BatchError> {
+    fn find_matches_in_batch(
+        &mut self,
+        partition: i32,
+        batch: &BatchView,
+    ) -> Result<VecDeque<Record>, BatchError> {
         let (unread, is_marker) =
             (self.partition_mut(partition).unread.clone(), batch.header().attributes.is_control());
         let mut found = VecDeque::new();
@@ -220,7 +225,7 @@ impl Merge {
     }
 
     /// Marks the offsets in `read`, and all that precede them in scan order, as read.
-    fn advance(&mut self, partition: i32, read: Range<i64>) {
+    fn mark_offsets_read(&mut self, partition: i32, read: Range<i64>) {
         self.has_advanced = true;
         let order = self.order;
         let unread = &mut self.partition_mut(partition).unread;

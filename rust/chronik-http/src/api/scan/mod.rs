@@ -76,7 +76,7 @@ pub(super) async fn scan_page(context: &RequestContext<'_>, request: &Request) -
             }
             Err(error) if error.status == Status::FORBIDDEN => return Err(error),
             Err(error) => {
-                merge.on_failure(partition);
+                merge.suspend_failed_partition(partition);
                 failures.insert(partition, error);
             }
         }
@@ -91,11 +91,11 @@ pub(super) async fn scan_page(context: &RequestContext<'_>, request: &Request) -
     }
 
     // An unavailable partition keeps its position, so that a later request reads it.
-    let remaining = |partition| merge.unread(partition).unwrap_or_else(|| unread(order, partition));
+    let remaining = |partition| merge.unread_offsets(partition).unwrap_or_else(|| unread(order, partition));
     let cursor_of = |order: Order, unread: &dyn Fn(i32) -> Range<i64>| {
         let ranges = positions.keys().map(|partition| (*partition, unread(*partition)));
         let open = ranges.filter(|(_, range)| !range.is_empty());
-        cursor::encode(open.map(|(partition, range)| (partition, order.position(&range))))
+        cursor::encode(open.map(|(partition, range)| (partition, order.position_from_unread(&range))))
     };
     let length = |range: Range<i64>| (range.end - range.start).max(0);
     let remaining_offsets: i64 = logs.keys().map(|partition| length(remaining(*partition))).sum();
@@ -117,7 +117,7 @@ pub(super) async fn scan_page(context: &RequestContext<'_>, request: &Request) -
         "limit_reached": merge.next_fetch().is_some(),
         "cursor": cursor_of(order, &remaining),
         "reverse_cursor": cursor_of(order.reverse(), &|partition| unread(order.reverse(), partition)),
-        "note": unavailable.as_deref().or(merge.note()),
+        "note": unavailable.as_deref().or(merge.decode_failure_note()),
     }))
 }
 
@@ -163,7 +163,7 @@ async fn locate_partitions(
 ) -> BTreeMap<i32, ReadablePartition> {
     let error = |code| context.http_error(code, &format!("records of topic {}", topic.name));
     let mut by_leader = BTreeMap::<NodeId, Vec<i32>>::new();
-    for partition in partitions::for_topic(context, topic) {
+    for partition in partitions::statuses_for_topic(context, topic) {
         let index = partition.key.partition.0;
         match partition.leader {
             _ if !selected.contains(&index) => {}

@@ -250,7 +250,7 @@ impl Content {
     }
 
     /// Simulates a power cut that loses all unsynced changes.
-    pub(super) fn crash_drop(&mut self) {
+    pub(super) fn crash_dropping_unsynced(&mut self) {
         self.close_slab();
         self.revert_failed_syncs();
         self.truncate_to_clean_length();
@@ -264,7 +264,7 @@ impl Content {
     ///
     /// Truncations become durable in order, as in a file system journal. The data written between them
     /// becomes durable sector by sector, in any order.
-    pub(super) fn crash_torn(&mut self, random: &mut SplitMix) {
+    pub(super) fn crash_tearing_unsynced(&mut self, random: &mut SplitMix) {
         self.close_slab();
         self.revert_failed_syncs();
         let truncations: Vec<usize> =
@@ -330,7 +330,7 @@ impl Content {
                 let (from, to) = ((*start).max(sector), (*end).min(sector_end));
                 self.remove_range(from, to);
                 let old: Vec<Chunk> = old.iter().filter_map(|chunk| chunk.slice(from, to)).collect();
-                self.insert(from, old);
+                self.insert_chunks(from, old);
             }
         }
     }
@@ -353,11 +353,11 @@ impl Content {
                 (start, old)
             }
         };
-        self.insert(start, old);
+        self.insert_chunks(start, old);
     }
 
     /// Inserts `chunks` into an unoccupied range that begins at `start`.
-    fn insert(&mut self, start: u64, chunks: Vec<Chunk>) {
+    fn insert_chunks(&mut self, start: u64, chunks: Vec<Chunk>) {
         let at = self.chunks.partition_point(|chunk| chunk.start < start);
         self.chunks.splice(at..at, chunks.into_iter().filter(|chunk| !chunk.bytes.is_empty()));
     }
@@ -508,9 +508,9 @@ mod tests {
         content.truncate(4);
         append(&mut content, b"!");
         assert_eq!(read_all(&content), b"abZZ!");
-        content.crash_drop();
+        content.crash_dropping_unsynced();
         assert_eq!(read_all(&content), b"abcdefgh");
-        content.crash_drop();
+        content.crash_dropping_unsynced();
         assert_eq!(read_all(&content), b"abcdefgh");
     }
 
@@ -531,7 +531,7 @@ mod tests {
         let outcome = |seed| {
             let mut content = Content::default();
             write(&mut content);
-            content.crash_torn(&mut SplitMix::new(seed));
+            content.crash_tearing_unsynced(&mut SplitMix::new(seed));
             assert_eq!(content.unsynced_bytes(), 0);
             read_all(&content)
         };
@@ -592,7 +592,7 @@ mod tests {
         content.write_at(4, b"ef");
         append(&mut content, b"ij");
         content.sync();
-        content.crash_drop();
+        content.crash_dropping_unsynced();
         assert_eq!(read_all(&content), b"abcdef\0\0ij", "the second sync persists only later writes");
     }
 

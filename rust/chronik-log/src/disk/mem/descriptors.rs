@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(disk.list("p").unwrap(), ["one", "other"], "nothing was created");
         disk.limit_open_files(Some(1));
         assert!(disk.open("p", "one").is_err());
-        disk.kill();
+        disk.simulate_process_kill();
         let reopened = disk.open("p", "one").expect("a new process starts with no open files");
         drop(first);
         assert!(disk.open("p", "one").is_err(), "closing a stale handle must not free a descriptor");

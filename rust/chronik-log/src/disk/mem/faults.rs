@@ -154,7 +154,7 @@ impl FaultInjector {
     }
 
     /// Counts a mutating operation toward the power cut, or fails if the power is off.
-    pub(super) fn admit_change(&self, path: &str) -> Result<(), DiskError> {
+    pub(super) fn count_write_and_check_power(&self, path: &str) -> Result<(), DiskError> {
         if !self.armed.load(Ordering::Relaxed) {
             return Ok(());
         }
@@ -169,7 +169,7 @@ impl FaultInjector {
     }
 
     /// Fails a read-only operation if the power is off.
-    pub(super) fn admit_read(&self, path: &str) -> Result<(), DiskError> {
+    pub(super) fn check_power(&self, path: &str) -> Result<(), DiskError> {
         if self.is_power_cut() {
             return Err(DiskError::Stale { file: path.to_owned() });
         }
@@ -207,7 +207,12 @@ impl FaultInjector {
     }
 
     /// Returns the error that the operating system would return, if a plan fails this operation.
-    pub(super) fn check(&self, fault: DiskFault, action: &'static str, path: &str) -> Result<(), DiskError> {
+    pub(super) fn fail_if_planned(
+        &self,
+        fault: DiskFault,
+        action: &'static str,
+        path: &str,
+    ) -> Result<(), DiskError> {
         if !self.should_fail(fault, path) {
             return Ok(());
         }

@@ -37,7 +37,7 @@ impl MemFile {
     /// has failed.
     fn lock_content_for_write(&self) -> Result<MutexGuard<'_, Content>, DiskError> {
         let content = self.lock_content()?;
-        self.shared.device.faults.admit_change(&self.path)?;
+        self.shared.device.faults.count_write_and_check_power(&self.path)?;
         if content.sync_failed_in == Some(self.incarnation) {
             return Err(DiskError::SyncFailed { file: self.path.to_string() });
         }
@@ -45,7 +45,7 @@ impl MemFile {
     }
 
     fn check_fault(&self, fault: DiskFault, action: &'static str) -> Result<(), DiskError> {
-        self.shared.device.faults.check(fault, action, &self.path)
+        self.shared.device.faults.fail_if_planned(fault, action, &self.path)
     }
 
     /// Charges `bytes` to the quota, or fails with [`DiskError::Full`].
@@ -98,7 +98,7 @@ impl DiskFile for MemFile {
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError> {
         let content = self.lock_content()?;
         let device = &self.shared.device;
-        device.faults.admit_read(&self.path)?;
+        device.faults.check_power(&self.path)?;
         if non_blocking::is_enabled() && device.faults.should_fail(DiskFault::ColdRead, &self.path) {
             let file = Arc::new(self.clone());
             return Err(non_blocking::record_miss(&self.path, ColdBytes { file, position, length: at_most }));

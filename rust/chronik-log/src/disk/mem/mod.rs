@@ -74,26 +74,26 @@ impl MemDisk {
 
     /// Simulates a power cut. All open handles become stale.
     pub fn crash(&self, policy: UnsyncedPolicy) {
-        self.kill();
+        self.simulate_process_kill();
         let mut tree = self.shared.tree.lock();
         match policy {
             UnsyncedPolicy::Keep => {}
-            UnsyncedPolicy::Drop => tree.crash_drop(),
-            UnsyncedPolicy::Torn { seed } => tree.crash_torn(&mut SplitMix::new(seed)),
+            UnsyncedPolicy::Drop => tree.crash_dropping_unsynced(),
+            UnsyncedPolicy::Torn { seed } => tree.crash_tearing_unsynced(&mut SplitMix::new(seed)),
         }
         self.shared.device.used_bytes.store(tree.used_bytes(), Ordering::Relaxed);
     }
 
     /// Simulates a process kill, which loses no data. All open handles become stale, and a file whose sync
     /// failed becomes writable again.
-    pub fn kill(&self) {
+    pub fn simulate_process_kill(&self) {
         self.shared.device.incarnation.fetch_add(1, Ordering::Relaxed);
         self.shared.device.descriptors.close_all();
         self.shared.device.faults.restore_power();
     }
 
     /// Schedules a power cut: `changes` more mutating operations succeed, and then every operation fails.
-    /// Call [`crash`](Self::crash) to decide what survived, or [`kill`](Self::kill) to keep everything; both
+    /// Call [`crash`](Self::crash) to decide what survived, or [`simulate_process_kill`](Self::simulate_process_kill) to keep everything; both
     /// restore the power.
     pub fn cut_power_after(&self, changes: u64) {
         self.shared.device.faults.cut_power_after(changes);
@@ -106,7 +106,7 @@ impl MemDisk {
 
     /// Simulates replacing the disk with an empty one. All open handles become stale.
     pub fn wipe(&self) {
-        self.kill();
+        self.simulate_process_kill();
         *self.shared.tree.lock() = DirectoryTree::default();
         self.shared.device.used_bytes.store(0, Ordering::Relaxed);
     }
@@ -117,8 +117,8 @@ impl MemDisk {
     }
 
     /// Replaces the disk's contents with `image`, fully synced. All open handles become stale.
-    pub fn restore(&self, image: &DiskImage) {
-        self.kill();
+    pub fn restore_image(&self, image: &DiskImage) {
+        self.simulate_process_kill();
         let mut tree = self.shared.tree.lock();
         *tree = image.0.synced_copy();
         self.shared.device.used_bytes.store(tree.used_bytes(), Ordering::Relaxed);
@@ -128,7 +128,7 @@ impl MemDisk {
     ///
     /// # Panics
     /// If `FAULT_PLANS_MAX` plans are already pending.
-    pub fn inject(&self, plan: FaultPlan) {
+    pub fn inject_fault(&self, plan: FaultPlan) {
         self.shared.device.faults.inject(plan);
     }
 
@@ -161,7 +161,7 @@ impl MemDisk {
     /// Makes the next `count` file syncs fail. Each affected file rejects writes and syncs until the node
     /// restarts.
     pub fn fail_next_syncs(&self, count: u32) {
-        self.inject(FaultPlan {
+        self.inject_fault(FaultPlan {
             fault: DiskFault::Sync,
             scope: FileScope::everywhere(),
             skip: 0,
@@ -206,7 +206,7 @@ impl MemDisk {
     }
 
     /// Returns the length of a file, or `None` if it does not exist.
-    pub fn file_bytes(&self, dir: &str, name: &str) -> Option<u64> {
+    pub fn file_length(&self, dir: &str, name: &str) -> Option<u64> {
         let inode = self.shared.tree.lock().find(dir, name)?;
         let length = inode.content.lock().length();
         Some(length)
@@ -250,25 +250,25 @@ impl MemDisk {
 
 impl Disk for MemDisk {
     fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
-        self.faults().admit_read("")?;
+        self.faults().check_power("")?;
         self.descriptors().check_available("list", "")?;
         Ok(self.shared.tree.lock().dir_names())
     }
 
     fn list(&self, dir: &str) -> Result<Vec<String>, DiskError> {
-        self.faults().admit_read(dir)?;
+        self.faults().check_power(dir)?;
         self.descriptors().check_available("list", dir)?;
         Ok(self.shared.tree.lock().file_names(dir))
     }
 
     fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.faults().admit_change(dir)?;
+        self.faults().count_write_and_check_power(dir)?;
         self.shared.tree.lock().create_dir(dir);
         Ok(())
     }
 
     fn remove_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.faults().admit_change(dir)?;
+        self.faults().count_write_and_check_power(dir)?;
         let freed = self.shared.tree.lock().remove_dir(dir);
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
         Ok(())
@@ -276,8 +276,8 @@ impl Disk for MemDisk {
 
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = format!("{dir}/{name}");
-        self.faults().admit_change(&path)?;
-        self.faults().check(DiskFault::Open, "open", &path)?;
+        self.faults().count_write_and_check_power(&path)?;
+        self.faults().fail_if_planned(DiskFault::Open, "open", &path)?;
         self.descriptors().check_available("open", &path)?;
         let inode = self.shared.tree.lock().create(dir, name)?;
         Ok(self.new_handle(path, inode))
@@ -285,8 +285,8 @@ impl Disk for MemDisk {
 
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         let path = format!("{dir}/{name}");
-        self.faults().admit_read(&path)?;
-        self.faults().check(DiskFault::Open, "open", &path)?;
+        self.faults().check_power(&path)?;
+        self.faults().fail_if_planned(DiskFault::Open, "open", &path)?;
         self.descriptors().check_available("open", &path)?;
         match self.shared.tree.lock().find(dir, name) {
             Some(inode) => Ok(self.new_handle(path, inode)),
@@ -295,22 +295,22 @@ impl Disk for MemDisk {
     }
 
     fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError> {
-        self.faults().admit_change(dir)?;
+        self.faults().count_write_and_check_power(dir)?;
         let freed = self.shared.tree.lock().remove(dir, name)?;
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
         Ok(())
     }
 
     fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError> {
-        self.faults().admit_change(dir)?;
+        self.faults().count_write_and_check_power(dir)?;
         let freed = self.shared.tree.lock().rename(dir, from, to)?;
         self.shared.device.used_bytes.fetch_sub(freed, Ordering::Relaxed);
         Ok(())
     }
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
-        self.faults().admit_change(dir)?;
-        self.faults().check(DiskFault::SyncDir, "sync directory", dir)?;
+        self.faults().count_write_and_check_power(dir)?;
+        self.faults().fail_if_planned(DiskFault::SyncDir, "sync directory", dir)?;
         self.shared.tree.lock().sync_dir(dir);
         Ok(())
     }

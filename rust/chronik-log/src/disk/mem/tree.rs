@@ -34,18 +34,18 @@ struct Directory {
 }
 
 impl Directory {
-    fn record(&mut self, operation: DirectoryOperation) {
-        apply(&mut self.live, &operation);
+    fn apply_unsynced(&mut self, operation: DirectoryOperation) {
+        apply_operation(&mut self.live, &operation);
         self.unsynced.push(operation);
         if self.unsynced.len() > UNSYNCED_DIRECTORY_OPERATIONS_MAX {
-            apply(&mut self.durable, &self.unsynced.remove(0));
+            apply_operation(&mut self.durable, &self.unsynced.remove(0));
         }
     }
 
     /// Makes the first `survivors` unsynced operations durable and discards the rest.
-    fn persist_first(&mut self, survivors: usize) {
+    fn persist_first_operations(&mut self, survivors: usize) {
         for operation in self.unsynced.drain(..).take(survivors) {
-            apply(&mut self.durable, &operation);
+            apply_operation(&mut self.durable, &operation);
         }
         self.live.clone_from(&self.durable);
     }
@@ -55,7 +55,7 @@ impl Directory {
     }
 }
 
-fn apply(names: &mut DirectoryEntries, operation: &DirectoryOperation) {
+fn apply_operation(names: &mut DirectoryEntries, operation: &DirectoryOperation) {
     match operation {
         DirectoryOperation::Create(name, inode) => {
             names.retain(|(entry_name, _)| entry_name != name);
@@ -126,7 +126,7 @@ impl DirectoryTree {
             return Err(DiskError::AlreadyExists { file: format!("{dir}/{name}") });
         }
         let inode = Arc::new(Inode::default());
-        directory.record(DirectoryOperation::Create(name.into(), Arc::clone(&inode)));
+        directory.apply_unsynced(DirectoryOperation::Create(name.into(), Arc::clone(&inode)));
         Ok(inode)
     }
 
@@ -135,7 +135,7 @@ impl DirectoryTree {
         let missing = || DiskError::NotFound { file: format!("{dir}/{name}") };
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
         let inode = directory.find(name).cloned().ok_or_else(missing)?;
-        directory.record(DirectoryOperation::Remove(name.into()));
+        directory.apply_unsynced(DirectoryOperation::Remove(name.into()));
         let freed = inode.content.lock().length();
         Ok(freed)
     }
@@ -146,35 +146,35 @@ impl DirectoryTree {
         let directory = self.dirs.get_mut(dir).ok_or_else(missing)?;
         directory.find(from).ok_or_else(missing)?;
         let freed = directory.find(to).map_or(0, |inode| inode.content.lock().length());
-        directory.record(DirectoryOperation::Rename(from.into(), to.into()));
+        directory.apply_unsynced(DirectoryOperation::Rename(from.into(), to.into()));
         Ok(freed)
     }
 
     pub(super) fn sync_dir(&mut self, dir: &str) {
         if let Some(directory) = self.dirs.get_mut(dir) {
             directory.synced = true;
-            directory.persist_first(usize::MAX);
+            directory.persist_first_operations(usize::MAX);
         }
     }
 
-    pub(super) fn crash_drop(&mut self) {
+    pub(super) fn crash_dropping_unsynced(&mut self) {
         self.dirs.retain(|_, directory| directory.synced);
         for directory in self.dirs.values_mut() {
-            directory.persist_first(0);
+            directory.persist_first_operations(0);
             for (_, inode) in &directory.live {
-                inode.content.lock().crash_drop();
+                inode.content.lock().crash_dropping_unsynced();
             }
         }
     }
 
-    pub(super) fn crash_torn(&mut self, random: &mut SplitMix) {
+    pub(super) fn crash_tearing_unsynced(&mut self, random: &mut SplitMix) {
         self.dirs.retain(|_, directory| directory.synced || random.below(2) == 0);
         for directory in self.dirs.values_mut() {
             directory.synced = true;
             let survivors = random.below(directory.unsynced.len() as u64 + 1);
-            directory.persist_first(usize::try_from(survivors).unwrap_or(usize::MAX));
+            directory.persist_first_operations(usize::try_from(survivors).unwrap_or(usize::MAX));
             for (_, inode) in &directory.live {
-                inode.content.lock().crash_torn(random);
+                inode.content.lock().crash_tearing_unsynced(random);
             }
         }
     }

@@ -80,7 +80,7 @@ impl Segments {
     }
 
     /// Returns the number of truncations and snapshot installations since the log was opened.
-    pub(super) fn truncations(&self) -> u64 {
+    pub(super) fn truncation_count(&self) -> u64 {
         self.truncations
     }
 
@@ -132,7 +132,7 @@ impl Segments {
 
     /// Returns the files of the segments that need a sync, and clears their `needs_sync`. Closed segments
     /// release their file handle.
-    pub(super) fn take_sync(&mut self) -> Vec<Arc<dyn DiskFile>> {
+    pub(super) fn take_files_to_sync(&mut self) -> Vec<Arc<dyn DiskFile>> {
         let mut files = Vec::with_capacity(2);
         let closed = self.closed().len();
         for (ordinal, segment) in

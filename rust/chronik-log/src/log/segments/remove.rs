@@ -28,7 +28,7 @@ impl Segments {
             before.checked_sub(1).filter(|ordinal| self.segments[*ordinal].next_index > index)
         {
             let file = self.open(ordinal, dir)?;
-            dir.poison_unless_transient(file.unshare())?;
+            dir.poison_unless_transient(file.copy_if_shared())?;
             self.segments[ordinal].file = Some(file);
         }
         Ok(())

@@ -19,8 +19,8 @@ use crate::{Index, Term};
 impl Segments {
     /// Closes the active segment if it has another hard link, so that the linked backup stops growing. If the
     /// file was deleted, poisons the log, because appended entries would be lost when the file is closed.
-    pub(in crate::log) fn check_links(&mut self, dir: &mut LogDir) -> Result<(), LogError> {
-        match self.active().and_then(|segment| segment.file.as_ref()).map(|file| file.link_state()) {
+    pub(in crate::log) fn handle_linked_or_deleted_file(&mut self, dir: &mut LogDir) -> Result<(), LogError> {
+        match self.active().and_then(|segment| segment.file.as_ref()).map(|file| file.hard_link_state()) {
             None | Some(LinkState::Exclusive) => {}
             Some(LinkState::Shared) => self.close_active(),
             Some(LinkState::Deleted) => {

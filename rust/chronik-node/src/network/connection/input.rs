@@ -162,14 +162,14 @@ mod tests {
     use super::*;
     use std::future::poll_fn;
 
-    fn framed(payload: &[u8]) -> Vec<u8> {
+    fn length_prefixed(payload: &[u8]) -> Vec<u8> {
         let mut bytes = (payload.len() as u32).to_be_bytes().to_vec();
         bytes.extend_from_slice(payload);
         bytes
     }
 
     /// Feeds `bytes` to a reader in chunks of `chunk_size` and returns the resulting frames.
-    fn frames(bytes: &[u8], chunk_size: usize) -> Vec<Bytes> {
+    fn read_frames_in_chunks(bytes: &[u8], chunk_size: usize) -> Vec<Bytes> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             let mut input = FrameReader::new(FrameLimits::DEFAULT);
@@ -194,9 +194,9 @@ mod tests {
                 .iter()
                 .map(|&size| (0..size).map(|at| (at * 7 + size) as u8).collect())
                 .collect();
-        let stream: Vec<u8> = payloads.iter().flat_map(|payload| framed(payload)).collect();
+        let stream: Vec<u8> = payloads.iter().flat_map(|payload| length_prefixed(payload)).collect();
         for chunk_size in [1, 3, 1_000, 5_000, 70_000, stream.len()] {
-            let got = frames(&stream, chunk_size);
+            let got = read_frames_in_chunks(&stream, chunk_size);
             assert_eq!(got.len(), payloads.len(), "chunks of {chunk_size}");
             for (frame, payload) in got.iter().zip(&payloads) {
                 assert!(frame == payload, "frame of {} in chunks of {chunk_size}", payload.len());
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn a_large_frame_is_the_only_reference_to_its_buffer() {
-        let got = frames(&framed(&vec![7; 1 << 20]), 65_536);
+        let got = read_frames_in_chunks(&length_prefixed(&vec![7; 1 << 20]), 65_536);
         let frame = got.into_iter().next().unwrap();
         assert!(frame.try_into_mut().is_ok());
     }

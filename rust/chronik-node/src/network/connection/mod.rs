@@ -176,7 +176,7 @@ struct Session<T, S> {
 impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
     fn poll(&mut self, context: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<DisconnectReason> {
         self.now = Instant::now();
-        self.pipeline.drive(context);
+        self.pipeline.poll_running(context);
         loop {
             let mut progress = self.collect_responses();
             progress |= self.start_requests(context);
@@ -185,17 +185,17 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
             }
             // Writing frees output buffer space, which may allow waiting requests to start.
             let mut progress = self.write(context);
-            if self.closing.is_some() && (self.is_written() || !self.writable) {
-                return self.end();
+            if self.closing.is_some() && (self.is_output_flushed() || !self.writable) {
+                return self.take_disconnect_reason();
             }
             progress |= self.read(context);
             if !progress {
                 break;
             }
         }
-        self.update_budget();
+        self.update_memory_usage();
         if self.read_state == ReadState::Eof && self.pipeline.is_empty() {
-            if self.is_written() || !self.writable {
+            if self.is_output_flushed() || !self.writable {
                 return Poll::Ready(DisconnectReason::ByClient);
             }
         } else if self.pipeline.is_empty() {
@@ -247,7 +247,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
     }
 
     /// Whether all queued responses have been written and flushed.
-    fn is_written(&self) -> bool {
+    fn is_output_flushed(&self) -> bool {
         self.output.pending_bytes() == 0 && self.is_flushed
     }
 
@@ -345,11 +345,11 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
                 }
             }
         }
-        self.update_budget();
+        self.update_memory_usage();
     }
 
     /// Charges this connection's current request memory to the budget.
-    fn update_budget(&mut self) {
+    fn update_memory_usage(&mut self) {
         self.share.set_usage(self.pipeline.bytes(), self.input.large_frame_bytes());
     }
 
@@ -359,7 +359,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         self.pipeline.cancel_all_but_produces();
     }
 
-    fn end(&mut self) -> Poll<DisconnectReason> {
+    fn take_disconnect_reason(&mut self) -> Poll<DisconnectReason> {
         Poll::Ready(self.closing.take().unwrap_or(DisconnectReason::ByClient))
     }
 
@@ -392,7 +392,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin, S: Service> Session<T, S> {
         if !self.is_authenticated {
             return (self.opened_at + limits::HANDSHAKE_TIMEOUT, DisconnectReason::AuthenticationTimeout);
         }
-        if !self.is_written() {
+        if !self.is_output_flushed() {
             return (self.write_since + self.idle_timeout, DisconnectReason::WriteStalled);
         }
         if self.input.has_partial_frame() && self.read_state == ReadState::Open {

@@ -84,14 +84,14 @@ impl Pipeline {
         execution: RequestFuture,
     ) {
         let mut started = StartedRequest { class, bytes, state: RequestState::Running(execution) };
-        started.drive(context);
+        started.poll_if_running(context);
         self.started.push_back(started);
     }
 
     /// Polls every running request once.
-    pub(crate) fn drive(&mut self, context: &mut Context<'_>) {
+    pub(crate) fn poll_running(&mut self, context: &mut Context<'_>) {
         for started in &mut self.started {
-            started.drive(context);
+            started.poll_if_running(context);
         }
     }
 
@@ -119,7 +119,7 @@ impl Pipeline {
 }
 
 impl StartedRequest {
-    fn drive(&mut self, context: &mut Context<'_>) {
+    fn poll_if_running(&mut self, context: &mut Context<'_>) {
         if let RequestState::Running(execution) = &mut self.state
             && let Poll::Ready(outcome) = execution.as_mut().poll(context)
         {
@@ -144,7 +144,7 @@ mod tests {
 
     /// Starts every request that may start. Each request completes when its outcome is sent on the returned
     /// sender.
-    fn start(pipeline: &mut Pipeline) -> Vec<(u8, oneshot::Sender<RequestOutcome>)> {
+    fn start_ready_requests(pipeline: &mut Pipeline) -> Vec<(u8, oneshot::Sender<RequestOutcome>)> {
         let mut senders = Vec::new();
         while let Some((class, frame)) = pipeline.take_startable() {
             let (sender, receiver) = oneshot::channel::<RequestOutcome>();
@@ -156,10 +156,10 @@ mod tests {
         senders
     }
 
-    fn drain(pipeline: &mut Pipeline) -> Vec<u8> {
+    fn take_completed_responses(pipeline: &mut Pipeline) -> Vec<u8> {
         let mut context = Context::from_waker(Waker::noop());
         let mut responses = Vec::new();
-        pipeline.drive(&mut context);
+        pipeline.poll_running(&mut context);
         while let Some(outcome) = pipeline.take_completed() {
             responses.push(outcome.unwrap().unwrap()[0][0]);
         }
@@ -172,15 +172,15 @@ mod tests {
         for byte in 1..=3 {
             pipeline.push(RequestClass::Produce, frame(byte));
         }
-        let mut senders = start(&mut pipeline);
+        let mut senders = start_ready_requests(&mut pipeline);
         assert_eq!(senders.len(), 3);
         let (_, last) = senders.pop().unwrap();
         last.send(response(3)).unwrap();
-        assert!(drain(&mut pipeline).is_empty(), "the third response waits for the first");
+        assert!(take_completed_responses(&mut pipeline).is_empty(), "the third response waits for the first");
         for (byte, sender) in senders {
             sender.send(response(byte)).unwrap();
         }
-        assert_eq!(drain(&mut pipeline), [1, 2, 3]);
+        assert_eq!(take_completed_responses(&mut pipeline), [1, 2, 3]);
         assert!(pipeline.is_empty());
         assert_eq!(pipeline.bytes(), 0);
     }
@@ -192,12 +192,12 @@ mod tests {
         pipeline.push(RequestClass::Ordered, frame(2));
         pipeline.push(RequestClass::Produce, frame(3));
         for byte in 1..=3 {
-            let mut senders = start(&mut pipeline);
+            let mut senders = start_ready_requests(&mut pipeline);
             assert_eq!(senders.len(), 1);
             let (started, sender) = senders.pop().unwrap();
             assert_eq!(started, byte);
             sender.send(response(byte)).unwrap();
-            assert_eq!(drain(&mut pipeline), [byte]);
+            assert_eq!(take_completed_responses(&mut pipeline), [byte]);
         }
     }
 
@@ -206,10 +206,10 @@ mod tests {
         let mut pipeline = Pipeline::default();
         pipeline.push(RequestClass::Ordered, frame(1));
         pipeline.push(RequestClass::Produce, frame(2));
-        let senders = start(&mut pipeline);
+        let senders = start_ready_requests(&mut pipeline);
         pipeline.cancel_all_but_produces();
         assert!(senders[0].1.is_closed(), "the parked request was dropped");
-        let senders = start(&mut pipeline);
+        let senders = start_ready_requests(&mut pipeline);
         assert_eq!(senders[0].0, 2);
         assert_eq!(pipeline.bytes(), 1);
     }

@@ -61,7 +61,7 @@ impl PeerAddresses {
     }
 
     /// Returns all addresses, the most likely one first. The list may contain duplicates.
-    pub(super) fn all(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn in_dial_order(&self) -> impl Iterator<Item = &str> {
         [&self.preferred, &self.configured, &self.self_advertised, &self.reported_by_others]
             .into_iter()
             .filter_map(Option::as_deref)
@@ -84,9 +84,9 @@ impl PeerAddresses {
 mod tests {
     use super::*;
 
-    fn in_order(addresses: &PeerAddresses) -> Vec<&str> {
+    fn distinct_addresses(addresses: &PeerAddresses) -> Vec<&str> {
         let mut all: Vec<&str> = Vec::new();
-        addresses.all().for_each(|address| {
+        addresses.in_dial_order().for_each(|address| {
             if !all.contains(&address) {
                 all.push(address);
             }
@@ -98,11 +98,11 @@ mod tests {
     fn reachable_configured_address_stays_preferred() {
         let mut peer = PeerAddresses::new(Some("proxy:1".to_owned()));
         peer.record(AddressSource::PeerItself, "own:1");
-        assert_eq!(in_order(&peer), ["proxy:1", "own:1"]);
+        assert_eq!(distinct_addresses(&peer), ["proxy:1", "own:1"]);
         assert_eq!(peer.on_connected("proxy:1"), None);
         peer.record(AddressSource::OtherNodes, "own:1");
         peer.record(AddressSource::PeerItself, "own:1");
-        assert_eq!(in_order(&peer), ["proxy:1", "own:1"], "the peer has not moved");
+        assert_eq!(distinct_addresses(&peer), ["proxy:1", "own:1"], "the peer has not moved");
     }
 
     #[test]
@@ -111,20 +111,20 @@ mod tests {
         peer.record(AddressSource::PeerItself, "old:1");
         assert_eq!(peer.on_connected("old:1"), None);
         peer.record(AddressSource::PeerItself, "new:1");
-        assert_eq!(in_order(&peer), ["new:1", "old:1"]);
+        assert_eq!(distinct_addresses(&peer), ["new:1", "old:1"]);
         let moved = AddressChange { previous: "old:1".to_owned(), is_misconfigured: true };
         assert_eq!(peer.on_connected("new:1"), Some(moved));
         assert_eq!(peer.on_connected("new:1"), None);
         // Stale metadata from the peer's previous incarnation does not make the old address preferred again.
         peer.record(AddressSource::OtherNodes, "old:1");
-        assert_eq!(in_order(&peer)[0], "new:1");
+        assert_eq!(distinct_addresses(&peer)[0], "new:1");
     }
 
     #[test]
     fn metadata_address_is_the_fallback_for_a_stale_configuration() {
         let mut peer = PeerAddresses::new(Some("old:1".to_owned()));
         peer.record(AddressSource::OtherNodes, "new:1");
-        assert_eq!(in_order(&peer), ["old:1", "new:1"]);
+        assert_eq!(distinct_addresses(&peer), ["old:1", "new:1"]);
         assert!(peer.on_connected("new:1").is_some_and(|moved| moved.is_misconfigured));
         let mut unconfigured = PeerAddresses::new(None);
         unconfigured.record(AddressSource::OtherNodes, "new:1");
@@ -139,6 +139,6 @@ mod tests {
     fn empty_address_is_ignored() {
         let mut peer = PeerAddresses::new(None);
         peer.record(AddressSource::PeerItself, "");
-        assert_eq!(in_order(&peer), Vec::<&str>::new());
+        assert_eq!(distinct_addresses(&peer), Vec::<&str>::new());
     }
 }

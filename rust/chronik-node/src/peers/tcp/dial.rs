@@ -54,7 +54,7 @@ async fn connect_and_handshake(
     if let Some(secret) = &security.secret {
         let proved = timeout(limits::PEER_HANDSHAKE_TIMEOUT, secret.authenticate_as_dialer(&mut stream))
             .await
-            .map_err(timed_out)?;
+            .map_err(timeout_error)?;
         match proved {
             // A node that has no secret yet closes the connection when it receives the challenge. Reconnect
             // and skip the proof.
@@ -70,7 +70,7 @@ async fn connect_and_handshake(
         own.validate(&theirs)?;
         Ok::<_, HandshakeError>(theirs)
     };
-    let theirs = timeout(limits::PEER_HANDSHAKE_TIMEOUT, exchange).await.map_err(timed_out)??;
+    let theirs = timeout(limits::PEER_HANDSHAKE_TIMEOUT, exchange).await.map_err(timeout_error)??;
     Ok((stream, theirs))
 }
 
@@ -80,25 +80,25 @@ async fn open_stream(
     security: &PeerSecurity,
 ) -> Result<PeerStream, HandshakeError> {
     if let Some(tls) = &security.tls {
-        let handshake = tls.connect(address, connect(socket_address).await?);
-        match timeout(limits::PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(timed_out)? {
+        let handshake = tls.connect(address, connect_tcp(socket_address).await?);
+        match timeout(limits::PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(timeout_error)? {
             // A node that has no certificate yet closes the connection on a TLS handshake. Fall back to
             // plaintext.
             Err(HandshakeError::Socket(_)) if !tls.is_required => {}
             opened => return opened,
         }
     }
-    Ok(PeerStream::Plain(connect(socket_address).await?))
+    Ok(PeerStream::Plain(connect_tcp(socket_address).await?))
 }
 
-fn timed_out(_: tokio::time::error::Elapsed) -> io::Error {
+fn timeout_error(_: tokio::time::error::Elapsed) -> io::Error {
     io::Error::from(io::ErrorKind::TimedOut)
 }
 
-async fn connect(socket_address: SocketAddr) -> io::Result<TcpStream> {
+async fn connect_tcp(socket_address: SocketAddr) -> io::Result<TcpStream> {
     let stream = timeout(limits::PEER_CONNECT_TIMEOUT, TcpStream::connect(socket_address))
         .await
-        .map_err(timed_out)??;
+        .map_err(timeout_error)??;
     stream.set_nodelay(true)?;
     Ok(stream)
 }

@@ -24,7 +24,7 @@ use super::{Peers, dial};
 use crate::limits;
 use crate::network::connection::output::FrameWriter;
 
-/// Maintains the connection to a peer until [`Outbound::end`] is called.
+/// Maintains the connection to a peer until [`Outbound::stop_dialer`] is called.
 pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
     tokio::select! {
         () = outbound.ended.notified() => {}
@@ -50,7 +50,7 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
         was_interrupted = false;
         match attempt {
             Ok((mut stream, theirs)) => {
-                tracing::debug!(peer = outbound.peer.0, address = %outbound.address(), "connected to peer");
+                tracing::debug!(peer = outbound.peer.0, address = %outbound.preferred_address(), "connected to peer");
                 peers.counters.peer_connects.add(1);
                 has_warned = false;
                 let started_at = Instant::now();
@@ -68,16 +68,16 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
                 }
             }
             Err(HandshakeError::Socket(error)) => {
-                tracing::debug!(peer = outbound.peer.0, address = %outbound.address(), %error, "peer is not reachable");
+                tracing::debug!(peer = outbound.peer.0, address = %outbound.preferred_address(), %error, "peer is not reachable");
             }
             Err(error) if !has_warned => {
                 has_warned = true;
-                tracing::warn!(peer = outbound.peer.0, address = %outbound.address(), %error, "peer handshake failed");
+                tracing::warn!(peer = outbound.peer.0, address = %outbound.preferred_address(), %error, "peer handshake failed");
             }
             Err(_) => {}
         }
         // Drop the messages queued for the lost connection. They must not arrive after newer messages.
-        peers.counters.peer_messages_dropped.add(outbound.clear() as u64);
+        peers.counters.peer_messages_dropped.add(outbound.drop_queued_messages() as u64);
         tokio::select! {
             () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(max_backoff),
             () = outbound.peer_seen.notified() => {}
@@ -98,7 +98,7 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hand
     let mut failure = HandshakeError::from(io::Error::from(io::ErrorKind::AddrNotAvailable));
     let mut tried: Vec<String> = Vec::new();
     // The list is read again on each iteration, so addresses learned in the meantime are tried as well.
-    while let Some(address) = next_address(outbound, &tried) {
+    while let Some(address) = next_untried_address(outbound, &tried) {
         match dial::dial(&address, &own, &peers.config.security).await {
             Ok((stream, theirs)) if theirs.from == outbound.peer => {
                 let change = outbound.addresses.borrow_mut().on_connected(&address);
@@ -117,9 +117,9 @@ async fn connect(outbound: &Outbound, peers: &Peers) -> Result<(PeerStream, Hand
     Err(failure)
 }
 
-fn next_address(outbound: &Outbound, tried: &[String]) -> Option<String> {
+fn next_untried_address(outbound: &Outbound, tried: &[String]) -> Option<String> {
     let addresses = outbound.addresses.borrow();
-    let next = addresses.all().find(|address| !tried.iter().any(|tried| tried == address));
+    let next = addresses.in_dial_order().find(|address| !tried.iter().any(|tried| tried == address));
     next.filter(|_| tried.len() < limits::PEER_ADDRESSES_MAX).map(str::to_owned)
 }
 
@@ -170,20 +170,20 @@ async fn write_queued_messages(outbound: &Outbound, peers: &Peers, stream: &mut 
     let mut output = FrameWriter::default();
     let mut linger_timer = pin!(sleep(limits::PEER_APPEND_LINGER));
     loop {
-        outbound.fill(&mut output);
+        outbound.dequeue_into(&mut output);
         while output.pending_bytes() > 0 {
             let written = poll_fn(|context| poll_write_or_close(context, &mut output, stream));
             match timeout(peers.config.inactivity_timeout, written).await {
                 Ok(Ok(written)) => {
                     peers.counters.peer_bytes_out.add(written as u64);
-                    outbound.fill(&mut output);
+                    outbound.dequeue_into(&mut output);
                 }
                 Ok(Err(error)) => return error,
                 Err(_) => return io::Error::new(io::ErrorKind::TimedOut, "timed out writing to the peer"),
             }
         }
         let idle = poll_fn(|context| {
-            if outbound.poll_due(context, linger_timer.as_mut()).is_ready() {
+            if outbound.poll_write_due(context, linger_timer.as_mut()).is_ready() {
                 return Poll::Ready(None);
             }
             if let Poll::Ready(Err(error)) = pin!(&mut *stream).poll_flush(context) {
@@ -236,7 +236,7 @@ mod tests {
 
     const INACTIVITY_TIMEOUT: Duration = Duration::from_millis(200);
 
-    async fn listener() -> (TcpListener, BTreeMap<NodeId, String>) {
+    async fn bind_peer_listener() -> (TcpListener, BTreeMap<NodeId, String>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         (listener, BTreeMap::from([(PEER, address)]))
@@ -245,21 +245,21 @@ mod tests {
     #[test]
     fn unresponsive_peer_is_redialed() {
         run(async {
-            let (peer_listener, addresses) = listener().await;
+            let (peer_listener, addresses) = bind_peer_listener().await;
             let node = TestNode::start_with_timeout(addresses, INACTIVITY_TIMEOUT).await;
             let mut dialed = accept_as_peer(&peer_listener, 5).await;
             let (_, mut inbound) = node.connect_as_peer(peer_handshake(5)).await;
             // From here on, the peer neither sends nor closes its connections, as after a power failure.
             let _redialed = accept_as_peer(&peer_listener, 5).await;
             assert!(is_closed(&mut dialed).await && is_closed(&mut inbound).await);
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
     #[test]
     fn peer_that_stops_reading_is_redialed() {
         run(async {
-            let (peer_listener, addresses) = listener().await;
+            let (peer_listener, addresses) = bind_peer_listener().await;
             let node = TestNode::start_with_timeout(addresses, INACTIVITY_TIMEOUT).await;
             let _never_read = accept_as_peer(&peer_listener, 5).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
@@ -276,27 +276,27 @@ mod tests {
                 () = exchange_messages => {}
                 _redialed = accept_as_peer(&peer_listener, 5) => {}
             }
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
     #[test]
     fn peer_that_connects_with_a_new_incarnation_is_redialed() {
         run(async {
-            let (peer_listener, addresses) = listener().await;
+            let (peer_listener, addresses) = bind_peer_listener().await;
             let node = TestNode::start(addresses).await;
             // The connections of the previous incarnation stay open, as after a power failure.
             let _stale = accept_as_peer(&peer_listener, 5).await;
             let (_, _inbound) = node.connect_as_peer(peer_handshake(6)).await;
             let _dialed = accept_as_peer(&peer_listener, 6).await;
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
     #[test]
     fn restarted_peer_is_dialed_at_its_new_advertised_address() {
         run(async {
-            let (peer_listener, addresses) = listener().await;
+            let (peer_listener, addresses) = bind_peer_listener().await;
             let node = TestNode::start(addresses).await;
             let _stale = accept_as_peer(&peer_listener, 5).await;
             let (_, _inbound) = node
@@ -305,34 +305,34 @@ mod tests {
                     ..peer_handshake(5)
                 })
                 .await;
-            let (new_listener, _) = listener().await;
+            let (new_listener, _) = bind_peer_listener().await;
             let address = new_listener.local_addr().unwrap().to_string();
             // The connections of the previous incarnation stay open, as after a power failure.
             let (_, _new_inbound) =
                 node.connect_as_peer(Handshake { address: address.clone(), ..peer_handshake(6) }).await;
             let _dialed = accept_as_peer(&new_listener, 6).await;
             let outbound = Rc::clone(&node.peers.known.borrow()[&PEER].outbound);
-            wait_until(|| outbound.address() == address).await;
-            node.scope.end().await;
+            wait_until(|| outbound.preferred_address() == address).await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
     #[test]
     fn advertised_address_is_used_when_the_configured_one_is_stale() {
         run(async {
-            let (peer_listener, _) = listener().await;
+            let (peer_listener, _) = bind_peer_listener().await;
             let node = TestNode::start(BTreeMap::from([(PEER, CLOSED_PORT.to_owned())])).await;
             let address = peer_listener.local_addr().unwrap().to_string();
             let (_, _inbound) = node.connect_as_peer(Handshake { address, ..peer_handshake(5) }).await;
             let _dialed = accept_as_peer(&peer_listener, 5).await;
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
     #[test]
     fn reconnects_back_off_when_the_peer_closes_every_connection() {
         run(async {
-            let (peer_listener, addresses) = listener().await;
+            let (peer_listener, addresses) = bind_peer_listener().await;
             let node = TestNode::start(addresses).await;
             let started_at = Instant::now();
             let max_backoff = limits::PEER_RECONNECT_BACKOFF.1;
@@ -343,7 +343,7 @@ mod tests {
             }
             let elapsed = started_at.elapsed();
             assert!(elapsed >= max_backoff / 2, "{elapsed:?}");
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 }

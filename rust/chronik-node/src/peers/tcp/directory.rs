@@ -20,7 +20,7 @@ use crate::network::address::HostPort;
 use crate::shard::task_scope::TaskScope;
 
 /// Updates the peers whenever the metadata image changes, until the node stops.
-pub(crate) async fn follow_metadata(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
+pub(crate) async fn keep_peers_in_sync(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskScope>) {
     scope.spawn(discover_peers(Rc::clone(&peers), Arc::clone(&state), Rc::clone(&scope)));
     let mut images = state.subscribe_image();
     let mut registered = BTreeSet::new();
@@ -90,6 +90,6 @@ async fn discover_peers(peers: Rc<Peers>, state: Arc<NodeState>, scope: Rc<TaskS
         }
         tokio::time::sleep(limits::PEER_DISCOVERY_INTERVAL).await;
         addresses.clone_from(&peers.config.join_addresses);
-        addresses.extend(peers.known.borrow().values().map(|known| known.outbound.address()));
+        addresses.extend(peers.known.borrow().values().map(|known| known.outbound.preferred_address()));
     }
 }

@@ -24,7 +24,7 @@ use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
 
 /// Accepts peer connections on `listener` until the node stops.
-pub(crate) async fn accept(
+pub(crate) async fn run_accept_loop(
     peers: Rc<Peers>,
     listener: ListeningPort,
     scope: Rc<TaskScope>,
@@ -151,7 +151,7 @@ impl Peers {
             peer.on_bytes_received();
             self.counters.peer_bytes_in.add(count as u64);
             let Some(shard) = shard.upgrade() else { return Ok(()) };
-            if let Some(hosted) = shard.hosted(self.config.node) {
+            if let Some(hosted) = shard.hosted_node(self.config.node) {
                 hosted.broker.on_peer_contact(peer.peer);
             }
             if !self.deliver_frames(&mut input, peer.peer, &shard) {
@@ -247,7 +247,7 @@ mod tests {
             assert_eq!(node.peers.inbound_open.get(), 1);
             node.peers.close_inbound(PEER);
             assert!(is_closed(&mut previous).await, "the connection of a dead peer is closed");
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
@@ -269,7 +269,7 @@ mod tests {
                 matches!(&response, AdminResponse::Rejected(reason) if reason.contains("requires level 2")),
                 "{response:?}"
             );
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
@@ -298,7 +298,7 @@ mod tests {
                 assert!(is_closed(&mut rejected).await);
             }
             assert!(node.peers.known.borrow().is_empty());
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
@@ -317,7 +317,7 @@ mod tests {
             let (theirs, _stream) = node.connect_as_peer(peer_handshake(6)).await;
             assert!(!theirs.removed);
             wait_until(|| node.peers.known.borrow().contains_key(&PEER)).await;
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 
@@ -333,7 +333,7 @@ mod tests {
             let (theirs, _stream) = node.connect_as_peer(peer_handshake(6)).await;
             assert!(!theirs.removed);
             wait_until(|| node.peers.known.borrow().contains_key(&PEER)).await;
-            node.scope.end().await;
+            node.scope.abort_all_and_wait().await;
         });
     }
 }

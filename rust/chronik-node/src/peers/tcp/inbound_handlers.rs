@@ -64,10 +64,10 @@ impl Peers {
         let known = self.known.borrow().get(&from).map(|known| Rc::clone(&known.outbound));
         let configured = theirs.to != ANY_NODE && self.config.addresses.contains_key(&from);
         let elsewhere = known.filter(|known| !known.has_address(&theirs.address) && !configured);
-        let hosted = shard.upgrade().and_then(|shard| shard.hosted(self.config.node));
-        let alive = hosted.is_some_and(|hosted| hosted.state.view(|view| view.is_alive(from)));
+        let hosted = shard.upgrade().and_then(|shard| shard.hosted_node(self.config.node));
+        let alive = hosted.is_some_and(|hosted| hosted.state.with_cluster_view(|view| view.is_alive(from)));
         match elsewhere.filter(|_| alive) {
-            Some(known) => in_use(known.address()),
+            Some(known) => in_use(known.preferred_address()),
             None => Ok(()),
         }
     }
@@ -107,12 +107,14 @@ impl Peers {
 
     async fn raise_level(&self, level: Level, shard: &Weak<Shard>) -> AdminResponse {
         let running = shard.upgrade().and_then(|shard| {
-            Some((Rc::clone(&shard.hosted(self.config.node)?.broker), shard.clock().now_ms()))
+            Some((Rc::clone(&shard.hosted_node(self.config.node)?.broker), shard.clock().now_ms()))
         });
         let Some((broker, now_ms)) = running else {
             return AdminResponse::Rejected("this node is stopping".to_owned());
         };
-        match broker.raise_level(level, false, now_ms + limits::RAISE_LEVEL_TIMEOUT.as_millis() as u64).await
+        match broker
+            .raise_cluster_level(level, false, now_ms + limits::RAISE_LEVEL_TIMEOUT.as_millis() as u64)
+            .await
         {
             Ok(()) => AdminResponse::LevelRaised,
             Err(error) => AdminResponse::Rejected(error.to_string()),
@@ -131,7 +133,7 @@ impl Peers {
         let joining = self.joining.borrow();
         let members = known.iter().filter(|(node, _)| !joining.contains(node));
         let nodes: BTreeMap<NodeId, String> =
-            members.map(|(node, known)| (*node, known.outbound.address())).collect();
+            members.map(|(node, known)| (*node, known.outbound.preferred_address())).collect();
         AdminResponse::Members { initial_members, nodes }
     }
 
@@ -140,7 +142,7 @@ impl Peers {
     async fn handle_removal(&self, request: AdminRequest, shard: &Weak<Shard>) -> Option<AdminResponse> {
         let (broker, now_ms) = {
             let shard = shard.upgrade()?;
-            (Rc::clone(&shard.hosted(self.config.node)?.broker), shard.clock().now_ms())
+            (Rc::clone(&shard.hosted_node(self.config.node)?.broker), shard.clock().now_ms())
         };
         let deadline_after = |limit: Duration| now_ms + limit.as_millis() as u64;
         let outcome = match request {

@@ -139,7 +139,12 @@ impl Peers {
             peers.add_peer(*peer, AddressSource::OtherNodes, "", scope);
         }
         for listener in listeners {
-            scope.spawn(inbound::accept(Rc::clone(&peers), listener, Rc::clone(scope), Weak::clone(&shard)));
+            scope.spawn(inbound::run_accept_loop(
+                Rc::clone(&peers),
+                listener,
+                Rc::clone(scope),
+                Weak::clone(&shard),
+            ));
         }
         peers
     }
@@ -168,7 +173,7 @@ impl Peers {
     fn forget_peer(&self, peer: NodeId) -> Option<KnownPeer> {
         self.joining.borrow_mut().remove(&peer);
         let known = self.known.borrow_mut().remove(&peer)?;
-        known.outbound.end();
+        known.outbound.stop_dialer();
         Some(known)
     }
 

@@ -77,7 +77,11 @@ impl Outbound {
 
     /// Polls until queued messages are due to be written. Messages that may linger wait for `linger_timer`,
     /// but only while appends arrive so quickly that another one is likely to follow.
-    pub(super) fn poll_due(&self, context: &mut Context<'_>, mut linger_timer: Pin<&mut Sleep>) -> Poll<()> {
+    pub(super) fn poll_write_due(
+        &self,
+        context: &mut Context<'_>,
+        mut linger_timer: Pin<&mut Sleep>,
+    ) -> Poll<()> {
         let has_lingered = self.is_lingering.get() && linger_timer.as_mut().poll(context).is_ready();
         if has_lingered {
             self.is_lingering.set(false);
@@ -103,13 +107,13 @@ impl Outbound {
     }
 
     /// Returns the address that is dialed first, or an empty string if there is none.
-    pub(crate) fn address(&self) -> String {
-        self.addresses.borrow().all().next().unwrap_or_default().to_owned()
+    pub(crate) fn preferred_address(&self) -> String {
+        self.addresses.borrow().in_dial_order().next().unwrap_or_default().to_owned()
     }
 
     /// Whether `address` is one of the peer's candidate addresses.
     pub(super) fn has_address(&self, address: &str) -> bool {
-        self.addresses.borrow().all().any(|known| known == address)
+        self.addresses.borrow().in_dial_order().any(|known| known == address)
     }
 
     /// Records an address for the peer, which the next connection attempt takes into account.
@@ -118,7 +122,7 @@ impl Outbound {
     }
 
     /// Stops the dialer task.
-    pub(crate) fn end(&self) {
+    pub(crate) fn stop_dialer(&self) {
         self.ended.notify_one();
     }
 
@@ -140,12 +144,12 @@ impl Outbound {
     }
 
     /// Moves the next queued messages to `output`, up to the size of one write.
-    pub(super) fn fill(&self, output: &mut FrameWriter) {
-        self.queue.borrow_mut().fill(output);
+    pub(super) fn dequeue_into(&self, output: &mut FrameWriter) {
+        self.queue.borrow_mut().dequeue_into(output);
     }
 
     /// Drops all queued messages and returns their number.
-    pub(super) fn clear(&self) -> usize {
+    pub(super) fn drop_queued_messages(&self) -> usize {
         self.queue.take().len()
     }
 }
@@ -183,9 +187,10 @@ mod tests {
                 outbound.last_append_times.set((appended_at, appended_at));
                 let mut linger_timer = pin!(tokio::time::sleep(hour));
                 let first =
-                    poll_fn(|context| Poll::Ready(outbound.poll_due(context, linger_timer.as_mut()))).await;
+                    poll_fn(|context| Poll::Ready(outbound.poll_write_due(context, linger_timer.as_mut())))
+                        .await;
                 assert_eq!(first.is_pending(), send_mode == SendMode::Linger && is_busy);
-                let due = poll_fn(|context| outbound.poll_due(context, linger_timer.as_mut()));
+                let due = poll_fn(|context| outbound.poll_write_due(context, linger_timer.as_mut()));
                 tokio::time::timeout(TEST_TIMEOUT, due).await.expect("the linger timer should fire");
             });
         }

@@ -80,7 +80,9 @@ impl SendQueue {
         let queued = &mut self.normal[(position - self.normal_dequeued) as usize];
         let fits = queued.bytes + bytes <= limits::PEER_WRITE_BYTES || message.is_empty_append();
         let merged = match (&mut queued.message, message) {
-            (PeerMessage::Replica(_, first), PeerMessage::Replica(_, next)) => fits && first.merge(next),
+            (PeerMessage::Replica(_, first), PeerMessage::Replica(_, next)) => {
+                fits && first.try_merge_append(next)
+            }
             _ => false,
         };
         if merged {
@@ -102,7 +104,7 @@ impl SendQueue {
 
     /// Moves messages to `output`, urgent ones first, until it holds enough for one write. An urgent message
     /// that arrives later waits for at most that amount plus the rest of the last message.
-    pub(super) fn fill(&mut self, output: &mut FrameWriter) {
+    pub(super) fn dequeue_into(&mut self, output: &mut FrameWriter) {
         while output.pending_bytes() < limits::PEER_WRITE_BYTES {
             let Some(message) = self.urgent.pop_front().or_else(|| self.pop_normal()) else { return };
             output.push(message.encode());
@@ -151,7 +153,7 @@ mod tests {
     }
 
     /// Returns an append for `partition` with `entries` entries of `bytes` bytes each, following `index`.
-    fn append(partition: i32, index: u64, entries: u64, bytes: usize) -> PeerMessage {
+    fn append_message(partition: i32, index: u64, entries: u64, bytes: usize) -> PeerMessage {
         let mut message = raft::eraftpb::Message { index, ..Default::default() };
         message.set_msg_type(raft::eraftpb::MessageType::MsgAppend);
         let entry = |index| raft::eraftpb::Entry { index, data: vec![7; bytes].into(), ..Default::default() };
@@ -170,35 +172,46 @@ mod tests {
     #[test]
     fn consecutive_queued_appends_of_a_group_are_merged() {
         let mut queue = SendQueue::default();
-        for message in [append(0, 4, 0, 9), append(1, 4, 1, 9), append(0, 4, 2, 9), append(0, 6, 1, 9)] {
+        for message in [
+            append_message(0, 4, 0, 9),
+            append_message(1, 4, 1, 9),
+            append_message(0, 4, 2, 9),
+            append_message(0, 6, 1, 9),
+        ] {
             assert!(queue.push(message, Linger));
         }
-        assert_drains_to(&mut queue, &[append(0, 4, 3, 9), append(1, 4, 1, 9)]);
+        assert_drains_to(&mut queue, &[append_message(0, 4, 3, 9), append_message(1, 4, 1, 9)]);
         // Appends are not merged with one that was already sent, across an index gap or another message, or
         // beyond the size of a write.
         let hibernate = PeerMessage::Replica(
             key(0),
             ReplicaMessage::Hibernate { term: Term(1), index: Index(10), checksum: None },
         );
-        let large = append(0, 11, 1, limits::PEER_WRITE_BYTES);
-        let unmergeable = [append(0, 7, 1, 9), append(0, 9, 1, 9), hibernate, append(0, 10, 1, 9), large];
+        let large = append_message(0, 11, 1, limits::PEER_WRITE_BYTES);
+        let unmergeable = [
+            append_message(0, 7, 1, 9),
+            append_message(0, 9, 1, 9),
+            hibernate,
+            append_message(0, 10, 1, 9),
+            large,
+        ];
         unmergeable.iter().for_each(|message| assert!(queue.push(message.clone(), Immediate)));
         assert_drains_to(&mut queue, &unmergeable);
     }
 
     #[test]
     fn queue_lingers_until_a_message_is_immediate_or_fills_a_write() {
-        let large = append(1, 0, 1, limits::PEER_WRITE_BYTES);
+        let large = append_message(1, 0, 1, limits::PEER_WRITE_BYTES);
         for (message, send_mode) in
-            [(append(0, 1, 1, 9), Immediate), (heartbeat(), Immediate), (large, Linger)]
+            [(append_message(0, 1, 1, 9), Immediate), (heartbeat(), Immediate), (large, Linger)]
         {
             let mut queue = SendQueue::default();
-            assert!(queue.push(append(0, 0, 1, 9), Linger) && queue.can_linger());
+            assert!(queue.push(append_message(0, 0, 1, 9), Linger) && queue.can_linger());
             assert!(queue.push(message, send_mode) && !queue.can_linger());
         }
     }
 
-    fn large() -> PeerMessage {
+    fn large_message() -> PeerMessage {
         PeerMessage::Node(NodeMessage::ForwardRequest {
             call_id: 1,
             client: None,
@@ -213,13 +226,13 @@ mod tests {
     #[test]
     fn heartbeats_overtake_large_messages() {
         let mut queue = SendQueue::default();
-        (0..9).for_each(|_| assert!(queue.push(large(), Immediate)));
+        (0..9).for_each(|_| assert!(queue.push(large_message(), Immediate)));
         let mut output = FrameWriter::default();
-        queue.fill(&mut output);
+        queue.dequeue_into(&mut output);
         let (pending, write_bytes) = (output.pending_bytes(), limits::PEER_WRITE_BYTES);
         assert!(pending >= write_bytes && pending < 2 * write_bytes, "{pending} bytes");
         assert!(queue.push(heartbeat(), Immediate));
-        queue.fill(&mut FrameWriter::default());
+        queue.dequeue_into(&mut FrameWriter::default());
         assert_eq!(
             (queue.urgent.len(), queue.normal.len()),
             (0, 5),
@@ -230,7 +243,7 @@ mod tests {
     #[test]
     fn heartbeat_is_accepted_when_the_normal_queue_is_full() {
         let mut queue = SendQueue::default();
-        while queue.push(large(), Immediate) {}
+        while queue.push(large_message(), Immediate) {}
         assert!(queue.normal_bytes <= limits::PEER_QUEUE_BYTES_MAX);
         assert!(queue.push(heartbeat(), Immediate));
     }
@@ -247,7 +260,7 @@ mod tests {
         assert!(queue.push(PeerMessage::Replica(key(0), hibernate), Immediate));
         assert!(queue.push(heartbeat(0), Immediate) && queue.push(heartbeat(1), Immediate));
         assert_eq!((queue.urgent.len(), queue.normal.len()), (1, 2));
-        queue.fill(&mut FrameWriter::default());
+        queue.dequeue_into(&mut FrameWriter::default());
         assert!(queue.len() == 0 && queue.last_of_partition.is_empty() && queue.normal_bytes == 0);
     }
 }

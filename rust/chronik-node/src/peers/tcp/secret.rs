@@ -138,20 +138,20 @@ mod tests {
             let address = unsecured_node.address.to_string();
             assert!(dial::dial(&address, &own, &optional).await.is_ok());
             assert!(dial::dial(&address, &own, &required).await.is_err());
-            unsecured_node.scope.end().await;
+            unsecured_node.scope.abort_all_and_wait().await;
             // A listener with a secret accepts dialers without one only while the secret is optional.
             let optional_node = TestNode::start_with_security(optional.clone()).await;
             let (_, _stream) = optional_node.connect_as_peer(peer_handshake(6)).await;
             wait_until(|| optional_node.peers.known.borrow().contains_key(&PEER)).await;
             assert!(dial::dial(&optional_node.address.to_string(), &own, &required).await.is_ok());
-            optional_node.scope.end().await;
+            optional_node.scope.abort_all_and_wait().await;
             let required_node = TestNode::start_with_security(required.clone()).await;
             assert!(dial::dial(&required_node.address.to_string(), &own, &required).await.is_ok());
             let mut unauthenticated = tokio::net::TcpStream::connect(required_node.address).await.unwrap();
             peer_handshake(7).send(&mut unauthenticated).await.unwrap();
             let read_result = unauthenticated.read(&mut [0]).await;
             assert!(matches!(read_result, Ok(0) | Err(_)), "an unauthenticated peer gets no response");
-            required_node.scope.end().await;
+            required_node.scope.abort_all_and_wait().await;
         });
     }
 }

@@ -49,7 +49,7 @@ impl PeerSecurity {
         // secret as the nodes.
         let option = |name: &str| config.get(name).map(|text| text.trim()).filter(|text| !text.is_empty());
         let flag = |name: &str| option(name).map(|text| text.eq_ignore_ascii_case("true"));
-        let file = |name: &'static str| option(name).map(|path| Store::file(name, path));
+        let file = |name: &'static str| option(name).map(|path| Store::from_file(name, path));
         let password = |name: &'static str| Password::new(name, option(name));
         for (required, needed) in [(TLS_REQUIRED, KEYSTORE), (SECRET_REQUIRED, SECRET)] {
             if flag(required) == Some(true) && option(needed).is_none() {
@@ -78,9 +78,9 @@ impl PeerSecurity {
         };
         let settings = TlsSettings {
             role: PortRole::Peer,
-            key_store: store.or_pkcs12(password(KEYSTORE_PASSWORD)),
+            key_store: store.with_pkcs12_password(password(KEYSTORE_PASSWORD)),
             key_password: password(KEY_PASSWORD),
-            trust_stores: vec![trusted.or_pkcs12(password(TRUSTSTORE_PASSWORD))],
+            trust_stores: vec![trusted.with_pkcs12_password(password(TRUSTSTORE_PASSWORD))],
             revocation_lists: file(CRL).into_iter().collect(),
             client_auth: ClientAuth::Required,
             versions: vec![&rustls::version::TLS13],

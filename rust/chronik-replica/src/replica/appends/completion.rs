@@ -95,7 +95,7 @@ impl Appends {
         if !member.is_leader() {
             return;
         }
-        let (term, persisted) = (member.term(), member.persisted());
+        let (term, persisted) = (member.term(), member.persisted_index());
         let is_due =
             |waiter: &AppendWaiter| waiter.acks == Acks::Leader || is_injected(Mutant::AckBeforeQuorum);
         for proposal in self.in_flight.iter_mut().take_while(|first| first.index <= persisted) {
@@ -207,12 +207,12 @@ impl Appends {
 
     /// Fails the appends whose deadline has passed. The error depends on whether the batch is still queued,
     /// in flight, or committed on too few replicas.
-    pub(in crate::replica) fn tick(&mut self, member: &RaftMember, env: &Environment) {
+    pub(in crate::replica) fn fail_expired(&mut self, member: &RaftMember, env: &Environment) {
         let now_ms = env.now_ms;
         if now_ms < self.earliest_deadline_ms {
             return;
         }
-        let hint = member.other_leader();
+        let hint = member.remote_leader();
         let mut earliest = u64::MAX;
         for queued in std::mem::take(&mut self.queued) {
             if queued.waiter.deadline_ms <= now_ms {

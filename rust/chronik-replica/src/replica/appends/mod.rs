@@ -181,7 +181,7 @@ impl Appends {
 
     /// Queues a batch for the next turn, or rejects it immediately. The receiver always gets a result, at the
     /// latest at the request's deadline.
-    pub(super) fn append(
+    pub(super) fn enqueue(
         &mut self,
         request: AppendRequest,
         is_stalled: bool,
@@ -253,20 +253,20 @@ impl Appends {
     ///
     /// Returns `None` if no verification is needed: either the transaction is already open on this partition,
     /// or this replica is not the leader and will reject the batch anyway.
-    pub(super) fn begin_verification(
+    pub(super) fn begin_transaction_verification(
         &mut self,
         (producer, epoch): (i64, i16),
         applied: &AppliedProducers,
         member: &RaftMember,
         env: &Environment,
     ) -> Option<VerificationGuard> {
-        let status = self.pending_producers.status(applied, producer);
+        let status = self.pending_producers.projected_status(applied, producer);
         let is_open = status.is_some_and(|status| status.has_open_transaction(epoch));
         if !member.is_leader() || (member.is_established_leader() && is_open) {
             return None;
         }
         let fresh = VerificationGuard(env.ids.next());
-        Some(self.verifications.begin(producer, fresh))
+        Some(self.verifications.get_or_insert_guard(producer, fresh))
     }
 
     /// Whether the producer's transaction is open on this partition, or `guard` is still valid.
@@ -276,7 +276,7 @@ impl Appends {
         guard: Option<VerificationGuard>,
         applied: &AppliedProducers,
     ) -> bool {
-        let status = self.pending_producers.status(applied, producer);
+        let status = self.pending_producers.projected_status(applied, producer);
         is_injected(Mutant::LateBatchOpens)
             || status.is_some_and(|status| status.has_open_transaction(epoch))
             || guard.is_some_and(|guard| self.verifications.is_valid(producer, guard))

@@ -9,7 +9,7 @@
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_wire::batch::stamp;
+use chronik_wire::batch::stamp_offset_and_epoch;
 use chronik_wire::types::Offset;
 use raft::eraftpb::Entry;
 use smallvec::smallvec;
@@ -133,7 +133,7 @@ impl Appends {
             }
         }
         let term = context.member.term();
-        stamp(&mut batch, base_offset, epoch_of(term));
+        stamp_offset_and_epoch(&mut batch, base_offset, epoch_of(term));
         self.next_offset = Offset(base_offset.0 + i64::from(fields.last_offset_delta) + 1);
         let entry = Entry { data: batch.freeze(), ..Entry::default() };
         let bytes = entry.data.len();
@@ -185,7 +185,9 @@ impl Appends {
     ) -> AppendDecision {
         match (effect, condition) {
             (ProducerEffect::Nothing, _) => AppendDecision::Append,
-            (ProducerEffect::Records(batch), _) => self.check_records(batch, condition, position, context),
+            (ProducerEffect::Records(batch), _) => {
+                self.check_producer_batch(batch, condition, position, context)
+            }
             (ProducerEffect::TransactionEnd(marker), AppendCondition::Marker { bumps_epoch }) => {
                 self.check_marker(marker, bumps_epoch, position.1, context)
             }
@@ -195,7 +197,7 @@ impl Appends {
         }
     }
 
-    fn check_records(
+    fn check_producer_batch(
         &mut self,
         batch: &ProducerBatch,
         condition: AppendCondition,
@@ -203,7 +205,7 @@ impl Appends {
         context: &ProposalContext<'_>,
     ) -> AppendDecision {
         let applied = &context.state.producers;
-        if let Err(failure) = self.pending_producers.check(applied, batch) {
+        if let Err(failure) = self.pending_producers.check_batch(applied, batch) {
             return decision_for_failed_check(failure, batch);
         }
         if self.is_unknown_producer(batch.producer, applied)
@@ -221,7 +223,7 @@ impl Appends {
                 if context.env.should_log_limit() {
                     tracing::warn!(
                         key = ?context.member.key(),
-                        open = self.pending_producers.open_count(&context.state.producers),
+                        open = self.pending_producers.open_transaction_upper_bound(&context.state.producers),
                         aborted = context.state.aborted.len(),
                         "rejecting a new transaction: the partition is at its limit of open or aborted \
                          transactions; end open ones, or delete old records"
@@ -229,7 +231,7 @@ impl Appends {
                 }
                 return AppendDecision::Rejected(AppendError::Overloaded(context.member.key()));
             }
-            self.verifications.end(batch.producer);
+            self.verifications.invalidate_guard(batch.producer);
         }
         // Clear the producer's expected retry only after all checks have passed, because a rejected batch is
         // retried again.
@@ -258,11 +260,11 @@ impl Appends {
     /// Whether a transactional batch belongs to an open transaction, or the partition's limits allow it to
     /// open one.
     fn has_transaction_capacity(&self, batch: &ProducerBatch, state: &ReplicatedState) -> bool {
-        let status = self.pending_producers.status(&state.producers, batch.producer);
+        let status = self.pending_producers.projected_status(&state.producers, batch.producer);
         if status.is_some_and(|status| status.transaction_start.is_some()) {
             return true;
         }
-        let open = self.pending_producers.open_count(&state.producers);
+        let open = self.pending_producers.open_transaction_upper_bound(&state.producers);
         open < limits::OPEN_TRANSACTIONS_MAX && open + state.aborted.len() < limits::ABORTED_TRANSACTIONS_MAX
     }
 
@@ -275,7 +277,7 @@ impl Appends {
     ) -> AppendDecision {
         // A verification in progress for this producer belongs to the transaction that this marker ends, so
         // invalidate it.
-        self.verifications.end(marker.producer);
+        self.verifications.invalidate_guard(marker.producer);
         let producer = marker.producer;
         let applied = &context.state.producers;
         match self.pending_producers.check_marker(applied, marker, bumps_epoch) {

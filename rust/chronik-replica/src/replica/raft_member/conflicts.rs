@@ -81,7 +81,7 @@ impl RaftMember {
     }
 
     fn find_committed_conflict(&self, index: u64, term: u64) -> Option<Index> {
-        let is_comparable = index <= self.committed().0 && term != 0;
+        let is_comparable = index <= self.commit_index().0 && term != 0;
         (is_comparable && self.term_at(index)? != term).then_some(Index(index))
     }
 

@@ -94,12 +94,12 @@ impl RaftMember {
     }
 
     /// Whether this member has applied its own removal.
-    pub(in crate::replica) fn has_left(&self) -> bool {
+    pub(in crate::replica) fn has_left_group(&self) -> bool {
         self.member_status.has_left
     }
 
     /// Records that the member has applied its own removal, or has been added again.
-    pub(in crate::replica) fn set_has_left(&mut self, has_left: bool) {
+    pub(in crate::replica) fn set_has_left_group(&mut self, has_left: bool) {
         self.member_status.has_left = has_left;
     }
 
@@ -114,7 +114,7 @@ impl RaftMember {
         self.raw.raft.prs().is_singleton()
             && self.is_leader()
             && self.has_committed_in_own_term()
-            && self.committed() == self.applied
+            && self.commit_index() == self.applied
     }
 
     /// Resets the election attempts and cancels any urgent campaign, because a leader is known.
@@ -177,7 +177,7 @@ impl RaftMember {
     fn should_defer_campaign(&self, env: &Environment) -> bool {
         let delay_ticks =
             limits::FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS * self.raw.raft.randomized_election_timeout();
-        self.disk_budget.space(env) != DiskSpace::Available
+        self.disk_budget.effective_space(env) != DiskSpace::Available
             && !self.is_sole_voter()
             && self.elections.leaderless_ticks < delay_ticks
     }
@@ -199,7 +199,7 @@ impl RaftMember {
         for node in self.other_members().filter(|_| self.term() > Term(0)) {
             let mut message = Message::default();
             message.set_msg_type(MessageType::MsgRequestPreVoteResponse);
-            (message.from, message.to) = (self.id(), self.id_of(node));
+            (message.from, message.to) = (self.raft_id(), self.raft_id_of(node));
             (message.term, message.reject) = (self.term().0, true);
             if let Some(message) = self.wrap_outgoing(message, env) {
                 outbox.send(node, self.key, message, env.level);
@@ -313,7 +313,11 @@ impl RaftMember {
 
     /// Whether a message is addressed to this member's Raft id. A message to the successor id shows that the
     /// group has admitted this disk, so the member switches to that id first.
-    pub(in crate::replica) fn is_recipient(&mut self, message: &Message, env: &Environment) -> bool {
+    pub(in crate::replica) fn adopt_id_and_check_recipient(
+        &mut self,
+        message: &Message,
+        env: &Environment,
+    ) -> bool {
         if self.is_successor_id(message.to) {
             self.switch_to_successor_id(env);
         }

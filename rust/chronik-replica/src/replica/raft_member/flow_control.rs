@@ -29,7 +29,7 @@ pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
             drop(raw.step(message));
         }
         MessageType::MsgAppend => {
-            let append = without_committed(message, raw.raft.raft_log.committed);
+            let append = strip_committed_entries(message, raw.raft.raft_log.committed);
             drop(raw.step(append));
         }
         _ => drop(raw.step(message)),
@@ -40,7 +40,7 @@ pub(super) fn step(raw: &mut RawNode<LogStorage>, message: Message) {
 ///
 /// Raft drops an append that begins below the commit index, including its new entries, and then rejects the
 /// whole window that follows. The shortened append is one that the leader could have sent itself.
-fn without_committed(mut append: Message, committed: u64) -> Message {
+fn strip_committed_entries(mut append: Message, committed: u64) -> Message {
     let committed_count = append.get_entries().iter().take_while(|entry| entry.index <= committed).count();
     if 0 < committed_count && committed_count < append.get_entries().len() {
         let mut entries = append.take_entries().into_vec();

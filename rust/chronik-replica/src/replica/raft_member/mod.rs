@@ -111,7 +111,7 @@ impl RaftMember {
     /// Marks the member as stopped and poisons its log, so that all further writes fail.
     pub(super) fn stop(&mut self, reason: String) {
         self.stop_reason = Some(reason);
-        self.forget_snapshots();
+        self.abandon_snapshot_transfers();
         self.log_mut().poison();
     }
 
@@ -137,7 +137,7 @@ impl RaftMember {
     }
 
     /// Returns the leader, unless it is this member.
-    pub(super) fn other_leader(&self) -> Option<NodeId> {
+    pub(super) fn remote_leader(&self) -> Option<NodeId> {
         self.leader().filter(|leader| *leader != self.node)
     }
 
@@ -148,7 +148,7 @@ impl RaftMember {
     }
 
     /// Returns the index of the last applied entry.
-    pub(super) fn applied(&self) -> Index {
+    pub(super) fn applied_index(&self) -> Index {
         self.applied
     }
 
@@ -180,12 +180,12 @@ impl RaftMember {
     }
 
     /// Returns the commit index.
-    pub(super) fn committed(&self) -> Index {
+    pub(super) fn commit_index(&self) -> Index {
         Index(self.raw.raft.raft_log.committed)
     }
 
     /// Returns the index of the last entry that is durable on this replica.
-    pub(super) fn persisted(&self) -> Index {
+    pub(super) fn persisted_index(&self) -> Index {
         Index(self.raw.raft.raft_log.persisted)
     }
 
@@ -201,17 +201,21 @@ impl RaftMember {
 
     /// Applies a change to the stored members, but not to Raft's configuration. Returns false if the change
     /// has no effect.
-    pub(super) fn change_members(&mut self, change: MemberChange) -> bool {
-        self.raw.mut_store().members.apply(change)
+    pub(super) fn change_stored_members(&mut self, change: MemberChange) -> bool {
+        self.raw.mut_store().members.try_apply_change(change)
     }
 
     /// Applies a membership change to Raft's configuration.
     pub(super) fn apply_conf_change(&mut self, change: MemberChange) -> Result<(), String> {
-        self.raw.raft.apply_conf_change(&change.to_raft()).map(|_| ()).map_err(|error| error.to_string())
+        self.raw
+            .raft
+            .apply_conf_change(&change.to_conf_change())
+            .map(|_| ())
+            .map_err(|error| error.to_string())
     }
 
     /// Returns this member's Raft id.
-    pub(super) fn id(&self) -> u64 {
+    pub(super) fn raft_id(&self) -> u64 {
         self.raw.raft.id
     }
 
@@ -232,11 +236,11 @@ impl RaftMember {
     }
 
     pub(super) fn is_voter(&self, node: NodeId) -> bool {
-        self.members().is_voter(self.id_of(node))
+        self.members().is_voter(self.raft_id_of(node))
     }
 
     /// Returns the Raft id of the member on `node`, or `INVALID_ID` if there is none.
-    pub(super) fn id_of(&self, node: NodeId) -> u64 {
+    pub(super) fn raft_id_of(&self, node: NodeId) -> u64 {
         let mut ids = self.members().ids();
         ids.find(|id| node_of(*id) == Some(node)).unwrap_or(raft::INVALID_ID)
     }
@@ -326,9 +330,9 @@ impl RaftMember {
     }
 
     /// Resumes sending the entries that had to be read from the disk first (see `take_cold_read`).
-    pub(crate) fn on_cold_read(&mut self, queues: &mut WorkQueues) {
+    pub(crate) fn on_cold_read_done(&mut self, queues: &mut WorkQueues) {
         if self.stop_reason.is_none() {
-            let contexts = self.raw.store().on_cold_read();
+            let contexts = self.raw.store().on_cold_read_done();
             contexts.into_iter().for_each(|context| self.raw.on_entries_fetched(context));
             self.mark_dirty(queues);
         }
@@ -336,7 +340,7 @@ impl RaftMember {
 
     /// Frees caches and buffers before hibernation, because a node may host many hibernating groups.
     pub(super) fn free_buffers(&mut self) {
-        self.log_mut().clear_tail();
+        self.log_mut().clear_tail_cache();
         self.checksum.free_buffers();
         self.raw.raft.maybe_free_inflight_buffers();
         self.raw.raft.raft_log.unstable.entries.shrink_to_fit();

@@ -108,7 +108,7 @@ impl RaftMember {
     }
 
     /// Abandons all transfers, because leadership has changed or the replica has stopped.
-    pub(in crate::replica) fn forget_snapshots(&mut self) {
+    pub(in crate::replica) fn abandon_snapshot_transfers(&mut self) {
         self.snapshots_sent.clear();
     }
 
@@ -119,7 +119,7 @@ impl RaftMember {
         let timeout_ms = 4 * env.config.election_timeout_ms();
         let mut in_flight = std::mem::take(&mut self.snapshots_sent);
         in_flight.retain(|sent| {
-            let id = self.id_of(sent.to);
+            let id = self.raft_id_of(sent.to);
             let pending = self.progress(id).is_some_and(|progress| progress.state == ProgressState::Snapshot);
             let lost = pending && env.now_ms.saturating_sub(sent.active_ms) >= timeout_ms;
             if lost {

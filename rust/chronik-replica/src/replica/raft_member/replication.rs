@@ -18,8 +18,8 @@ use crate::shared::{Environment, Outbox, WorkQueues};
 impl RaftMember {
     /// Returns the index of the last entry that the member on `node` is known to have. Meaningful only on the
     /// leader.
-    pub(in crate::replica) fn matched(&self, node: NodeId) -> Index {
-        Index(self.progress(self.id_of(node)).map_or(0, |progress| progress.matched))
+    pub(in crate::replica) fn matched_index(&self, node: NodeId) -> Index {
+        Index(self.progress(self.raft_id_of(node)).map_or(0, |progress| progress.matched))
     }
 
     /// Returns Raft's progress of the member with this Raft id.
@@ -112,7 +112,7 @@ impl RaftMember {
     ) {
         self.wake_up(env, queues);
         env.counters.leader_transfers.increment();
-        self.raw.transfer_leader(self.id_of(to));
+        self.raw.transfer_leader(self.raft_id_of(to));
         self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
@@ -133,18 +133,22 @@ impl RaftMember {
             action(self);
             return false;
         };
-        let id = self.id_of(follower);
+        let id = self.raft_id_of(follower);
         let from_disk =
             self.progress(id).is_some_and(|progress| !self.log().is_cached_from(Index(progress.next_idx)));
-        let window = if from_disk { queues.catch_up.window() } else { limits::APPEND_MESSAGES_IN_FLIGHT_MAX };
+        let window = if from_disk {
+            queues.catch_up.max_in_flight_appends()
+        } else {
+            limits::APPEND_MESSAGES_IN_FLIGHT_MAX
+        };
         self.raw.raft.adjust_max_inflight_msgs(id, window);
-        let may_read = queues.catch_up.may_read(self.key, follower, env.now_ms);
+        let may_read = queues.catch_up.may_read_from_disk(self.key, follower, env.now_ms);
         self.raw.store().set_may_read_for_follower(may_read);
         action(self);
         let needed_disk_read = self.raw.store().disk_read_requested();
         self.raw.store().set_may_read_for_follower(true);
         if needed_disk_read && may_read {
-            queues.catch_up.on_read(self.key, follower, env.now_ms);
+            queues.catch_up.on_disk_read(self.key, follower, env.now_ms);
         } else if needed_disk_read {
             env.counters.catch_up_waits.increment();
             queues.catch_up.on_read_denied(self.key, follower);
@@ -155,7 +159,7 @@ impl RaftMember {
     /// Sends entries to a follower that has just got a catch-up slot, without waiting for a message from it.
     /// Releases the slot if no entries are needed from the disk.
     pub(crate) fn resume_catch_up(&mut self, follower: NodeId, env: &Environment, queues: &mut WorkQueues) {
-        let id = self.id_of(follower);
+        let id = self.raft_id_of(follower);
         if self.stop_reason.is_none()
             && self.is_leader()
             && let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
@@ -168,7 +172,7 @@ impl RaftMember {
                 return self.mark_dirty(queues);
             }
         }
-        queues.catch_up.release(self.key, follower);
+        queues.catch_up.release_follower(self.key, follower);
     }
 
     /// Advances a learner's progress past `acknowledged` and sends the following entries. This mirrors Raft's
@@ -180,7 +184,7 @@ impl RaftMember {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        let (id, acknowledged, last) = (self.id_of(node), acknowledged.0, self.last_index().0);
+        let (id, acknowledged, last) = (self.raft_id_of(node), acknowledged.0, self.last_index().0);
         let Some(progress) = self.raw.raft.mut_prs().get_mut(id) else { return };
         match progress.state {
             ProgressState::Probe => {
@@ -206,7 +210,7 @@ impl RaftMember {
     /// Resets the follower's `matched` index to 0. Entries that were committed with its acknowledgement stay
     /// committed.
     pub(in crate::replica) fn reset_matched(&mut self, node: NodeId, env: &Environment) {
-        let id = self.id_of(node);
+        let id = self.raft_id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
             && progress.matched > 0
         {
@@ -218,7 +222,7 @@ impl RaftMember {
     /// Switches a follower to probing, so that Raft does not discard its rejection of the append at
     /// `rejected` as stale. Rejections of the appends that followed have no further effect.
     pub(in crate::replica) fn restart_probe(&mut self, node: NodeId, rejected: u64) {
-        let id = self.id_of(node);
+        let id = self.raft_id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id)
             && progress.state == ProgressState::Replicate
         {
@@ -228,8 +232,8 @@ impl RaftMember {
     }
 
     /// Sets whether Raft counts the follower as recently active in the leader's quorum check.
-    pub(in crate::replica) fn set_active(&mut self, node: NodeId, active: bool) {
-        let id = self.id_of(node);
+    pub(in crate::replica) fn set_recently_active(&mut self, node: NodeId, active: bool) {
+        let id = self.raft_id_of(node);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(id) {
             progress.recent_active = active;
         }
@@ -253,7 +257,7 @@ impl RaftMember {
         // Raft returns 0 for an unknown term, which the leader treats as an empty log.
         (rejection.reject_hint, rejection.log_term) = (last, log.term(last).unwrap_or(0));
         rejection.commit = log.committed;
-        rejection.priority = self.disk_budget.space(env).to_priority();
+        rejection.priority = self.disk_budget.effective_space(env).to_raft_priority();
         outbox.send(to, self.key, ReplicaMessage::Raft(rejection), env.level);
     }
 }

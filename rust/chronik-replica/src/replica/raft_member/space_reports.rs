@@ -35,9 +35,9 @@ impl RaftMember {
     pub(super) fn attach_disk_space(&mut self, to: NodeId, message: &mut Message, env: &Environment) {
         message.priority = match message.get_msg_type() {
             MessageType::MsgAppendResponse | MessageType::MsgHeartbeatResponse => {
-                self.disk_budget.report_space(env).to_priority()
+                self.disk_budget.report_space(env).to_raft_priority()
             }
-            MessageType::MsgTimeoutNow => self.reported_space_of(to).to_priority(),
+            MessageType::MsgTimeoutNow => self.reported_space_of(to).to_raft_priority(),
             _ => return,
         };
     }
@@ -45,7 +45,8 @@ impl RaftMember {
     /// Records the disk space in a follower's response, and cancels a leadership transfer to that follower if
     /// its space has decreased.
     pub(in crate::replica) fn on_space_report(&mut self, from: NodeId, response: &Message) {
-        let (space, before) = (DiskSpace::from_priority(response.priority), self.reported_space_of(from));
+        let (space, before) =
+            (DiskSpace::from_raft_priority(response.priority), self.reported_space_of(from));
         if space == before || !self.is_leader() || response.term != self.term().0 {
             return;
         }
@@ -61,14 +62,14 @@ impl RaftMember {
     /// Whether this is a `TimeoutNow` from a leader that assumed more disk space here than there is.
     pub(in crate::replica) fn lacks_space_for_transfer(&self, message: &Message, env: &Environment) -> bool {
         message.get_msg_type() == MessageType::MsgTimeoutNow
-            && self.disk_budget.space(env) < DiskSpace::from_priority(message.priority)
+            && self.disk_budget.effective_space(env) < DiskSpace::from_raft_priority(message.priority)
     }
 
     /// Reports a change in disk space from a hibernating follower, which has no heartbeat to respond to. The
     /// report is an unsolicited heartbeat response without a context, so it confirms no read.
     pub(in crate::replica) fn report_changed_space(&mut self, env: &Environment, outbox: &mut Outbox) {
         if !self.hibernation.is_hibernating()
-            || self.other_leader().is_none()
+            || self.remote_leader().is_none()
             || self.disk_budget.is_space_reported(env)
         {
             return;

@@ -68,7 +68,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     )?;
     let row = |title: &str, measured: String| Row {
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
         ..Row::new(title, measured)
     };
     Ok(vec![

@@ -51,12 +51,12 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let server = settings.start_server(&["cluster"])?;
     let mut admin = Client::connect(server.address()?)?;
     topics::create(&mut admin, TOPIC, PARTITIONS as i32, 3, &[])?;
-    let coordinator = coordinators::find(&mut admin, GROUP_NAME, GROUP)?;
+    let coordinator = coordinators::find_coordinator(&mut admin, GROUP_NAME, GROUP)?;
     let mut members = Vec::new();
     for number in 0..MEMBERS {
         members.push(Member::new(&coordinator, number)?);
     }
-    converge(&mut members)?;
+    heartbeat_until_balanced(&mut members)?;
     let clock = CpuClock::read(Some(server.pid()));
     let (mut rounds, mut heartbeats) = (Vec::new(), 0);
     for _ in 0..settings.rounds {
@@ -66,11 +66,11 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
                 leaving.epoch = LEAVE_EPOCH;
                 leaving.heartbeat()?;
             }
-            converge(&mut members)?;
+            heartbeat_until_balanced(&mut members)?;
             let joining = Member::new(&coordinator, MEMBERS)?;
             let begin = Instant::now();
             members.push(joining);
-            heartbeats = converge(&mut members)?;
+            heartbeats = heartbeat_until_balanced(&mut members)?;
             best_ms = best_ms.min(begin.elapsed().as_secs_f64() * 1e3);
         }
         rounds.push(best_ms);
@@ -83,7 +83,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
         status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
         ..Row::new(
             &format!("rebalance of {MEMBERS} members that the coordinator assigns (KIP-848)"),
             format!("{:.1} ms ({:.1}-{:.1})", median(rounds)?, spread.low, spread.high),
@@ -93,7 +93,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
 
 /// Sends heartbeats from all members until the partitions are assigned evenly and acknowledged. Returns the
 /// number of heartbeats per member.
-fn converge(members: &mut [Member]) -> Result<usize, BenchError> {
+fn heartbeat_until_balanced(members: &mut [Member]) -> Result<usize, BenchError> {
     for heartbeat in 1..=HEARTBEATS_MAX {
         members.iter_mut().try_for_each(Member::send_heartbeat)?;
         members.iter_mut().try_for_each(Member::receive_heartbeat)?;

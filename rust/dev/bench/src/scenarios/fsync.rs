@@ -7,7 +7,7 @@ use super::limits::{is_memory_file_system, measure_syncs_per_s};
 use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
-use crate::concurrent_load::{ConnectionSpec, closed_loop};
+use crate::concurrent_load::{ConnectionSpec, run_closed_loop};
 use crate::error::BenchError;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::report::{Row, TargetStatus};
@@ -67,13 +67,13 @@ impl ServerLoad {
         let leader = replicas.leader(0)?;
         let frame = ProduceFrame::new(&Client::connect(leader)?, "fsync", 0, -1, &build_batch(1, 100)?)?;
         let connections = vec![ConnectionSpec { address: leader.to_owned(), frame }; CONNECTIONS];
-        closed_loop(connections.clone(), 1, REQUESTS_PER_ROUND / 4)?;
+        run_closed_loop(connections.clone(), 1, REQUESTS_PER_ROUND / 4)?;
         Ok(ServerLoad { name, server, connections, acks_per_s: Vec::new(), cpu: Vec::new() })
     }
 
     fn run_round(&mut self) -> Result<(), BenchError> {
         let clock = CpuClock::read(Some(self.server.pid()));
-        self.acks_per_s.push(closed_loop(self.connections.clone(), 1, REQUESTS_PER_ROUND)?.acks_per_s());
+        self.acks_per_s.push(run_closed_loop(self.connections.clone(), 1, REQUESTS_PER_ROUND)?.acks_per_s());
         self.cpu.push(clock.usage());
         Ok(())
     }
@@ -90,7 +90,7 @@ impl ServerLoad {
             status: target
                 .map_or(TargetStatus::None, |target| TargetStatus::from_met(ratio.median >= target)),
             cpu: cpu.format_cores(),
-            marks: cpu.marks(),
+            marks: cpu.reliability_warnings(),
         })
     }
 }

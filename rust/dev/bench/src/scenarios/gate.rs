@@ -140,6 +140,6 @@ pub fn run(settings: &Settings, transport: &str) -> Result<Vec<Row>, BenchError>
         },
         status: TargetStatus::from_met(is_met),
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
     }])
 }

@@ -58,7 +58,7 @@ struct Group {
 /// Measures the time from when a joining member connects until every member has its assignment.
 fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, BenchError> {
     let mut admin = Client::connect(server.address()?)?;
-    let coordinator = coordinators::find(&mut admin, "fifty", GROUP)?;
+    let coordinator = coordinators::find_coordinator(&mut admin, "fifty", GROUP)?;
     let mut group = Group { coordinator, name: "fifty".into(), members: Vec::new() };
     for _ in 0..MEMBERS {
         group.add_member()?;
@@ -82,7 +82,7 @@ fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, B
         target: format!("≤ {REBALANCE_MS_MAX} ms"),
         status: TargetStatus::from_met(spread.median <= REBALANCE_MS_MAX),
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
         ..Row::new(
             &format!("rebalance of {MEMBERS} members, until all have their assignment"),
             format!("{:.1} ms ({:.1}-{:.1})", median(rounds)?, spread.low, spread.high),
@@ -204,7 +204,7 @@ fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
     let mut by_coordinator: BTreeMap<String, Vec<ClassicMember>> = BTreeMap::new();
     for number in 0..GROUPS {
         let name = format!("group-{number}");
-        let coordinator = coordinators::find(&mut admin, &name, GROUP)?;
+        let coordinator = coordinators::find_coordinator(&mut admin, &name, GROUP)?;
         by_coordinator.entry(coordinator).or_default().push(ClassicMember::new(&name));
     }
     let mut connections = Vec::new();
@@ -243,7 +243,7 @@ fn measure_many_groups(server: &ChildServer) -> Result<Vec<Row>, BenchError> {
             target: format!("all {GROUPS}"),
             status: TargetStatus::from_met(listed == GROUPS),
             cpu: join_cpu.format_cores(),
-            marks: join_cpu.marks(),
+            marks: join_cpu.reliability_warnings(),
             ..row(
                 format!("{GROUPS} groups join, sync and commit"),
                 format!("{listed} groups in {join_ms:.0} ms"),

@@ -58,12 +58,12 @@ fn run(settings: &Settings, case: &IdleCase) -> Result<Vec<Row>, BenchError> {
     let row = |title: &str, measured: String, target: Option<String>, is_met: bool| Row {
         status: if target.is_some() { TargetStatus::from_met(is_met) } else { TargetStatus::None },
         target: target.unwrap_or_default(),
-        marks: idle_cpu.marks(),
+        marks: idle_cpu.reliability_warnings(),
         ..Row::new(title, measured)
     };
     Ok(vec![
         Row {
-            marks: create_cpu.marks(),
+            marks: create_cpu.reliability_warnings(),
             cpu: create_cpu.format_cores(),
             ..row(
                 &format!("create {partitions} partitions x 3, all leaders known"),

@@ -11,7 +11,7 @@ use super::throughput::{BATCHES_PER_ROUND, measure_throughput};
 use super::{Settings, format_ratio, latency, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
-use crate::concurrent_load::{ConnectionSpec, LoadResult, closed_loop};
+use crate::concurrent_load::{ConnectionSpec, LoadResult, run_closed_loop};
 use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUsage};
@@ -53,7 +53,7 @@ impl BrokerUnderTest {
     fn measure_many_connections(&self) -> Result<(LoadResult, CpuUsage), BenchError> {
         let connection = ConnectionSpec { address: self.leader.clone(), frame: self.frame.clone() };
         let clock = CpuClock::read(Some(self.server.pid()));
-        let result = closed_loop(vec![connection; CONNECTIONS], 1, MANY_REQUESTS_PER_ROUND)?;
+        let result = run_closed_loop(vec![connection; CONNECTIONS], 1, MANY_REQUESTS_PER_ROUND)?;
         Ok((result, clock.usage()))
     }
 }
@@ -93,7 +93,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             target: target.to_owned(),
             status: TargetStatus::from_met(meets_target(ratio.median)),
             cpu: cpu.format_cores(),
-            marks: cpu.marks(),
+            marks: cpu.reliability_warnings(),
         })
     };
     Ok(vec![

@@ -111,7 +111,7 @@ fn cpu_row(title: &str, cpu_us: f64, echo_cpu_us: f64, cpu: CpuUsage) -> Row {
         target: format!("≤ {TCP_CPU_US_MAX} µs"),
         status: TargetStatus::from_met(cpu_us <= TCP_CPU_US_MAX),
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
     }
 }
 
@@ -136,7 +136,7 @@ fn compare_with_round_trip(
             target: format!("≤ {ratio_max}"),
             status: TargetStatus::from_met(ratio.median <= ratio_max),
             cpu: cpu.format_cores(),
-            marks: cpu.marks(),
+            marks: cpu.reliability_warnings(),
         });
     }
     Ok(rows)

@@ -94,8 +94,8 @@ impl Settings {
     /// Pins or unpins the load generator's thread according to the placement.
     pub fn set_generator_affinity(&self) -> Result<(), BenchError> {
         match self.placement().cores() {
-            Some((generator, _)) => crate::machine::pin(generator),
-            None => crate::machine::unpin(),
+            Some((generator, _)) => crate::machine::pin_thread_to_core(generator),
+            None => crate::machine::unpin_thread(),
         }
     }
 }

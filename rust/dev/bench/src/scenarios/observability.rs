@@ -11,7 +11,7 @@ use chronik_wire::messages::offset_commit::{
 use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
-use crate::concurrent_load::{ConnectionSpec, closed_loop};
+use crate::concurrent_load::{ConnectionSpec, run_closed_loop};
 use crate::error::BenchError;
 use crate::machine::CpuClock;
 use crate::report::{Row, TargetStatus};
@@ -62,7 +62,7 @@ fn measure_timeline_overhead(
             (settings.start_server(&["cluster"])?, settings.start_server(&["cluster", "--no-timeline"])?);
         let (with, without) = (specs(&servers.0)?, specs(&servers.1)?);
         let rate = |specs: &[ConnectionSpec]| {
-            closed_loop(specs.to_vec(), 1, requests).map(|result| result.acks_per_s())
+            run_closed_loop(specs.to_vec(), 1, requests).map(|result| result.acks_per_s())
         };
         let samples = (0..WARM_UP_SAMPLES + SAMPLES_PER_ROUND).map(|_| Ok((rate(&with)?, rate(&without)?)));
         let samples = samples.collect::<Result<Vec<_>, BenchError>>()?.split_off(WARM_UP_SAMPLES);
@@ -86,7 +86,7 @@ pub fn measure_metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut server = settings.start_server(&["cluster", "--nodes", "1", "--http"])?;
     let mut client = Client::connect(server.address()?)?;
     topics::create(&mut client, "wide", PARTITIONS, 1, &[])?;
-    coordinators::find(&mut client, GROUP, GROUP_KEY_TYPE)?;
+    coordinators::find_coordinator(&mut client, GROUP, GROUP_KEY_TYPE)?;
     std::thread::sleep(SETTLE_TIME);
     let partitions = (0..PARTITIONS)
         .map(|partition_index| OffsetCommitRequestPartition { partition_index, ..Default::default() });
@@ -117,7 +117,7 @@ pub fn measure_metrics(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         baseline: format!("{:.0} ms of CPU, {} lines", cpu_s * 1e3, text.lines().count()),
         target: format!("≤ {} %", SCRAPE_CORES_MAX * 100.0),
         status: TargetStatus::from_met(cores <= SCRAPE_CORES_MAX),
-        marks: usage.marks(),
+        marks: usage.reliability_warnings(),
         ..Row::new(&title, format!("{:.2} % of a core", cores * 100.0))
     }])
 }

@@ -66,13 +66,13 @@ struct Rates {
 /// Reports the throughput of readers in three racks relative to readers at the leader.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut server = settings.start_server(&["cluster"])?;
-    let mut readers = prepare(server.address()?)?;
+    let mut readers = set_quota_and_fill_topic(server.address()?)?;
     let racks: Vec<String> = readers.brokers.iter().map(|broker| broker.rack.clone()).collect();
     let clock = CpuClock::read(Some(server.pid()));
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
-        let leader_only = measure(&mut server, &mut readers, &vec![String::new(); NODES])?;
-        let rack_aware = measure(&mut server, &mut readers, &racks)?;
+        let leader_only = measure_read_rates(&mut server, &mut readers, &vec![String::new(); NODES])?;
+        let rack_aware = measure_read_rates(&mut server, &mut readers, &racks)?;
         validate_rates(&leader_only, &rack_aware)?;
         rounds.push((rack_aware, leader_only));
     }
@@ -103,12 +103,12 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         target: format!("≥ {RATIO_MIN}"),
         status: TargetStatus::from_met(ratio.median >= RATIO_MIN),
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
     }])
 }
 
 /// Sets the quota and writes the log.
-fn prepare(address: &str) -> Result<Readers, BenchError> {
+fn set_quota_and_fill_topic(address: &str) -> Result<Readers, BenchError> {
     let mut admin = Client::connect(address)?;
     set_quota(&mut admin)?;
     let leader = topics::create(&mut admin, TOPIC, 1, 3, &[])?.leader(0)?.to_owned();
@@ -140,7 +140,11 @@ fn set_quota(admin: &mut Client) -> Result<(), BenchError> {
 }
 
 /// Starts `READERS_PER_RACK` readers for each of `racks`, and measures the throughput once all are throttled.
-fn measure(server: &mut ChildServer, readers: &mut Readers, racks: &[String]) -> Result<Rates, BenchError> {
+fn measure_read_rates(
+    server: &mut ChildServer,
+    readers: &mut Readers,
+    racks: &[String],
+) -> Result<Rates, BenchError> {
     readers.throttled = AtomicU64::new(0);
     readers.stop = AtomicBool::new(false);
     let readers = &*readers;
@@ -177,10 +181,12 @@ fn wait_until_throttled(
 
 fn measure_window(server: &mut ChildServer, readers: &Readers) -> Result<Rates, BenchError> {
     let begin = Instant::now();
-    let (received, served) = (readers.received.load(Ordering::Relaxed), served_fetches(server, readers)?);
+    let (received, served) =
+        (readers.received.load(Ordering::Relaxed), query_served_fetch_counts(server, readers)?);
     thread::sleep(WINDOW);
     let received = readers.received.load(Ordering::Relaxed) - received;
-    let served = served_fetches(server, readers)?.into_iter().zip(served).map(|(now, then)| now - then);
+    let served =
+        query_served_fetch_counts(server, readers)?.into_iter().zip(served).map(|(now, then)| now - then);
     let elapsed_s = begin.elapsed().as_secs_f64();
     let mb_per_s = |bytes: u64| bytes as f64 / 1e6 / elapsed_s;
     let sent = served.map(|fetches| mb_per_s(fetches * readers.batch_bytes as u64)).collect();
@@ -189,7 +195,7 @@ fn measure_window(server: &mut ChildServer, readers: &Readers) -> Result<Rates, 
 
 /// Returns how many fetches each node has served without an error, excluding redirects, from its own
 /// counters.
-fn served_fetches(server: &mut ChildServer, readers: &Readers) -> Result<Vec<u64>, BenchError> {
+fn query_served_fetch_counts(server: &mut ChildServer, readers: &Readers) -> Result<Vec<u64>, BenchError> {
     let count = |broker: &Broker| {
         let stats = server.query(&format!("stats {}", broker.id))?;
         let count = |name| stats.get(name).and_then(|count: &String| count.parse::<u64>().ok()).unwrap_or(0);

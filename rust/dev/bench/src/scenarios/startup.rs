@@ -44,7 +44,8 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     }
     let creates = measure_topic_creation(TOPICS_PER_ROUND * settings.rounds)?;
     // The cluster runs in the load generator's process here, so the `client-bound` mark does not apply.
-    let marks: Vec<&'static str> = clock.usage().marks().into_iter().filter(|mark| *mark == "busy").collect();
+    let marks: Vec<&'static str> =
+        clock.usage().reliability_warnings().into_iter().filter(|mark| *mark == "busy").collect();
     let row = |title: &str, value_us: f64, target_ms: Option<f64>| Row {
         target: target_ms.map_or_else(String::new, |target| format!("≤ {target} ms")),
         status: target_ms

@@ -5,7 +5,7 @@ use super::limits::measure_stream_bytes_per_s;
 use super::{Settings, format_ratio, median, summarize_ratios};
 use crate::child::ChildServer;
 use crate::client::Client;
-use crate::concurrent_load::{ConnectionSpec, closed_loop};
+use crate::concurrent_load::{ConnectionSpec, run_closed_loop};
 use crate::error::BenchError;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::report::{Row, TargetStatus};
@@ -31,7 +31,7 @@ pub(super) fn measure_throughput(
     let leader = replicas.leader(0)?;
     let frame = ProduceFrame::new(&Client::connect(leader)?, &topic, 0, -1, &build_large_batch()?)?;
     let clock = CpuClock::read(Some(server.pid()));
-    let result = closed_loop(vec![ConnectionSpec { address: leader.to_owned(), frame }], DEPTH, batches)?;
+    let result = run_closed_loop(vec![ConnectionSpec { address: leader.to_owned(), frame }], DEPTH, batches)?;
     let cpu = clock.usage();
     topics::delete(&mut admin, &topic)?;
     Ok(Sample { mb_per_s: result.mb_per_s(), cpu })
@@ -94,7 +94,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             target: format!("≥ {target}"),
             status: TargetStatus::from_met(ratio.median >= target),
             cpu: cpu.format_cores(),
-            marks: cpu.marks(),
+            marks: cpu.reliability_warnings(),
         })
     };
     let third_of_stream = |round: &Round| round.stream_mb_per_s / 3.0;

@@ -68,7 +68,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         target: format!("≤ {RATIO_MAX}"),
         status: TargetStatus::from_met(ratio.median <= RATIO_MAX),
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
     }])
 }
 

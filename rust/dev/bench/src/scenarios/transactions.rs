@@ -84,7 +84,7 @@ fn measure_protocol(
         target: format!("≥ {PER_SECOND_MIN}/s"),
         status: TargetStatus::from_met(spread.median >= PER_SECOND_MIN),
         cpu: cpu.format_cores(),
-        marks: cpu.marks(),
+        marks: cpu.reliability_warnings(),
         ..Row::new(
             &format!("transactions of 1 record, 1 producer, RF 3, {}", protocol.name),
             format!("{:.0}/s ({:.0}-{:.0})", median(rounds)?, spread.low, spread.high),
@@ -111,7 +111,7 @@ impl Producer {
         let topic = format!("transactions-{}", protocol.end_txn_version);
         let id = format!("producer-{}", protocol.end_txn_version);
         let replicas = topics::create(&mut admin, &topic, 1, 3, &[])?;
-        let coordinator = coordinators::find(&mut admin, &id, TRANSACTION)?;
+        let coordinator = coordinators::find_coordinator(&mut admin, &id, TRANSACTION)?;
         let mut producer = Producer {
             protocol,
             id,
@@ -123,11 +123,11 @@ impl Producer {
             sequence: 0,
             value: vec![b'v'; VALUE_BYTES],
         };
-        producer.init()?;
+        producer.init_producer_id()?;
         Ok(producer)
     }
 
-    fn init(&mut self) -> Result<(), BenchError> {
+    fn init_producer_id(&mut self) -> Result<(), BenchError> {
         let request = InitProducerIdRequest {
             transactional_id: Some(self.id.clone()),
             transaction_timeout_ms: TRANSACTION_TIMEOUT_MS,

@@ -25,7 +25,7 @@ pub(super) fn run(args: &ClusterArgs) -> Result<(), BenchError> {
         "stats" => format_stats(&cluster.stats()),
         "http" => format!("url={}", cluster.http_url().unwrap_or_default()),
         // Runs the brokers' periodic work, such as compaction, immediately and waits for it to finish.
-        "advance" => match cluster.advance(ADVANCE_MS) {
+        "advance" => match cluster.advance_clock(ADVANCE_MS) {
             Ok(()) => "done=1".to_owned(),
             Err(error) => format!("done=0 {error}"),
         },

@@ -43,7 +43,7 @@ fn complete_frame_length(bytes: &[u8]) -> Option<usize> {
 
 /// Discards all input until the client shuts down its side, then writes one byte to confirm that everything
 /// arrived.
-pub(super) fn sink(mut stream: TcpStream) -> io::Result<()> {
+pub(super) fn discard_input(mut stream: TcpStream) -> io::Result<()> {
     let mut buffer = vec![0; SINK_BUFFER_BYTES];
     while stream.read(&mut buffer)? > 0 {}
     stream.write_all(&[1])

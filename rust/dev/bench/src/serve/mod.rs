@@ -51,13 +51,13 @@ pub struct ServeArgs {
 /// Serves until standard input closes.
 pub fn run(args: ServeArgs) -> Result<(), BenchError> {
     if let Some(core) = args.core {
-        machine::pin(core)?;
+        machine::pin_thread_to_core(core)?;
     }
     match args.kind {
         ServerKind::Echo { answer_bytes } => {
             serve_connections(move |stream| echo::serve(stream, answer_bytes))
         }
-        ServerKind::Sink => serve_connections(echo::sink),
+        ServerKind::Sink => serve_connections(echo::discard_input),
         ServerKind::Null => null_broker::run(),
         ServerKind::Idle => {
             announce_ready("");

@@ -7,7 +7,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 use chronik_wire::api::ApiKey;
-use chronik_wire::batch::{into_unique, stamp};
+use chronik_wire::batch::{into_mutable, stamp_offset_and_epoch};
 use chronik_wire::codec::{Message, Reader, Records};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::header::{RequestHeader, decode_request, response_frame};
@@ -234,8 +234,8 @@ fn metadata_response(request: &MetadataRequest, port: u16) -> MetadataResponse {
 fn fetch_response(request: FetchRequest, batch: &Bytes) -> FetchResponse {
     let responses = request.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| {
-            let mut stamped = into_unique(batch.clone());
-            stamp(&mut stamped, Offset(partition.fetch_offset), LeaderEpoch(1));
+            let mut stamped = into_mutable(batch.clone());
+            stamp_offset_and_epoch(&mut stamped, Offset(partition.fetch_offset), LeaderEpoch(1));
             PartitionData {
                 partition_index: partition.partition,
                 error_code: ErrorCode::NONE,

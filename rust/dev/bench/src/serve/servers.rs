@@ -15,7 +15,7 @@ const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves until standard input closes.
 pub(super) fn run() -> Result<(), BenchError> {
-    let peers = free_addresses().map_err(BenchError::io("finding free ports"))?;
+    let peers = pick_free_raft_addresses().map_err(BenchError::io("finding free ports"))?;
     let start = |(node, raft): &(NodeId, HostPort)| {
         NodeServer::start(NodeOptions {
             raft: Some(raft.clone()),
@@ -37,7 +37,7 @@ pub(super) fn run() -> Result<(), BenchError> {
 }
 
 /// Picks a free Raft address for each node, because the nodes need each other's addresses before they start.
-fn free_addresses() -> std::io::Result<Vec<(NodeId, HostPort)>> {
+fn pick_free_raft_addresses() -> std::io::Result<Vec<(NodeId, HostPort)>> {
     let host = "127.0.0.1";
     let listeners = (1..=NODES).map(|_| TcpListener::bind((host, 0))).collect::<Result<Vec<_>, _>>()?;
     let address = |(node, listener): (i32, &TcpListener)| {

@@ -3,7 +3,8 @@
 use bytes::{Bytes, BytesMut};
 use chronik_wire::batch::{
     BatchBuilder, BatchError, BatchLimits, BatchView, Compression, HEADER_BYTES, MAGIC, OVERHEAD_BYTES,
-    RecordRules, RecordViolation, into_unique, split_batches, stamp, validate_produced, validate_records,
+    RecordRules, RecordViolation, into_mutable, split_batches, stamp_offset_and_epoch, validate_produced,
+    validate_records,
 };
 use chronik_wire::limits::MAX_REJECTED_RECORDS;
 use chronik_wire::types::{LeaderEpoch, Offset};
@@ -45,8 +46,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 
 /// Checks that writing the base offset and the leader epoch in place keeps the checksum valid.
 fn check_stamping(batch: &BatchView) {
-    let mut bytes = into_unique(batch.bytes().clone());
-    stamp(&mut bytes, Offset(1 << 40), LeaderEpoch(9));
+    let mut bytes = into_mutable(batch.bytes().clone());
+    stamp_offset_and_epoch(&mut bytes, Offset(1 << 40), LeaderEpoch(9));
     let stamped = BatchView::parse(bytes.freeze()).expect("a stamped batch parses");
     stamped.verify_checksum().expect("the checksum does not cover what brokers write");
     assert_eq!(stamped.header().base_offset, Offset(1 << 40));

@@ -58,10 +58,10 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let early = CompactionPlan { up_to: end(first), tombstones_below: Offset(0), file_bytes: 400 };
     let late_end = end(second).max(early.up_to);
     let late = CompactionPlan { up_to: late_end, tombstones_below: early.up_to, file_bytes: 400 };
-    compact(&mut log, early, &written).expect("an intact log can be compacted");
+    run_compaction(&mut log, early, &written).expect("an intact log can be compacted");
     check_compacted_log(&log, early, &written);
     let corrupted = maybe_corrupt_file(&mut input, &disk);
-    match compact(&mut log, late, &written) {
+    match run_compaction(&mut log, late, &written) {
         Ok(()) if corrupted => return FuzzOutcome::Accepted,
         Ok(()) => {}
         Err(error) => {
@@ -73,7 +73,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let read =
         log.read(log.log_start(), log.log_end(), usize::MAX, true).expect("a compacted log can be read");
     drop(log);
-    disk.kill();
+    disk.simulate_process_kill();
     let log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("a compacted log opens");
     let again =
         log.read(log.log_start(), log.log_end(), usize::MAX, true).expect("a reopened log can be read");
@@ -104,7 +104,7 @@ fn write_log(input: &mut Input<'_>, log: &mut PartitionLog) -> WrittenLog {
             Err(_) => written.unreadable = true,
         }
         if let Some(boundary) = log.next_snapshot_boundary(index.prev()) {
-            log.save_snapshot(&snapshot_at(log, boundary)).expect("the disk has free space");
+            log.queue_snapshot(&snapshot_at(log, boundary)).expect("the disk has free space");
             log.run_snapshot_jobs().expect("the disk works");
         }
     }
@@ -163,11 +163,15 @@ fn maybe_corrupt_file(input: &mut Input<'_>, disk: &MemDisk) -> bool {
     }
     let names = disk.list(DIR).unwrap_or_default();
     let Some(name) = names.get(input.below(names.len())) else { return false };
-    let length = disk.file_bytes(DIR, name).unwrap_or(0).max(1);
+    let length = disk.file_length(DIR, name).unwrap_or(0).max(1);
     disk.flip_bit(DIR, name, u64::from(input.u16()) % length, input.byte() % 8)
 }
 
-fn compact(log: &mut PartitionLog, plan: CompactionPlan, written: &WrittenLog) -> Result<(), LogError> {
+fn run_compaction(
+    log: &mut PartitionLog,
+    plan: CompactionPlan,
+    written: &WrittenLog,
+) -> Result<(), LogError> {
     let Some(mut job) = log.begin_compaction(plan, written.aborted.iter().copied())? else { return Ok(()) };
     for _ in 0..STEPS_MAX {
         if let CompactionProgress::Done(done) = job.step(500)? {

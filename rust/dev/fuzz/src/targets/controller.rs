@@ -26,7 +26,11 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
             break;
         }
         let length = usize::from(input.u16());
-        accepted |= apply(&mut controller, &Bytes::copy_from_slice(input.take(length)), Offset(offset));
+        accepted |= apply_and_check_command(
+            &mut controller,
+            &Bytes::copy_from_slice(input.take(length)),
+            Offset(offset),
+        );
     }
     check_snapshot_round_trip(&controller);
     if let Ok(reply) = CommandReply::decode(&Bytes::copy_from_slice(data)) {
@@ -38,7 +42,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
+fn apply_and_check_command(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
     let Ok(command) = Command::decode(bytes) else {
         let before = controller.image();
         assert!(controller.apply_bytes(bytes, offset).is_err());
@@ -46,7 +50,7 @@ fn apply(controller: &mut Controller, bytes: &Bytes, offset: Offset) -> bool {
         return false;
     };
     assert_eq!(command.encode().as_ref(), Ok(bytes), "the command encoding is not canonical");
-    let cached_reply = controller.reply(command.id).cloned();
+    let cached_reply = controller.cached_reply(command.id).cloned();
     let dry_run_reply = controller.dry_run(&command.action);
     let mut replica = controller.clone();
     let reply = controller.apply(&command, offset);

@@ -47,18 +47,18 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         if input.is_empty() {
             break;
         }
-        accepted |= apply(&mut state, &mut input, Offset(offset));
+        accepted |= apply_next_record(&mut state, &mut input, Offset(offset));
     }
     check_snapshot_round_trip(&state);
-    run_coordinator(&state);
+    activate_and_expire_sessions(&state);
     if let Ok(restored) = GroupsState::restore(&Bytes::copy_from_slice(data)) {
         assert_eq!(restored.snapshot(), data, "the snapshot encoding is not canonical");
-        run_coordinator(&restored);
+        activate_and_expire_sessions(&restored);
     }
     FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(state: &mut GroupsState, input: &mut Input<'_>, offset: Offset) -> bool {
+fn apply_next_record(state: &mut GroupsState, input: &mut Input<'_>, offset: Offset) -> bool {
     let flags = input.byte();
     let transaction =
         OpenTransaction { producer: input.below(PRODUCERS) as i64, epoch: i16::from(input.byte() % 4) };
@@ -94,15 +94,15 @@ fn check_snapshot_round_trip(state: &GroupsState) {
 }
 
 /// Activates a coordinator on `state` and advances time until all sessions have expired.
-fn run_coordinator(state: &GroupsState) {
+fn activate_and_expire_sessions(state: &GroupsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
-    let mut machine = Groups::activate(state.clone(), config(), inputs(0));
+    let mut machine = Groups::activate(state.clone(), config_without_rebalance_delay(), inputs(0));
     for round in 1..4 {
         machine.on_time(inputs(round * i64::from(i32::MAX)));
     }
 }
 
-fn config() -> GroupsConfig {
+fn config_without_rebalance_delay() -> GroupsConfig {
     let static_configs = BTreeMap::from([("group.initial.rebalance.delay.ms".to_owned(), "0".to_owned())]);
     GroupsConfig::from_image(&Arc::new(MetaImage::default()), NodeId(1), &static_configs)
 }
@@ -111,7 +111,7 @@ fn config() -> GroupsConfig {
 /// plain and transactional offset commits, and a snapshot of the resulting state.
 pub fn seeds() -> Vec<Vec<u8>> {
     let inputs = Inputs { now_ms: 0, wall_ms: 1_000, random: 1 };
-    let mut machine = Groups::activate(GroupsState::default(), config(), inputs);
+    let mut machine = Groups::activate(GroupsState::default(), config_without_rebalance_delay(), inputs);
     let caller = Caller {
         version: 3,
         client_id: "c".to_owned(),

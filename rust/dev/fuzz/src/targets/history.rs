@@ -85,7 +85,7 @@ fn check_history(data: &[u8]) -> FuzzOutcome {
     let again = History::read(written.as_slice()).expect("our own output parses");
     assert_eq!(again, history);
     let verdict = with_memory_limit("a verdict", allowed, || check(&history));
-    assert_eq!(verdict.is_clean(), verdict.total() == 0);
+    assert_eq!(verdict.is_clean(), verdict.total_violations() == 0);
     assert!(!verdict.to_string().is_empty());
     FuzzOutcome::Accepted
 }

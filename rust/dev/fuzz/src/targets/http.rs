@@ -76,7 +76,7 @@ impl LocalNode for NodeWithoutShard {
         chronik_node::testing::initial_stats()
     }
 
-    fn sync_timings(&self) -> &Histogram {
+    fn disk_sync_histogram(&self) -> &Histogram {
         &self.1
     }
 

@@ -15,7 +15,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let settings =
         SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(keys.clone()))).expect("valid settings");
     let rules = settings.token_rules.expect("OAUTHBEARER is enabled");
-    for token in tokens() {
+    for token in untrusted_tokens() {
         assert!(rules.validate(token, 0).is_err(), "a key set without the issuer's key verified {token}");
     }
     FuzzOutcome::accepted_if(keys.check_usable().is_ok())
@@ -23,7 +23,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
 
 /// Returns a token from an issuer with a random key, once with its own header and once each with an RS256 and
 /// an EdDSA header.
-fn tokens() -> &'static [String] {
+fn untrusted_tokens() -> &'static [String] {
     static TOKENS: OnceLock<Vec<String>> = OnceLock::new();
     TOKENS.get_or_init(|| {
         let token = TokenIssuer::new()

@@ -76,9 +76,10 @@ fn users() -> &'static Users {
             ("sasl.oauthbearer.jwks.endpoint.url", "the issuer"),
         ];
         let config = config.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let settings =
-            SaslSettings::from_config(&config, "X", &|_| Ok(Arc::new(KeySet::parse(&issuer.key_set())?)))
-                .expect("settings");
+        let settings = SaslSettings::from_config(&config, "X", &|_| {
+            Ok(Arc::new(KeySet::parse(&issuer.public_jwks_json())?))
+        })
+        .expect("settings");
         // One iteration is enough, because the iteration count does not affect parsing.
         let credential = |mechanism| credential_from_password(mechanism, PASSWORD, b"salt", 1);
         Users {
@@ -98,7 +99,7 @@ fn users() -> &'static Users {
 }
 
 impl Credentials for Users {
-    fn password(&self, user: &str) -> Option<&Secret> {
+    fn plain_password(&self, user: &str) -> Option<&Secret> {
         (user == USER).then_some(&self.password)
     }
 

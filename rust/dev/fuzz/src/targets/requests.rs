@@ -6,7 +6,8 @@ use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::codec::{DecodeErrorKind, Message, Reader};
 use chronik_wire::for_each_api;
 use chronik_wire::header::{
-    HeaderError, RequestHeader, decode_request, decode_response, request_frame, unsupported_version_chunks,
+    HeaderError, RequestHeader, decode_request, decode_response, encode_unsupported_version_response,
+    request_frame,
 };
 use chronik_wire::messages::*;
 
@@ -73,8 +74,8 @@ fn check_header_error(error: HeaderError) {
     match error {
         HeaderError::UnsupportedVersion { api: ApiKey::ApiVersions, version, correlation_id } => {
             assert!(!ApiKey::ApiVersions.decodable_versions().contains(&version));
-            let chunks =
-                unsupported_version_chunks(correlation_id, Vec::new()).expect("an empty table encodes");
+            let chunks = encode_unsupported_version_response(correlation_id, Vec::new())
+                .expect("an empty table encodes");
             let response = decode_response::<ApiVersionsRequest>(Bytes::from(chunks.concat()), 0);
             let (echoed, response) = response.expect("the response decodes as version 0");
             assert_eq!((echoed, response.error_code.0), (correlation_id, 35));

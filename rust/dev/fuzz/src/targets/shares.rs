@@ -34,7 +34,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         if input.is_empty() {
             break;
         }
-        accepted |= apply(&mut state, &mut input, Offset(offset));
+        accepted |= apply_next_record(&mut state, &mut input, Offset(offset));
     }
     let snapshot = state.snapshot();
     assert_eq!(ShareStates::restore(&snapshot), Ok(state.clone()));
@@ -46,7 +46,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(state: &mut ShareStates, input: &mut Input<'_>, offset: Offset) -> bool {
+fn apply_next_record(state: &mut ShareStates, input: &mut Input<'_>, offset: Offset) -> bool {
     let flags = input.byte();
     let mut read_field = || {
         let length = usize::from(input.u16());
@@ -62,11 +62,11 @@ fn apply(state: &mut ShareStates, input: &mut Input<'_>, offset: Offset) -> bool
     result.is_ok()
 }
 
-fn inputs() -> Inputs {
+fn fixed_inputs() -> Inputs {
     Inputs { now_ms: 0, wall_ms: 1_000, random: 1 }
 }
 
-fn key() -> ShareKey {
+fn sample_share_key() -> ShareKey {
     ShareKey { group: Arc::from("g"), topic: TopicId(5), partition: PartitionIndex(0) }
 }
 
@@ -76,11 +76,11 @@ fn activate_coordinator(state: ShareStates) -> ShareCoordinator {
         updates_per_snapshot: 3,
         state_bytes_max: chronik_coordinator::limits::STATE_BYTES_MAX,
     };
-    ShareCoordinator::activate(state, config, inputs())
+    ShareCoordinator::activate(state, config, fixed_inputs())
 }
 
-fn send(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
-    machine.handle(RequestId(1), ShareRequest { key: key(), call }, inputs())
+fn handle_call(machine: &mut ShareCoordinator, call: ShareCall) -> Output<ShareReply> {
+    machine.handle(RequestId(1), ShareRequest { key: sample_share_key(), call }, fixed_inputs())
 }
 
 /// Sends requests generated from `data` to a coordinator, checks that its records reproduce its state, and
@@ -94,7 +94,7 @@ fn run_requests(state: ShareStates, data: &[u8]) {
             break;
         }
         let call = generate_call(&mut input);
-        let output = send(&mut machine, call);
+        let output = handle_call(&mut machine, call);
         for record in output.batches.iter().flat_map(|batch| &batch.records) {
             log.apply(record, Offset(0), 0, None).expect("the coordinator's own records decode");
         }
@@ -157,8 +157,8 @@ fn exercise_partition(mut share: SharePartition) {
                 .acknowledge("m", &[acknowledgement], &RULES, round)
                 .expect("the member holds these records");
         }
-        assert!(share.start() <= share.end());
-        if share.take_write().is_some() {
+        assert!(share.start_offset() <= share.end_offset());
+        if share.start_next_write().is_some() {
             share.on_write_complete(round % 2 == 0);
         }
     }
@@ -188,9 +188,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
         write(10, Vec::new()),
     ];
     let mut logs: Vec<Vec<u8>> =
-        calls.into_iter().map(|call| encode_as_input(&send(&mut machine, call))).collect();
+        calls.into_iter().map(|call| encode_as_input(&handle_call(&mut machine, call))).collect();
     let snapshot = machine.state().snapshot().to_vec();
-    logs.push(encode_as_input(&send(&mut machine, ShareCall::Delete)));
+    logs.push(encode_as_input(&handle_call(&mut machine, ShareCall::Delete)));
     let mut seeds = vec![logs.concat(), snapshot];
     seeds.extend(logs.into_iter().filter(|log| !log.is_empty()));
     seeds

@@ -61,7 +61,7 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
     let machine = Bytes::copy_from_slice(input.rest());
     let allowed = HOST_BYTES + 64 * machine.len();
     let disk = MemDisk::new();
-    write_log(&disk, conf_state, machine.clone());
+    write_log_with_snapshot(&disk, conf_state, machine.clone());
     let restored = Rc::new(RefCell::new(None));
     let started = with_memory_limit("starting from a snapshot", allowed, || {
         let mut host = Host::new(
@@ -70,7 +70,7 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
             Arc::new(ReplicaCounters::default()),
             Arc::new(|| {}),
         );
-        host.create_replica(spec(&restored)).map(|()| host)
+        host.create_replica(replica_spec(&restored)).map(|()| host)
     });
     match started {
         Ok(mut host) => {
@@ -97,7 +97,7 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
 }
 
 /// Writes a log with two entries and a snapshot at the first.
-fn write_log(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
+fn write_log_with_snapshot(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
     let config = Arc::new(LogConfig::default());
     let mut log = PartitionLog::open(Arc::new(disk.clone()), DIR, config).expect("an empty disk opens");
     let noop = |index| Entry::new(Index(index), Term(1), EntryKind::Noop, Bytes::new());
@@ -113,12 +113,12 @@ fn write_log(disk: &MemDisk, conf_state: Bytes, state_machine: Bytes) {
         state_machine,
         prefix: Bytes::new(),
     };
-    log.save_snapshot(&snapshot).expect("the disk has free space");
+    log.queue_snapshot(&snapshot).expect("the disk has free space");
     log.run_snapshot_jobs().expect("the disk works");
     log.sync_now().expect("the disk works");
 }
 
-fn spec(restored: &Rc<RefCell<Option<Bytes>>>) -> ReplicaSpec {
+fn replica_spec(restored: &Rc<RefCell<Option<Bytes>>>) -> ReplicaSpec {
     ReplicaSpec {
         key: KEY,
         voters: vec![NodeId(1)],

@@ -37,19 +37,19 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         if input.is_empty() {
             break;
         }
-        accepted |= apply(&mut state, &mut input, Offset(offset));
+        accepted |= apply_next_record(&mut state, &mut input, Offset(offset));
     }
     check_snapshot_round_trip(&state);
-    run_coordinator(&state);
+    run_until_transactions_end(&state);
     if let Ok(restored) = TransactionsState::restore(&Bytes::copy_from_slice(data)) {
         assert_eq!(restored.snapshot(), data, "the snapshot encoding is not canonical");
-        run_coordinator(&restored);
+        run_until_transactions_end(&restored);
         accepted = true;
     }
     FuzzOutcome::accepted_if(accepted)
 }
 
-fn apply(state: &mut TransactionsState, input: &mut Input<'_>, offset: Offset) -> bool {
+fn apply_next_record(state: &mut TransactionsState, input: &mut Input<'_>, offset: Offset) -> bool {
     let flags = input.byte();
     let mut read_field = || {
         let length = usize::from(input.u16());
@@ -75,7 +75,7 @@ fn check_snapshot_round_trip(state: &TransactionsState) {
 
 /// Activates a coordinator on `state`, advances time and writes all markers that it requests. At the end, no
 /// transaction may be ongoing or prepared.
-fn run_coordinator(state: &TransactionsState) {
+fn run_until_transactions_end(state: &TransactionsState) {
     let inputs = |now_ms: i64| Inputs { now_ms, wall_ms: now_ms, random: 1 };
     let mut follower = state.clone();
     let mut machine =
@@ -84,10 +84,10 @@ fn run_coordinator(state: &TransactionsState) {
     for day in 0..DAYS {
         let now = inputs(day * DAY_MS);
         apply_batches(&mut follower, &machine.on_time(now).batches);
-        for markers in machine.take_markers() {
+        for markers in machine.take_marker_requests() {
             assert!(!markers.partitions.is_empty(), "a marker request has no partitions");
             request_id += 1;
-            let output = machine.handle(RequestId(request_id), markers_written(markers), now);
+            let output = machine.handle(RequestId(request_id), markers_written_request(markers), now);
             apply_batches(&mut follower, &output.batches);
         }
     }
@@ -96,7 +96,7 @@ fn run_coordinator(state: &TransactionsState) {
     assert_eq!(open, 0, "a transaction is still ongoing or prepared");
 }
 
-fn markers_written(markers: MarkerRequest) -> TransactionRequest {
+fn markers_written_request(markers: MarkerRequest) -> TransactionRequest {
     TransactionRequest::MarkersWritten {
         transactional_id: markers.transactional_id.to_string(),
         producer_id: markers.producer_id,
@@ -120,9 +120,11 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let (mut log, mut state, mut seeds) = (Vec::new(), TransactionsState::default(), Vec::new());
     for (request_id, request) in sample_requests().into_iter().enumerate() {
         let mut batches = machine.handle(RequestId(request_id as u64), request, inputs).batches;
-        for markers in machine.take_markers() {
+        for markers in machine.take_marker_requests() {
             batches.extend(
-                machine.handle(RequestId(100 + request_id as u64), markers_written(markers), inputs).batches,
+                machine
+                    .handle(RequestId(100 + request_id as u64), markers_written_request(markers), inputs)
+                    .batches,
             );
         }
         apply_batches(&mut state, &batches);

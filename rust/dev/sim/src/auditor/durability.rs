@@ -105,7 +105,7 @@ impl DurabilityChecker {
 
     /// Updates the expected state after a turn, and forgets an acknowledged entry that a new leader has
     /// replaced.
-    pub(super) fn after_turn(&mut self, node: NodeId, replica: &Replica) {
+    pub(super) fn update_expected_state(&mut self, node: NodeId, replica: &Replica) {
         let log = replica.log();
         let expected = self.expected.entry((replica.key(), node)).or_default();
         let member = replica.member_id();
@@ -114,7 +114,7 @@ impl DurabilityChecker {
             *expected = DurableState { incarnation: expected.incarnation, ..DurableState::default() };
         }
         expected.member = Some(member);
-        expected.applied = expected.applied.max(replica.applied());
+        expected.applied = expected.applied.max(replica.applied_index());
         expected.acknowledged = expected.acknowledged.filter(|(index, term)| {
             *index <= log.last_index() && log.term(*index).is_ok_and(|entry_term| entry_term == *term)
         });
@@ -163,7 +163,7 @@ impl DurabilityChecker {
 
     /// Forgets the replicas that a node hosted earlier in this incarnation and no longer hosts. Returns the
     /// partition and the last durable state of each.
-    pub(super) fn forget_removed(
+    pub(super) fn forget_removed_replicas(
         &mut self,
         node: NodeId,
         incarnation: u64,
@@ -189,7 +189,7 @@ impl DurabilityChecker {
     }
 
     /// Marks all members on a node as wiped, and forgets their expected state.
-    pub(super) fn on_wiped(&mut self, node: NodeId) {
+    pub(super) fn on_disk_wiped(&mut self, node: NodeId) {
         let lost = self.expected.iter().filter(|((_, owner), _)| *owner == node);
         self.wiped.extend(lost.filter_map(|((key, _), expected)| Some((*key, expected.member?))));
         self.forget_node(node);

@@ -42,12 +42,12 @@ pub(crate) struct Topic {
 
 impl Topic {
     /// Whether this is the output topic of the copiers, which no other client writes to.
-    pub(crate) fn is_for_copies(&self) -> bool {
+    pub(crate) fn is_copier_output(&self) -> bool {
         &*self.name == COPIES_TOPIC
     }
 
     /// Whether this is the topic of the authenticated users, whose writes are not recorded in the history.
-    pub(crate) fn is_for_users(&self) -> bool {
+    pub(crate) fn is_for_sasl_users(&self) -> bool {
         &*self.name == GUARDED_TOPIC
     }
 
@@ -132,7 +132,7 @@ pub(super) async fn churn_topic(client: Client) {
             client.back_off().await;
             continue;
         };
-        admin.record_topic_metadata(client.random_node(), &name, id).await;
+        admin.query_and_record_metadata(client.random_node(), &name, id).await;
         // Limit the rate: thousands of recreations would cost time and find no more bugs than dozens.
         client.long_pause().await;
         let partition = TopicPartition::new(&name, id, 0);
@@ -144,7 +144,7 @@ pub(super) async fn churn_topic(client: Client) {
         }
         for _ in 0..20 {
             if admin.delete_topic(client.random_node(), id).await {
-                admin.record_topic_metadata(client.random_node(), &name, id).await;
+                admin.query_and_record_metadata(client.random_node(), &name, id).await;
                 // Fetch from the deleted topic, like a client that is unaware of the deletion.
                 let _ = client.fetch(&partition, client.random_node(), 0, 0, "").await;
                 break;
@@ -169,7 +169,7 @@ pub(super) fn is_about_churned_topic(event: &Event) -> bool {
 const DELETE_INTERVAL_US_MAX: u64 = 4_000_000;
 
 /// Periodically advances the log start offset of a random partition with DeleteRecords.
-pub(super) async fn delete_records(client: Client, partitions: Rc<[TopicPartition]>) {
+pub(super) async fn delete_records_periodically(client: Client, partitions: Rc<[TopicPartition]>) {
     let mut leader = LeaderCache::default();
     let admin = Admin { client };
     let client = &admin.client;
@@ -300,7 +300,7 @@ impl Admin {
             }
         });
         if start.is_some() {
-            self.client.workload.observations.count_rare_path("records_deleted");
+            self.client.workload.observations.record_rare_path("records_deleted");
         }
         start
     }
@@ -321,7 +321,7 @@ impl Admin {
 
     /// Requests a topic's metadata from `node`, randomly by name or by ID, and records whether the node knows
     /// the topic.
-    async fn record_topic_metadata(&self, node: NodeId, name: &str, id: TopicId) {
+    async fn query_and_record_metadata(&self, node: NodeId, name: &str, id: TopicId) {
         let args = MetaArgs { topics: Some(vec![history_topic_id(name, id)]), ..MetaArgs::default() };
         let pending = self.client.record_invocation(node, &Text::default(), Operation::Meta(Call::new(args)));
         let by_name = self.client.random.chance(500);

@@ -101,7 +101,7 @@ impl Batch {
         if error_code.is_error() {
             return Err(error_code);
         }
-        client.workload.observations.count_acknowledged();
+        client.workload.observations.record_acknowledged_batch();
         client.workload.observations.record_end_offset(partition, base_offset + self.values.len() as i64);
         Ok(())
     }

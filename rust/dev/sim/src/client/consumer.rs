@@ -33,7 +33,7 @@ pub(super) async fn consume(client: Client, partitions: Rc<[TopicPartition]>) {
             Ok(fetched) => {
                 position = Some(fetched.next);
                 node = next_node(&client, node, fetched.preferred);
-                client.pause().await;
+                client.pause_between_requests().await;
             }
             Err(ErrorCode::OFFSET_OUT_OF_RANGE) => position = None,
             Err(ErrorCode::OFFSET_NOT_AVAILABLE) => client.back_off().await,

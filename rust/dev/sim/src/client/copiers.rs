@@ -77,9 +77,9 @@ pub(super) async fn run_copier(
                 .await;
             }
             if member.client.random.chance(15) {
-                member.reset();
+                member.discard_membership();
             }
-            member.client.pause().await;
+            member.client.pause_between_requests().await;
         }
     }
     member.leave().await;
@@ -128,7 +128,9 @@ async fn copy_batch(
     {
         return false;
     }
-    if let StepOutcome::Failed = commit_position(member, producer, identity, &name, partition, next).await {
+    if let StepOutcome::Failed =
+        commit_offset_in_transaction(member, producer, identity, &name, partition, next).await
+    {
         producer.end_transaction(identity, &name, false).await;
         return false;
     }
@@ -144,14 +146,14 @@ async fn copy_batch(
         return false;
     }
     if should_commit {
-        member.client.workload.observations.count_rare_path("records_copied");
+        member.client.workload.observations.record_rare_path("records_copied");
         positions.insert(partition.key.clone(), next);
     }
     true
 }
 
 /// Commits the group's offset as part of the transaction, with TxnOffsetCommit.
-async fn commit_position(
+async fn commit_offset_in_transaction(
     member: &mut GroupMember,
     producer: &mut TransactionalProducer,
     identity: &ProducerIdentity,
@@ -193,7 +195,7 @@ async fn commit_position(
             return StepOutcome::Done;
         }
         if is_fenced(code) {
-            member.client.workload.observations.count_rare_path("positions_fenced");
+            member.client.workload.observations.record_rare_path("positions_fenced");
         }
         if is_fenced(code) || code == ErrorCode::REBALANCE_IN_PROGRESS || is_non_retriable(code) {
             return StepOutcome::Failed;
@@ -247,7 +249,7 @@ pub(crate) async fn check_copies(
     };
     let mut copies: BTreeMap<Text, u64> = BTreeMap::new();
     for (partition, node) in first_replicas(true) {
-        for (_, value) in read_all(&client, partition, node).await {
+        for (_, value) in read_committed_records(&client, partition, node).await {
             *copies.entry(value).or_default() += 1;
         }
     }
@@ -261,7 +263,7 @@ pub(crate) async fn check_copies(
                 Err(_) => client.back_off().await,
             }
         };
-        for (offset, _) in read_all(&client, partition, node).await {
+        for (offset, _) in read_committed_records(&client, partition, node).await {
             if offset < position && !copies.contains_key(&value_of_copy(partition, offset)) {
                 client.report_violation(&format!(
                     "record {offset} of {} was not copied, although the committed offset is {position}",
@@ -274,7 +276,11 @@ pub(crate) async fn check_copies(
 
 /// Returns the offsets and values of all committed records of a partition at `node`. Waits for open
 /// transactions to end.
-async fn read_all(client: &Client, partition: &TopicPartition, node: NodeId) -> Vec<(i64, Text)> {
+async fn read_committed_records(
+    client: &Client,
+    partition: &TopicPartition,
+    node: NodeId,
+) -> Vec<(i64, Text)> {
     let mut records = Vec::new();
     let mut position = loop {
         match client.list_offset(partition, node, EARLIEST).await {

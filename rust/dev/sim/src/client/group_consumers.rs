@@ -42,11 +42,11 @@ pub(super) async fn consume(mut member: GroupMember) {
             let for_us = member.client.random.below(STALL_US_MAX);
             member.client.sleep(for_us).await;
         } else if member.client.random.chance(15) {
-            member.reset();
+            member.discard_membership();
         } else if member.client.random.chance(15) {
             member.leave().await;
         }
-        member.client.pause().await;
+        member.client.pause_between_requests().await;
     }
     member.leave().await;
 }
@@ -74,7 +74,7 @@ async fn fetch_and_commit(
                 member.client.sleep(for_us).await;
             }
             // The result is recorded in the history.
-            let _ = member.commit(partition, fetched.next).await;
+            let _ = member.commit_offset(partition, fetched.next).await;
         }
         Err(ErrorCode::OFFSET_OUT_OF_RANGE) => {
             positions.remove(&partition.key);
@@ -114,6 +114,6 @@ pub(super) async fn poll_committed_offsets(client: Client, partitions: Rc<[Topic
         let (pinned, require_stable) = (client.random.chance(300), client.random.chance(300));
         // The response is recorded in the history.
         let _ = fetch_committed_offset(&client, group, partition, (home, pinned), require_stable).await;
-        client.pause().await;
+        client.pause_between_requests().await;
     }
 }

@@ -76,7 +76,7 @@ impl GroupMember {
             incarnations: 0,
             owned: Vec::new(),
         };
-        member.reset();
+        member.discard_membership();
         member
     }
 
@@ -90,7 +90,7 @@ impl GroupMember {
     }
 
     /// Discards the membership without notifying the coordinator. The client then joins as a new member.
-    pub(super) fn reset(&mut self) {
+    pub(super) fn discard_membership(&mut self) {
         self.incarnations += 1;
         self.is_joined = false;
         self.owned.clear();
@@ -149,19 +149,19 @@ impl GroupMember {
             | ErrorCode::COORDINATOR_NOT_AVAILABLE
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => {
                 if code == ErrorCode::NOT_COORDINATOR {
-                    self.client.workload.observations.count_rare_path("coordinators_moved");
+                    self.client.workload.observations.record_rare_path("coordinators_moved");
                 }
                 self.coordinator = None;
             }
             ErrorCode::REBALANCE_IN_PROGRESS if !self.uses_consumer_protocol => {
-                self.client.workload.observations.count_rare_path("rebalances_heard");
+                self.client.workload.observations.record_rare_path("rebalances_heard");
                 self.is_joined = false;
                 self.owned.clear();
             }
             ErrorCode::ILLEGAL_GENERATION
             | ErrorCode::UNKNOWN_MEMBER_ID
             | ErrorCode::FENCED_MEMBER_EPOCH
-            | ErrorCode::GROUP_ID_NOT_FOUND => self.reset(),
+            | ErrorCode::GROUP_ID_NOT_FOUND => self.discard_membership(),
             _ => {}
         }
     }
@@ -276,11 +276,11 @@ impl GroupMember {
             };
             let _ = self.client.send_request(node, false, LEAVE_VERSION, &request).await;
         }
-        self.reset();
+        self.discard_membership();
     }
 
     /// Commits an offset once, without retries, and records the result in the history.
-    pub(super) async fn commit(
+    pub(super) async fn commit_offset(
         &mut self,
         topic_partition: &TopicPartition,
         offset: i64,
@@ -302,7 +302,7 @@ impl GroupMember {
             .map_or(ErrorCode::NETWORK_EXCEPTION, |partition| partition.error_code);
         self.client.record_completion(&pending, history_error_code(code), commit_status(code), |_| ());
         if is_fenced(code) {
-            self.client.workload.observations.count_rare_path("commits_fenced");
+            self.client.workload.observations.record_rare_path("commits_fenced");
         }
         self.handle_error(code);
         if code.is_none() { Ok(()) } else { Err(code) }
@@ -329,7 +329,7 @@ impl GroupMember {
             Ok(offset) => Some(offset),
             Err(code) => {
                 if code == ErrorCode::UNSTABLE_OFFSET_COMMIT {
-                    self.client.workload.observations.count_rare_path("offsets_unstable");
+                    self.client.workload.observations.record_rare_path("offsets_unstable");
                 }
                 self.handle_error(code);
                 None

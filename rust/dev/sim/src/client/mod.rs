@@ -114,7 +114,7 @@ impl Client {
     }
 
     /// Sleeps between two requests. During an idle period, it sleeps at least until the period ends.
-    async fn pause(&self) {
+    async fn pause_between_requests(&self) {
         let mean_us = self.workload.plan.pause_ms * 1_000;
         let for_us = 1 + self.random.exponential(mean_us);
         let in_interval_us = self.workload.env.now_us() % IDLE_INTERVAL_US;

@@ -63,7 +63,8 @@ impl Observations {
         key: &Text,
         operation: Operation,
     ) -> PendingOperation {
-        let mut event = Event::invoked(self.env.next_timestamp_ns(), client.clone(), key.clone(), operation);
+        let mut event =
+            Event::new_pending(self.env.next_timestamp_ns(), client.clone(), key.clone(), operation);
         event.node = Some(node.0);
         let invoked_us = self.env.now_us();
         PendingOperation { event_index: self.history.borrow_mut().push(event), node, invoked_us }
@@ -88,7 +89,7 @@ impl Observations {
 
     /// Records an event that belongs to no client, such as the start of a phase.
     pub(crate) fn record_simulator_event(&self, operation: Operation) {
-        let mut event = Event::invoked(self.env.next_timestamp_ns(), "sim", "", operation);
+        let mut event = Event::new_pending(self.env.next_timestamp_ns(), "sim", "", operation);
         event.returned_ns = Some(self.env.next_timestamp_ns());
         event.status = Status::Ok;
         self.history.borrow_mut().push(event);
@@ -115,7 +116,7 @@ impl Observations {
     }
 
     /// Counts an acknowledged batch.
-    pub(super) fn count_acknowledged(&self) {
+    pub(super) fn record_acknowledged_batch(&self) {
         self.acknowledged.set(self.acknowledged.get() + 1);
     }
 
@@ -135,8 +136,8 @@ impl Observations {
     }
 
     /// Counts one occurrence of a rare path.
-    pub(super) fn count_rare_path(&self, path: &'static str) {
-        self.coverage.count_rare_path(path);
+    pub(super) fn record_rare_path(&self, path: &'static str) {
+        self.coverage.record_rare_path(path);
     }
 
     /// Returns how often clients encountered each rare path.

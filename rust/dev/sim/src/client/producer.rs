@@ -28,7 +28,7 @@ pub(super) async fn produce_without_retries(client: Client, partitions: Rc<[Topi
             leader.invalidate();
             client.back_off().await;
         }
-        client.pause().await;
+        client.pause_between_requests().await;
     }
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn produce_idempotently(client: Client, partition: TopicPartiti
             if !send_until_acknowledged(&client, &partition, batches, &mut leader).await {
                 continue 'identity;
             }
-            client.pause().await;
+            client.pause_between_requests().await;
         }
     }
 }

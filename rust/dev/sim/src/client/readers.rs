@@ -34,7 +34,7 @@ pub(super) async fn poll_log_end(client: Client, partitions: Rc<[TopicPartition]
             }
         };
         if succeeded {
-            client.pause().await;
+            client.pause_between_requests().await;
         } else {
             client.back_off().await;
         }
@@ -46,7 +46,7 @@ const TAIL_SCAN_RECORDS: i64 = 100;
 
 /// Repeatedly reads a partition to its end at the client's home node. Most scans start near the end, and the
 /// others at the log start offset.
-pub(super) async fn scan(client: Client, partitions: Rc<[TopicPartition]>) {
+pub(super) async fn scan_partitions_repeatedly(client: Client, partitions: Rc<[TopicPartition]>) {
     let Some(home) = client.home else { return };
     while !client.is_closing() {
         let Some(partition) = client.random.pick(&partitions) else { return };
@@ -69,7 +69,7 @@ pub(super) async fn scan(client: Client, partitions: Rc<[TopicPartition]>) {
                 Err(_) => client.back_off().await,
             }
         }
-        client.pause().await;
-        client.pause().await;
+        client.pause_between_requests().await;
+        client.pause_between_requests().await;
     }
 }

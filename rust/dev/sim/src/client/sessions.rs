@@ -58,7 +58,7 @@ impl SessionPartition {
         }
     }
 
-    fn record_unchanged(&self, client: &Client, pending: &PendingOperation) {
+    fn record_omitted_from_response(&self, client: &Client, pending: &PendingOperation) {
         let Some((hw, lso, log_start)) = self.watermarks else {
             // After an error there are no previous watermarks to repeat.
             return client.record_completion(pending, 0, Status::Info, |_| ());
@@ -127,10 +127,10 @@ pub(super) async fn poll_with_fetch_session(client: Client, partitions: Rc<[Topi
             state.sent_position = Some(state.position);
             match returned.remove(&(state.partition.topic_id.0, state.partition.index)) {
                 Some(data) => state.record_response(&client, pending, &data),
-                None => state.record_unchanged(&client, pending),
+                None => state.record_omitted_from_response(&client, pending),
             }
         }
-        client.pause().await;
+        client.pause_between_requests().await;
     }
 }
 

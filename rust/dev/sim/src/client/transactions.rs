@@ -70,7 +70,7 @@ pub(super) async fn run_transactions(
             continue;
         };
         while !producer.client.is_closing() && producer.run_transaction(&mut identity).await {
-            producer.client.pause().await;
+            producer.client.pause_between_requests().await;
         }
         if !producer.client.is_closing() {
             let for_us = producer.client.random.below(FENCED_PAUSE_US);
@@ -326,7 +326,7 @@ impl TransactionalProducer {
             if is_non_retriable(error_code) {
                 // Another producer has fenced this one, or the coordinator aborted the transaction after its
                 // timeout.
-                self.client.workload.observations.count_rare_path("ends_fenced");
+                self.client.workload.observations.record_rare_path("ends_fenced");
                 return false;
             }
             self.handle_error(error_code);

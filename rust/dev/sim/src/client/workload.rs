@@ -62,7 +62,7 @@ impl Workload {
         let partitions_where = |is_for_copies: bool| {
             topics
                 .iter()
-                .filter(move |topic| topic.is_for_copies() == is_for_copies && !topic.is_for_users())
+                .filter(move |topic| topic.is_copier_output() == is_for_copies && !topic.is_for_sasl_users())
                 .flat_map(Topic::topic_partitions)
         };
         let partitions: Rc<[TopicPartition]> = partitions_where(false).collect();
@@ -104,7 +104,10 @@ impl Workload {
                 ));
             }
             for _ in 0..self.plan.scanners {
-                self.spawn_client(readers::scan(client("scanner", Some(*node)), Rc::clone(&partitions)));
+                self.spawn_client(readers::scan_partitions_repeatedly(
+                    client("scanner", Some(*node)),
+                    Rc::clone(&partitions),
+                ));
             }
         }
         for _ in 0..self.plan.consumers {
@@ -145,7 +148,10 @@ impl Workload {
             }
         }
         if self.plan.deletes_records {
-            self.spawn_client(admin::delete_records(client("deleter", None), Rc::clone(&partitions)));
+            self.spawn_client(admin::delete_records_periodically(
+                client("deleter", None),
+                Rc::clone(&partitions),
+            ));
         }
         for number in 0..self.plan.copiers {
             let reader = client("copier", None);
@@ -159,13 +165,15 @@ impl Workload {
             );
             self.spawn_client(copiers::run_copier(member, producer, outputs.clone()));
         }
-        for guarded in topics.iter().filter(|topic| topic.is_for_users()).flat_map(Topic::topic_partitions) {
+        for guarded in
+            topics.iter().filter(|topic| topic.is_for_sasl_users()).flat_map(Topic::topic_partitions)
+        {
             let writes = UserWrites::new(guarded, partitions[0].clone());
             for user in User::ALL {
                 self.spawn_client(users::run_user(client("user", None), user, Rc::clone(&writes)));
             }
-            self.spawn_client(users::change_users(client("operator", None)));
-            self.spawn_client(users::read_user_writes(client("user-reader", None), writes));
+            self.spawn_client(users::churn_password_and_acls(client("operator", None)));
+            self.spawn_client(users::audit_user_writes(client("user-reader", None), writes));
         }
     }
 
@@ -179,7 +187,7 @@ impl Workload {
     }
 
     /// Signals all clients to finish their current operation and stop.
-    pub(crate) fn close(&self) {
+    pub(crate) fn request_stop(&self) {
         self.closing.set(true);
     }
 
@@ -188,7 +196,7 @@ impl Workload {
     }
 
     /// Returns the number of clients that are still running.
-    pub(crate) fn active_clients(&self) -> usize {
+    pub(crate) fn active_client_count(&self) -> usize {
         self.active_clients.get()
     }
 

@@ -54,7 +54,7 @@ impl Mutants {
                 survivors.push(mutant.name());
             }
         }
-        let clean_failures = self.run_clean_schedules();
+        let clean_failures = self.run_schedules_without_mutant();
         println!(
             "{} of {} mutants killed, {clean_failures} of {} clean schedules failed, {:.0} s",
             Mutant::ALL.iter().filter(is_selected).count() - survivors.len(),
@@ -95,7 +95,7 @@ impl Mutants {
         first_failure.is_some()
     }
 
-    fn run_clean_schedules(&self) -> usize {
+    fn run_schedules_without_mutant(&self) -> usize {
         let totals = self.build_campaign(self.clean, usize::MAX).run(
             || (),
             |outcome, _| {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use chronik_sim::{OutputMode, Plan, run};
 
-use super::report::{read_plan, save_history, save_timeline};
+use super::report::{read_plan, rerun_and_save_timeline, save_history};
 
 /// Run one schedule and print its events.
 #[derive(Debug, clap::Args)]
@@ -54,7 +54,7 @@ impl Replay {
             save_history(&outcome, path)?;
         }
         if let Some(path) = &self.timeline {
-            save_timeline(&plan, path)?;
+            rerun_and_save_timeline(&plan, path)?;
         }
         println!(
             "seed {}: {} operations, {} acknowledged sends, trace {:016x} over {} events; stopped replicas {:?}; {}",

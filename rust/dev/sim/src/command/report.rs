@@ -44,7 +44,7 @@ pub(super) fn print_faults(totals: &Totals) {
 
 /// Prints how often each rare path was taken. Returns whether every path was taken at least `min_count`
 /// times.
-pub(super) fn print_coverage(totals: &Totals, min_count: u64) -> bool {
+pub(super) fn print_and_check_coverage(totals: &Totals, min_count: u64) -> bool {
     println!("rare paths:");
     for path in chronik_sim::RARE_PATHS.iter().chain(chronik_sim::OBSERVED_RARE_PATHS) {
         let count = totals.counters.get(path.counter).copied().unwrap_or(0);
@@ -79,7 +79,7 @@ pub(super) fn save_history(outcome: &Outcome, path: &Path) -> Result<(), String>
 }
 
 /// Runs a plan again with timeline recording, and saves the HTML page.
-pub(super) fn save_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
+pub(super) fn rerun_and_save_timeline(plan: &Plan, path: &Path) -> Result<(), String> {
     let Some(page) = run(plan, OutputMode::Timeline).timeline else {
         println!("seed {}: no timeline, because the run panicked", plan.seed);
         return Ok(());

@@ -7,8 +7,8 @@ use std::time::Duration;
 use chronik_sim::{Campaign, OutputMode, minimise};
 
 use super::report::{
-    print_coverage, print_faults, print_findings, print_totals, read_plan, save_history, save_plan,
-    save_timeline,
+    print_and_check_coverage, print_faults, print_findings, print_totals, read_plan, rerun_and_save_timeline,
+    save_history, save_plan,
 };
 use super::{available_cores, silence_panics};
 
@@ -84,7 +84,7 @@ impl Run {
         });
         print_totals(&totals);
         print_faults(&totals);
-        let covered = print_coverage(&totals, self.coverage.unwrap_or(0));
+        let covered = print_and_check_coverage(&totals, self.coverage.unwrap_or(0));
         for outcome in totals.failures.values().take(MINIMISED_MAX) {
             self.save_failure(outcome)?;
         }
@@ -97,7 +97,7 @@ impl Run {
         let plan = minimise(outcome);
         let path = save_plan(&plan, &self.keep, rule)?;
         save_history(outcome, &path.with_extension("jsonl"))?;
-        save_timeline(&plan, &path.with_extension("html"))?;
+        rerun_and_save_timeline(&plan, &path.with_extension("html"))?;
         println!(
             "seed {}: {rule} reproduces with {} of {} faults and {} of {} ms; replay it with\n  cargo run --release -p chronik-sim -- replay --plan {}",
             plan.seed,

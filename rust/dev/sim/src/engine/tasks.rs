@@ -118,11 +118,11 @@ impl Tasks {
     /// Removes and returns a node's futures. The caller must drop them, which may wake other tasks.
     pub(crate) fn remove_node_tasks(&mut self, node: NodeId) -> Vec<Box<dyn std::any::Any>> {
         self.deferred.retain(|(owner, _)| *owner != node);
-        self.remove_all(TaskOwner::Node(node))
+        self.remove_tasks_of(TaskOwner::Node(node))
     }
 
     /// Removes and returns the futures of `owner`. The caller must drop them, which may wake other tasks.
-    pub(crate) fn remove_all(&mut self, owner: TaskOwner) -> Vec<Box<dyn std::any::Any>> {
+    pub(crate) fn remove_tasks_of(&mut self, owner: TaskOwner) -> Vec<Box<dyn std::any::Any>> {
         self.register_spawned();
         let mut removed: Vec<Box<dyn std::any::Any>> = Vec::new();
         for slot in &mut self.slots {

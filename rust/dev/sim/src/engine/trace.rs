@@ -20,12 +20,12 @@ impl Trace {
     }
 
     /// Adds an event to the hash. `words` identify its kind and content.
-    pub(crate) fn record(&mut self, now_us: u64, words: &[u64]) {
+    pub(crate) fn hash_event(&mut self, now_us: u64, words: &[u64]) {
         self.event_count += 1;
         self.hash = words.iter().fold(mix(self.hash ^ now_us), |hash, word| mix(hash.rotate_left(5) ^ word));
     }
 
-    /// Hashes bytes into one word for [`record`](Trace::record).
+    /// Hashes bytes into one word for [`hash_event`](Trace::hash_event).
     pub(crate) fn digest(bytes: &[u8]) -> u64 {
         let mut chunks = bytes.chunks_exact(8);
         let mut hash = bytes.len() as u64;
@@ -71,7 +71,7 @@ mod tests {
     fn hash_depends_on_event_order_time_and_content() {
         let run = |events: &[(u64, &[u8])]| {
             let mut trace = Trace::new(OutputMode::Quiet);
-            events.iter().for_each(|(at, bytes)| trace.record(*at, &[Trace::digest(bytes)]));
+            events.iter().for_each(|(at, bytes)| trace.hash_event(*at, &[Trace::digest(bytes)]));
             trace.hash()
         };
         let base = run(&[(1, b"abcdefghi"), (2, b"x")]);

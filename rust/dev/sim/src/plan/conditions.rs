@@ -32,7 +32,7 @@ pub(super) fn maybe_limit_memory(cluster: &mut ClusterPlan, random: &mut Random)
     cluster.snapshot_chunk_bytes = random.chance(500).then(|| random.between(64, 512));
 }
 
-pub(super) fn with_conditions(
+pub(super) fn with_descriptor_shortages_and_blackholes(
     mut faults: Vec<Fault>,
     random: &mut Random,
     cluster: &ClusterPlan,
@@ -81,7 +81,7 @@ fn draw_descriptor_shortages(random: &mut Random, cluster: &ClusterPlan, duratio
             for_ms,
             kind: FaultKind::NoDescriptors { target, files: random.below(24) },
         });
-        faults.extend(maybe_restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
+        faults.extend(maybe_draw_restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
     }
     faults
 }
@@ -94,12 +94,12 @@ fn draw_blackholes(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64)
         let max_ms = if random.chance(200) { 12_000 } else { 3_000 };
         let (target, for_ms) = (draw_node_target(random, cluster), random.between(200, max_ms));
         faults.push(Fault { at_ms, for_ms, kind: FaultKind::Silence { target } });
-        faults.extend(maybe_restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
+        faults.extend(maybe_draw_restart_within(random, target, Unsynced::Keep, (at_ms, for_ms)));
     }
     faults
 }
 
-fn maybe_restart_within(
+fn maybe_draw_restart_within(
     random: &mut Random,
     target: Target,
     unsynced: Unsynced,

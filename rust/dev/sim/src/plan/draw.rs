@@ -21,7 +21,12 @@ pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
     let faults = with_membership_changes(faults, &mut random.fork(6), &cluster, duration_ms);
     maybe_enable_record_deletion(&mut cluster, &mut workload, &mut random.fork(7));
     conditions::maybe_use_tiny_segments(&mut cluster, &mut workload, &mut random.fork(8));
-    let faults = conditions::with_conditions(faults, &mut random.fork(9), &cluster, duration_ms);
+    let faults = conditions::with_descriptor_shortages_and_blackholes(
+        faults,
+        &mut random.fork(9),
+        &cluster,
+        duration_ms,
+    );
     workload.users = random.fork(10).chance(250);
     conditions::maybe_limit_memory(&mut cluster, &mut random.fork(11));
     let faults = operators::with_operator_actions(faults, &mut random.fork(12), &mut cluster, duration_ms);
@@ -152,17 +157,17 @@ const KINDS: &[(DrawFault, u64)] = &[
     (draw_power_cut, 18_000),
     (draw_pause, 6_000),
     (draw_isolation, 8_000),
-    (draw_cut, 8_000),
+    (draw_network_cut, 8_000),
     (draw_noise_fault, 10_000),
     (draw_slow_disk, 15_000),
     (draw_slow_node, 15_000),
     (draw_full_disk, 20_000),
     (draw_sync_error, 25_000),
-    (draw_bad_disk, 15_000),
+    (draw_disk_io_error, 15_000),
     (draw_bit_flip, 30_000),
     (draw_wipe, 60_000),
     (draw_clock_jump, 10_000),
-    (draw_transfer, 5_000),
+    (draw_leader_transfer, 5_000),
 ];
 
 fn draw_faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
@@ -177,7 +182,7 @@ fn draw_faults(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> 
         let mut at_ms = WARM_UP_MS + random.below(mean_ms);
         while at_ms < duration_ms {
             if let Some(kind) = draw(&mut random, cluster) {
-                let for_ms = draw_duration_ms(&kind, &mut random);
+                let for_ms = draw_fault_duration_ms(&kind, &mut random);
                 faults.push(Fault { at_ms, for_ms, kind });
             }
             at_ms += 50 + random.exponential(mean_ms);
@@ -242,7 +247,7 @@ fn draw_crash_loop(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64)
     faults
 }
 
-fn draw_duration_ms(kind: &FaultKind, random: &mut Random) -> u64 {
+fn draw_fault_duration_ms(kind: &FaultKind, random: &mut Random) -> u64 {
     match kind {
         FaultKind::Crash { .. }
         | FaultKind::PowerCut { .. }
@@ -279,7 +284,7 @@ fn draw_node_id(random: &mut Random, cluster: &ClusterPlan) -> i32 {
     random.between(1, cluster.nodes as u64) as i32
 }
 
-fn draw_unsynced(random: &mut Random, cluster: &ClusterPlan) -> Unsynced {
+fn draw_unsynced_policy(random: &mut Random, cluster: &ClusterPlan) -> Unsynced {
     if cluster.durability == SyncPlan::Os {
         return Unsynced::Keep;
     }
@@ -288,7 +293,7 @@ fn draw_unsynced(random: &mut Random, cluster: &ClusterPlan) -> Unsynced {
 
 fn draw_crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let notify_peers = random.chance(400);
-    let unsynced = draw_unsynced(random, cluster);
+    let unsynced = draw_unsynced_policy(random, cluster);
     // A process crash loses no writes. Only a power failure can interrupt a write.
     let after_changes = (unsynced != Unsynced::Keep && random.chance(400)).then(|| random.below(25));
     Some(FaultKind::Crash {
@@ -300,7 +305,7 @@ fn draw_crash(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
 }
 
 fn draw_power_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
-    Some(FaultKind::PowerCut { unsynced: draw_unsynced(random, cluster) })
+    Some(FaultKind::PowerCut { unsynced: draw_unsynced_policy(random, cluster) })
 }
 
 fn draw_pause(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
@@ -313,7 +318,7 @@ fn draw_isolation(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKin
     (cluster.nodes > 1).then_some(FaultKind::Cut { shape })
 }
 
-fn draw_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+fn draw_network_cut(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     let first = draw_node_id(random, cluster);
     let second = first % cluster.nodes + 1;
     let shape = match random.below(4) {
@@ -353,7 +358,7 @@ fn draw_sync_error(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKi
         .then(|| FaultKind::SyncError { target: draw_target(random, cluster), syncs })
 }
 
-fn draw_bad_disk(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+fn draw_disk_io_error(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     use DiskOperation::{MisdirectedRead, Open, Read, SyncDir, Write};
     let operation = *random.pick(&[Open, Read, MisdirectedRead, Write, SyncDir])?;
     let times = random.between(1, 3) as u32;
@@ -374,6 +379,6 @@ fn draw_clock_jump(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKi
     Some(FaultKind::ClockJump { target: draw_target(random, cluster), by_ms })
 }
 
-fn draw_transfer(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
+fn draw_leader_transfer(random: &mut Random, cluster: &ClusterPlan) -> Option<FaultKind> {
     Some(FaultKind::Transfer { partition: random.below(4) as usize, to: draw_node_id(random, cluster) })
 }

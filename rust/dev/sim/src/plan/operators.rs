@@ -23,7 +23,7 @@ pub(super) fn with_operator_actions(
 ) -> Vec<Fault> {
     faults.extend(draw_rolling_upgrade(&mut random.fork(1), cluster, duration_ms));
     if cluster.nodes >= 3 {
-        faults.extend(draw_deletions(&mut random.fork(2), cluster, duration_ms));
+        faults.extend(draw_file_deletions(&mut random.fork(2), cluster, duration_ms));
         maybe_add_checked_action(&mut faults, &mut random.fork(3), cluster, duration_ms);
     }
     faults.sort_by_key(|fault| fault.at_ms);
@@ -56,7 +56,7 @@ fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration
     faults
 }
 
-fn draw_deletions(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
+fn draw_file_deletions(random: &mut Random, cluster: &ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     let mut faults = Vec::new();
     for at_ms in draw_start_times(random, 250, 6_000, duration_ms) {
         let kind = FaultKind::Delete {

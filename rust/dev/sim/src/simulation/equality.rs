@@ -22,7 +22,9 @@ pub(super) fn describe_replica_difference(servers: &Servers) -> Option<String> {
             let holders = servers.healthy_replica_nodes(*key);
             let (first, rest) = holders.split_first()?;
             rest.iter().find_map(|other| {
-                compare_entries(servers, *key, (*first, *other), |replica| replica.log().last_index())
+                describe_entry_difference(servers, *key, (*first, *other), |replica| {
+                    replica.log().last_index()
+                })
             })
         })
     })
@@ -35,7 +37,9 @@ pub(super) fn describe_divergence(servers: &Servers) -> Option<String> {
         let serving: Vec<NodeId> =
             servers.ids().into_iter().filter(|id| log_position(servers, *id, key).is_ok()).collect();
         let (first, rest) = serving.split_first()?;
-        rest.iter().find_map(|other| compare_entries(servers, key, (*first, *other), Replica::applied))
+        rest.iter().find_map(|other| {
+            describe_entry_difference(servers, key, (*first, *other), Replica::applied_index)
+        })
     })
 }
 
@@ -68,12 +72,12 @@ fn log_position(servers: &Servers, id: NodeId, key: PartitionKey) -> Result<(Ind
     if let Some(reason) = replica.stop_reason() {
         return Err(format!("{key:?}: the replica at node {id} has stopped: {reason}"));
     }
-    Ok((replica.applied(), replica.log().last_index(), replica.log().log_start().0))
+    Ok((replica.applied_index(), replica.log().last_index(), replica.log().log_start().0))
 }
 
 /// Compares the entries that two replicas both have, up to the index that `last` returns for each. Describes
 /// the first difference.
-fn compare_entries(
+fn describe_entry_difference(
     servers: &Servers,
     key: PartitionKey,
     (one, other): (NodeId, NodeId),

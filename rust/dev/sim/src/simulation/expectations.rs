@@ -21,7 +21,7 @@ pub(super) enum Expectation {
 }
 
 impl Expectation {
-    pub(super) fn transfers_leadership(servers: &Servers, full: NodeId) -> Expectation {
+    pub(super) fn for_full_disk(servers: &Servers, full: NodeId) -> Expectation {
         let image = servers.newest_image();
         // The internal topics may use the disk's reserve.
         let is_user_topic = |key: &PartitionKey| {

@@ -20,7 +20,7 @@ use super::snapshots::RewindStep;
 use crate::environment::Event;
 use crate::plan::{CutShape, Fault, FaultKind};
 
-pub(super) use disks::restart_if_stopped;
+pub(super) use disks::restart_if_replica_stopped;
 pub(super) use releases::check_release_compatibility;
 
 /// The state of the active faults.
@@ -139,7 +139,7 @@ impl Simulation {
             FaultKind::SlowDisk { sync_us, .. } => {
                 servers.update_each(victims, |server| server.disk.slow_down(*sync_us))
             }
-            FaultKind::SlowNode { turn_us, .. } => servers.set_turn_us(victims, *turn_us),
+            FaultKind::SlowNode { turn_us, .. } => servers.set_max_turn_delay_us(victims, *turn_us),
             FaultKind::FullDisk { room_bytes: free_bytes, .. } => {
                 servers.update_each(victims, |server| server.disk.limit_free_space(*free_bytes))
             }
@@ -170,7 +170,7 @@ impl Simulation {
             }
             FaultKind::Delete { directories, count, .. } => victims
                 .iter()
-                .any(|id| files::delete_paths(servers, *id, (*directories, *count), random, env)),
+                .any(|id| files::delete_random_paths(servers, *id, (*directories, *count), random, env)),
             FaultKind::RestoreDisk { node, running, .. } => {
                 let id = NodeId(*node);
                 let copy =
@@ -179,7 +179,9 @@ impl Simulation {
             }
             FaultKind::RemoveWrongNode { down, removed } => {
                 let (down, until_us) = (NodeId(*down), env.now_us() + fault.for_ms * 1_000);
-                if !is_healthy(servers) || !changes.remove_by_mistake(servers, NodeId(*removed), until_us) {
+                if !is_healthy(servers)
+                    || !changes.schedule_mistaken_removal(servers, NodeId(*removed), until_us)
+                {
                     return false;
                 }
                 faults.expectation = Some((number, Expectation::KeepsMajority { down }));
@@ -189,13 +191,12 @@ impl Simulation {
                 if !is_healthy(servers) {
                     return false;
                 }
-                faults.expectation =
-                    Some((number, Expectation::transfers_leadership(servers, NodeId(*node))));
+                faults.expectation = Some((number, Expectation::for_full_disk(servers, NodeId(*node))));
                 servers.update_each(victims, |server| server.disk.fill())
             }
             FaultKind::Upgrade { node } => releases::install_release(servers, NodeId(*node), Level::LATEST),
             FaultKind::RollBack { node } => releases::install_release(servers, NodeId(*node), Level::V1),
-            FaultKind::RaiseLevel => changes.raise_level(),
+            FaultKind::RaiseLevel => changes.raise_cluster_level(),
         }
     }
 
@@ -223,7 +224,7 @@ impl Simulation {
         }
         let (sync_us, turn_us) = (servers.plan().sync_us, servers.plan().turn_us);
         if let Some((_, expectation)) = faults.expectation.take_if(|(owner, _)| *owner == number) {
-            coverage.count_rare_path("operator_actions_checked");
+            coverage.record_rare_path("operator_actions_checked");
             expectation
                 .check_at_end()
                 .into_iter()
@@ -244,7 +245,7 @@ impl Simulation {
                     && Expectation::is_cluster_healthy(servers);
                 if down_ms == 0 {
                     faults.guarantees_void = true;
-                    coverage.count_rare_path("histories_split");
+                    coverage.record_rare_path("histories_split");
                 } else if !is_healthy || faults.is_healed {
                     return;
                 }
@@ -263,7 +264,7 @@ impl Simulation {
                 for id in victims {
                     crashes::restart(servers, id);
                     if let FaultKind::Wipe { readmitted, .. } = fault.kind
-                        && (readmitted || !servers.follows_when_wiped(id))
+                        && (readmitted || !servers.can_follow_without_readmission(id))
                     {
                         changes.readmit(id);
                     }
@@ -283,10 +284,10 @@ impl Simulation {
                 links.heal(number);
             }
             FaultKind::SlowDisk { .. } => {
-                servers.update_each(&victims, |server| server.disk.set_sync_us(sync_us));
+                servers.update_each(&victims, |server| server.disk.set_mean_sync_us(sync_us));
             }
             FaultKind::SlowNode { .. } => {
-                servers.set_turn_us(&victims, turn_us);
+                servers.set_max_turn_delay_us(&victims, turn_us);
             }
             FaultKind::FullDisk { .. } | FaultKind::FillDisk { .. } => {
                 servers.update_each(&victims, |server| server.disk.files().set_quota(None));
@@ -294,7 +295,7 @@ impl Simulation {
             FaultKind::NoDescriptors { .. } => disks::end_descriptor_shortage(servers, &victims, coverage),
             FaultKind::SyncError { .. } | FaultKind::BadDisk { .. } => {
                 servers.update_each(&victims, |server| server.disk.clear_injected_errors());
-                restart_if_stopped(servers, &victims);
+                restart_if_replica_stopped(servers, &victims);
             }
             FaultKind::Rewind if faults.is_healed => {}
             FaultKind::Rewind => faults.pending_rewind = Some(RewindStep::RestoreSnapshot),
@@ -319,7 +320,7 @@ impl Simulation {
         for id in &ids {
             releases::install_release(&mut self.servers, *id, Level::LATEST);
         }
-        restart_if_stopped(&mut self.servers, &ids);
+        restart_if_replica_stopped(&mut self.servers, &ids);
         ids.into_iter().for_each(|id| self.servers.start(id));
     }
 }

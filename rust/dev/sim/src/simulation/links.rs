@@ -62,7 +62,7 @@ impl Links {
         if sent_us < self.restored_us || !self.network.should_deliver(link, sent_us) {
             return None;
         }
-        let Some((fault, survives)) = self.network.blackhole_of(link) else { return Some(frame) };
+        let Some((fault, survives)) = self.network.blackholing_fault(link) else { return Some(frame) };
         let held = self.held.entry(fault).or_default();
         if survives && held.len() < HELD_MAX {
             held.push(Event::Deliver { link, sent_us, receiver, frame });
@@ -104,7 +104,7 @@ impl Links {
         self.network.heal(fault);
         let now_us = self.env.now_us();
         for message in self.held.remove(&fault).unwrap_or_default() {
-            self.coverage.count_rare_path("messages_after_silence");
+            self.coverage.record_rare_path("messages_after_silence");
             let at_us = self.network.release_time_us(now_us);
             self.env.event_queue.borrow_mut().schedule(at_us, message);
         }

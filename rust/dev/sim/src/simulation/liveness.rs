@@ -27,8 +27,11 @@ pub(super) fn describe_unfinished_work(servers: &Servers, now_us: u64) -> Option
 fn describe_incomplete_isr(servers: &Servers, key: PartitionKey) -> Option<String> {
     let holders = servers.healthy_replica_nodes(key);
     holders.iter().find_map(|id| {
-        let isr =
-            servers.node(*id)?.broker.node().view(|view| view.leadership(key).map(|known| known.isr.clone()));
+        let isr = servers
+            .node(*id)?
+            .broker
+            .node()
+            .with_cluster_view(|view| view.leadership(key).map(|known| known.isr.clone()));
         let isr = isr.unwrap_or_default();
         let missing = holders.iter().find(|holder| !isr.contains(holder))?;
         Some(format!("node {id} reports the ISR {isr:?}, without node {missing}"))

@@ -159,7 +159,7 @@ impl MembershipChanges {
             return false;
         }
         let id = NodeId(last.0 + 1);
-        servers.add(id);
+        servers.add_and_start(id);
         self.start_change(ChangeGoal::Joined(id))
     }
 
@@ -220,7 +220,7 @@ impl MembershipChanges {
 
     /// Schedules the removal of a node that no other node can replace, and its cancellation at `until_us`.
     /// Returns false if the cluster level does not support cancellation or if nodes have been added.
-    pub(super) fn remove_by_mistake(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
+    pub(super) fn schedule_mistaken_removal(&mut self, servers: &Servers, id: NodeId, until_us: u64) -> bool {
         let can_cancel = servers.newest_image().is_some_and(|image| image.level >= Level::V2);
         let is_unchanged = servers.ids().len() == servers.plan().nodes as usize;
         let goal = ChangeGoal::RemovedByMistake(id, self.env.now_us() + WRONG_REMOVAL_DELAY_US, until_us);
@@ -232,7 +232,7 @@ impl MembershipChanges {
         self.start_change(ChangeGoal::Repaired(id));
     }
 
-    pub(super) fn raise_level(&mut self) -> bool {
+    pub(super) fn raise_cluster_level(&mut self) -> bool {
         self.start_change(ChangeGoal::LevelRaised)
     }
 
@@ -243,7 +243,7 @@ impl MembershipChanges {
             return;
         };
         let mut changes = std::mem::take(&mut self.in_progress);
-        changes.retain_mut(|change| self.advance(change, servers, &image));
+        changes.retain_mut(|change| self.advance_change(change, servers, &image));
         self.in_progress = changes;
         self.env.trace_event(9, self.in_progress.len() as u64, 0);
         if !self.in_progress.is_empty() {
@@ -253,7 +253,7 @@ impl MembershipChanges {
 
     /// Checks the progress of one change and sends its next request. Returns false when the change is
     /// complete or abandoned.
-    fn advance(&self, change: &mut Change, servers: &mut Servers, image: &MetaImage) -> bool {
+    fn advance_change(&self, change: &mut Change, servers: &mut Servers, image: &MetaImage) -> bool {
         if change.attempt.get() == AttemptState::Rejected && change.goal.ends_when_rejected() {
             // The metadata has changed since the change started, for example because a topic was deleted or a
             // node left, so abandon the change. Only unregistration continues: an attempt whose response was
@@ -268,24 +268,25 @@ impl MembershipChanges {
             // The node was removed before this change completed.
             ChangeGoal::Joined(id) | ChangeGoal::Readmitted(id) if servers.is_removed(id) => return false,
             ChangeGoal::Joined(id) => {
-                let joined = image.has_vote(id) && servers.has_reached_target(PartitionKey::META);
+                let joined =
+                    image.is_eligible_voter(id) && servers.has_reached_target_membership(PartitionKey::META);
                 if joined {
-                    self.coverage.count_rare_path("nodes_joined");
+                    self.coverage.record_rare_path("nodes_joined");
                 }
                 return !joined;
             }
             ChangeGoal::Removed(id) if change.is_drained => {
                 if !image.brokers.contains_key(&id) {
                     servers.retire(id);
-                    self.coverage.count_rare_path("nodes_left");
+                    self.coverage.record_rare_path("nodes_left");
                     self.env.print_event(|| format!("node {id} has left the cluster"));
                     return false;
                 }
                 self.call_controller(&change.attempt, servers, |_| Action::UnregisterBroker { id });
             }
             ChangeGoal::Removed(id) => {
-                let is_empty = image.is_draining(id) && image.partitions_of(id).next().is_none();
-                if is_empty && servers.has_reached_target(PartitionKey::META) {
+                let is_empty = image.is_draining(id) && image.partitions_on_node(id).next().is_none();
+                if is_empty && servers.has_reached_target_membership(PartitionKey::META) {
                     change.is_drained = true;
                     change.attempt.set(AttemptState::None);
                 } else if !image.is_draining(id) {
@@ -296,14 +297,14 @@ impl MembershipChanges {
             }
             ChangeGoal::Readmitted(id) => {
                 let is_known = servers.is_registered(image, id);
-                let is_admitted = accepted && is_known && image.has_vote(id);
-                let mut partitions = image.partitions_of(id);
+                let is_admitted = accepted && is_known && image.is_eligible_voter(id);
+                let mut partitions = image.partitions_on_node(id);
                 if is_admitted
-                    && servers.has_reached_target(PartitionKey::META)
-                    && partitions.all(|(key, ..)| servers.has_reached_target(key))
+                    && servers.has_reached_target_membership(PartitionKey::META)
+                    && partitions.all(|(key, ..)| servers.has_reached_target_membership(key))
                 {
                     servers.update_each(&[id], |server| server.disk.set_corrupt(false));
-                    self.coverage.count_rare_path("disks_readmitted");
+                    self.coverage.record_rare_path("disks_readmitted");
                     self.env.print_event(|| format!("node {id} is readmitted"));
                     return false;
                 }
@@ -319,7 +320,7 @@ impl MembershipChanges {
                 if accepted {
                     let moving = assignment.is_reassigning();
                     if !moving {
-                        self.coverage.count_rare_path("partitions_moved");
+                        self.coverage.record_rare_path("partitions_moved");
                     }
                     return moving;
                 }
@@ -344,7 +345,7 @@ impl MembershipChanges {
                     && change.attempt.get() == AttemptState::None
                     && !image.is_draining(id)
                 {
-                    // The command skips the check of `start_removal`, as if the other node had failed just after it.
+                    // The command skips the check of `start_node_removal`, as if the other node had failed just after it.
                     let live = servers.ids();
                     self.call_controller(&change.attempt, servers, |_| {
                         Action::DrainBroker(DrainBroker { id, live })
@@ -355,19 +356,19 @@ impl MembershipChanges {
                 if image.is_draining(id) {
                     self.call_controller(&change.attempt, servers, |_| Action::CancelRemoval { id });
                 } else if servers.is_voter_in_all_its_groups(image, id) {
-                    self.coverage.count_rare_path("removals_cancelled");
+                    self.coverage.record_rare_path("removals_cancelled");
                     return false;
                 }
             }
             ChangeGoal::Repaired(id) => return self.advance_repair(id, change, servers, image),
             ChangeGoal::LevelRaised => {
-                let is_raised = |node: &Node| node.broker.node().membership.level() == Level::LATEST;
+                let is_raised = |node: &Node| node.broker.node().membership.active_level() == Level::LATEST;
                 if image.level == Level::LATEST && servers.running().all(|(_, node)| is_raised(node)) {
-                    self.coverage.count_rare_path("levels_raised");
+                    self.coverage.record_rare_path("levels_raised");
                     return false;
                 }
                 self.spawn_attempt(&change.attempt, servers, |broker, deadline_ms| async move {
-                    let raised = broker.raise_level(Level::LATEST, false, deadline_ms).await;
+                    let raised = broker.raise_cluster_level(Level::LATEST, false, deadline_ms).await;
                     raised.map_or(AttemptState::None, |()| AttemptState::Accepted)
                 });
             }
@@ -385,17 +386,17 @@ impl MembershipChanges {
         if servers.get(id).is_some_and(Server::has_last_start_failed) {
             // Without its identity or its metadata, the node needs an empty disk.
             servers.update_each(&[id], |server| server.disk.files().wipe());
-            servers.auditor.on_wiped(id);
+            servers.auditor.on_disk_wiped(id);
             servers.start(id);
         }
         if !servers.is_registered(image, id) {
             return true;
         }
-        if !image.has_vote(id) {
+        if !image.is_eligible_voter(id) {
             self.call_controller(&change.attempt, servers, |_| Action::ReadmitBroker { id });
         } else if servers.is_voter_in_all_its_groups(image, id) {
             servers.update_each(&[id], |server| server.disk.set_corrupt(false));
-            self.coverage.count_rare_path("disks_repaired");
+            self.coverage.record_rare_path("disks_repaired");
             self.env.print_event(|| format!("node {id} is repaired"));
             return false;
         }
@@ -411,7 +412,7 @@ impl MembershipChanges {
         action: impl FnOnce(Vec<NodeId>) -> Action,
     ) {
         self.spawn_attempt(attempt, servers, |broker, deadline_ms| {
-            let action = action(broker.node().view(|view| view.live_nodes()));
+            let action = action(broker.node().with_cluster_view(|view| view.live_nodes()));
             async move {
                 match broker.call_controller(action, deadline_ms).await {
                     Ok(reply) if is_rejected(&reply.body) => AttemptState::Rejected,

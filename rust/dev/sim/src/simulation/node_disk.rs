@@ -47,11 +47,11 @@ impl NodeDisk {
     }
 
     /// Returns the mean duration of a sync, in microseconds.
-    pub(super) fn sync_us(&self) -> u64 {
+    pub(super) fn mean_sync_us(&self) -> u64 {
         self.sync_us
     }
 
-    pub(super) fn set_sync_us(&mut self, sync_us: u64) {
+    pub(super) fn set_mean_sync_us(&mut self, sync_us: u64) {
         self.sync_us = sync_us;
     }
 
@@ -95,7 +95,7 @@ impl NodeDisk {
     }
 
     fn inject(&self, fault: DiskFault, times: u32) {
-        self.files.inject(FaultPlan { fault, scope: FileScope::everywhere(), skip: 0, times });
+        self.files.inject_fault(FaultPlan { fault, scope: FileScope::everywhere(), skip: 0, times });
     }
 
     /// Makes the next `syncs` syncs fail.
@@ -139,7 +139,7 @@ impl NodeDisk {
     }
 
     /// Removes the pending power cut, and returns its policy for unsynced writes.
-    pub(super) fn take_power_cut(&mut self) -> Option<UnsyncedPolicy> {
+    pub(super) fn take_pending_power_cut(&mut self) -> Option<UnsyncedPolicy> {
         self.pending_power_cut.take()
     }
 

@@ -13,7 +13,8 @@ use super::servers::Servers;
 impl Servers {
     /// Returns the partitions that any running node hosts, in order, without the metadata partition.
     pub(crate) fn partitions(&self) -> Vec<PartitionKey> {
-        let hosted = self.running().flat_map(|(_, node)| node.host.borrow().keys().collect::<Vec<_>>());
+        let hosted =
+            self.running().flat_map(|(_, node)| node.host.borrow().partition_keys().collect::<Vec<_>>());
         let mut keys: Vec<PartitionKey> = hosted.collect();
         keys.sort_unstable();
         keys.dedup();
@@ -102,7 +103,7 @@ impl Servers {
         };
         let current_voters_suffice = self.running().filter(|(node, _)| is_intact(node)).all(|(_, node)| {
             let host = node.host.borrow();
-            host.keys().filter_map(|key| host.replica(key)).all(|replica| {
+            host.partition_keys().filter_map(|key| host.replica(key)).all(|replica| {
                 let voters = replica.membership().voters;
                 is_enough(voters.iter().map(|member| member.node).collect())
             })
@@ -129,14 +130,14 @@ impl Servers {
     pub(super) fn is_voter_in_all_its_groups(&self, image: &MetaImage, id: NodeId) -> bool {
         let node = self.node(id).filter(|node| !node.broker.node().membership.is_recovering_from_rollback());
         let Some(host) = node.map(|node| node.host.borrow()) else { return false };
-        image.partitions_of(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
+        image.partitions_on_node(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
             let replica = host.replica(key).filter(|replica| replica.stop_reason().is_none());
             let leader = self.leader(key).and_then(|leader| self.node(leader));
             let voters =
                 leader.and_then(|leader| Some(leader.host.borrow().replica(key)?.membership().voters));
             let votes =
                 replica.zip(voters).is_some_and(|(replica, voters)| voters.contains(&replica.member_id()));
-            votes && self.has_reached_target(key)
+            votes && self.has_reached_target_membership(key)
         })
     }
 
@@ -146,7 +147,7 @@ impl Servers {
     }
 
     /// Whether a leader of the partition reports that its group has reached the target membership.
-    pub(super) fn has_reached_target(&self, key: PartitionKey) -> bool {
+    pub(super) fn has_reached_target_membership(&self, key: PartitionKey) -> bool {
         self.running().any(|(_, node)| {
             let host = node.host.borrow();
             host.replica(key).is_some_and(|replica| replica.is_leader() && replica.has_reached_target())
@@ -162,7 +163,7 @@ impl Servers {
 
     /// Whether a wiped node receives replication without being readmitted. That is the case only for an
     /// initial member that has never been readmitted: its new disk follows as an unadmitted replica.
-    pub(super) fn follows_when_wiped(&self, id: NodeId) -> bool {
+    pub(super) fn can_follow_without_readmission(&self, id: NodeId) -> bool {
         let member = self.newest_image().and_then(|image| image.quorum_member(id));
         member.is_none_or(|member| member.generation == 0)
     }

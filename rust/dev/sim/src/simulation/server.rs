@@ -66,7 +66,7 @@ impl Server {
     }
 
     /// Returns the number of start attempts, which is also the latest incarnation.
-    pub(super) fn incarnations(&self) -> Incarnation {
+    pub(super) fn latest_incarnation(&self) -> Incarnation {
         self.incarnations
     }
 
@@ -103,7 +103,9 @@ impl Server {
     pub(super) fn has_survived_rejected_opens(&self) -> bool {
         let are_replicas_running = |node: &Node| {
             let host = node.host.borrow();
-            host.keys().filter_map(|key| host.replica(key)).all(|replica| replica.stop_reason().is_none())
+            host.partition_keys()
+                .filter_map(|key| host.replica(key))
+                .all(|replica| replica.stop_reason().is_none())
         };
         self.disk.files().rejected_opens() > 0 && self.running.as_ref().is_some_and(are_replicas_running)
     }
@@ -170,7 +172,7 @@ impl Server {
                 env.print_event(|| format!("node {id} cannot start: {error}"));
                 self.start_error = Some(error.to_string());
                 // The process exits, and its supervisor restarts it.
-                self.disk.files().kill();
+                self.disk.files().simulate_process_kill();
                 if !self.disk.is_corrupt() && !std::mem::replace(&mut self.restart_scheduled, true) {
                     env.schedule_after(RESTART_DELAY_US, Event::Restart(id));
                 }

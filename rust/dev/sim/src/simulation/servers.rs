@@ -113,7 +113,7 @@ impl Servers {
     }
 
     /// Adds a new node and starts it on an empty disk.
-    pub(super) fn add(&mut self, id: NodeId) {
+    pub(super) fn add_and_start(&mut self, id: NodeId) {
         self.by_id.insert(id, Server::new(1_000, self.plan.sync_us, &self.random));
         self.start(id);
     }
@@ -142,7 +142,7 @@ impl Servers {
         let node = server.node()?;
         let elected =
             self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
-        self.auditor.check_stops(server.disk.has_ever_failed());
+        self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
         for (to, key, message) in &output.messages {
             self.auditor.on_message_sent((id, *to), *key, &node.host.borrow(), message);
         }
@@ -156,7 +156,9 @@ impl Servers {
     /// Stops a node whose delayed power cut has occurred. Returns whether it was stopped.
     pub(super) fn stop_if_power_cut(&mut self, id: NodeId) -> bool {
         let powerless = self.get_mut(id).filter(|server| server.disk.files().is_power_cut());
-        let Some(policy) = powerless.and_then(|server| server.disk.take_power_cut()) else { return false };
+        let Some(policy) = powerless.and_then(|server| server.disk.take_pending_power_cut()) else {
+            return false;
+        };
         self.env.print_event(|| format!("node {id} loses power"));
         self.auditor.on_power_cut(id);
         self.kill(id, policy)
@@ -168,12 +170,17 @@ impl Servers {
         let stopped = self.by_id.get_mut(&id).and_then(|server| server.kill(id, policy, &self.env));
         let Some((node, backlog)) = stopped else { return false };
         let incarnation = node.incarnation;
-        self.auditor.forget_removed(id, incarnation, &node.host.borrow(), &node.broker.node().image());
+        self.auditor.forget_removed_replicas(
+            id,
+            incarnation,
+            &node.host.borrow(),
+            &node.broker.node().image(),
+        );
         drop(node);
         self.env.drop_connections(id, incarnation, closes_connections);
         for event in backlog {
             if let Event::Request(number) = event {
-                self.env.respond(number, Err(CallError::Closed));
+                self.env.schedule_response(number, Err(CallError::Closed));
             }
         }
         true
@@ -220,7 +227,7 @@ impl Servers {
     }
 
     /// Sets the maximum delay between an input and the turn that handles it. Returns false if `ids` is empty.
-    pub(super) fn set_turn_us(&mut self, ids: &[NodeId], turn_us: u64) -> bool {
+    pub(super) fn set_max_turn_delay_us(&mut self, ids: &[NodeId], turn_us: u64) -> bool {
         let slow = turn_us > self.plan.turn_us;
         ids.iter().for_each(|id| self.env.set_impaired(*id, slow));
         self.update_each(ids, |server| {

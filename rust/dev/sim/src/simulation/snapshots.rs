@@ -57,7 +57,7 @@ impl ClusterSnapshot {
         servers.auditor.set_violations(violations);
         for (id, saved) in &self.servers {
             servers.update_each(&[*id], |server| {
-                server.disk.files().restore(&saved.disk);
+                server.disk.files().restore_image(&saved.disk);
                 server.disk.set_corrupt(saved.is_corrupt);
             });
         }

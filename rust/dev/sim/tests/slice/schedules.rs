@@ -6,7 +6,7 @@ use chronik_sim::{Campaign, Outcome, OutputMode, Plan, Totals, run};
 /// Duration of the fault phase, in simulated milliseconds.
 const DURATION_MS: u64 = 8_000;
 
-fn describe(outcome: &Outcome) -> String {
+fn describe_findings(outcome: &Outcome) -> String {
     let findings =
         outcome.findings.iter().take(3).map(|finding| format!("{}: {}", finding.rule, finding.text));
     format!("seed {}: {}", outcome.plan.seed, findings.collect::<Vec<_>>().join("\n"))
@@ -22,7 +22,11 @@ fn assert_schedules_pass(seeds: u64) -> Totals {
         failures_max: usize::MAX,
     };
     let totals = campaign.run(|| (), |_, _| ());
-    assert!(totals.failures.is_empty(), "{}", totals.failures.values().map(describe).collect::<String>());
+    assert!(
+        totals.failures.is_empty(),
+        "{}",
+        totals.failures.values().map(describe_findings).collect::<String>()
+    );
     assert_eq!(totals.schedules, seeds);
     assert!(totals.acknowledged > seeds * 50, "too few acknowledged batches: {}", totals.acknowledged);
     totals
@@ -66,7 +70,7 @@ fn regression_schedules_pass() {
                 let plan: Plan =
                     toml::from_str(&std::fs::read_to_string(path).expect("a text")).expect("a plan");
                 let outcome = run(&plan, OutputMode::Quiet);
-                assert!(outcome.findings.is_empty(), "{}: {}", path.display(), describe(&outcome));
+                assert!(outcome.findings.is_empty(), "{}: {}", path.display(), describe_findings(&outcome));
             });
         }
     });

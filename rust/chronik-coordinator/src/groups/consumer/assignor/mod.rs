@@ -68,7 +68,7 @@ impl AssignorInput {
 
     /// Whether a member may keep a partition of its previous target: it still subscribes to the topic, and
     /// the partition exists.
-    fn may_keep(&self, subscription: &MemberSubscription, topic: TopicId, partition: i32) -> bool {
+    fn may_keep_partition(&self, subscription: &MemberSubscription, topic: TopicId, partition: i32) -> bool {
         let count = self.partition_counts.get(&topic).copied().unwrap_or(0);
         subscription.topics.contains(&topic) && (0..count).contains(&partition)
     }
@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(targets.keys().collect::<Vec<_>>(), input.members.keys().collect::<Vec<_>>());
         for (id, target) in targets {
             for (topic, partition) in target.iter() {
-                assert!(input.may_keep(&input.members[id], topic, partition));
+                assert!(input.may_keep_partition(&input.members[id], topic, partition));
                 *owners.entry((topic, partition)).or_default() += 1;
             }
         }

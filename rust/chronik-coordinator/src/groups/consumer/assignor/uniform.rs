@@ -32,7 +32,7 @@ fn retain_previous_targets(input: &AssignorInput) -> Targets {
     let mut targets = Targets::new();
     for (id, subscription) in &input.members {
         let keep = subscription.previous_target.filtered(|&topic, partition| {
-            input.may_keep(subscription, topic, partition) && taken.insert((topic, partition))
+            input.may_keep_partition(subscription, topic, partition) && taken.insert((topic, partition))
         });
         targets.insert(id.clone(), keep);
     }

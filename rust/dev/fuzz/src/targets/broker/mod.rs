@@ -147,7 +147,7 @@ fn assert_still_serving(node: &mut Node) {
     let data = &fetched.responses[0].partitions[0];
     assert_eq!((data.error_code, data.high_watermark), (ErrorCode::NONE, 1), "{data:?}");
     assert!(!data.records.is_empty());
-    node.check_replicas();
+    node.assert_no_replica_stopped();
 }
 
 fn produce_request(topic: &str) -> ProduceRequest {

@@ -50,7 +50,7 @@ impl Node {
         let host = Rc::new(RefCell::new(host));
         let config = broker_config(ID, &[ID], 9, gate_cap_ms);
         let state = NodeState::new(config, Arc::new(BrokerCounters::default()), Arc::new(|| ()));
-        let broker = Broker::new(state, 0, time.runtime(ID), Hosts::single(Rc::clone(&host)));
+        let broker = Broker::new(state, 0, time.runtime(ID), Hosts::single_shard(Rc::clone(&host)));
         let broker = broker.expect("the metadata group opens on an empty disk");
         broker.start();
         let mut node = Node { broker, host, time, tasks: Vec::new() };
@@ -103,9 +103,9 @@ impl Node {
     ///
     /// # Panics
     /// If a replica has stopped.
-    pub(super) fn check_replicas(&self) {
+    pub(super) fn assert_no_replica_stopped(&self) {
         let host = self.host.borrow();
-        for key in host.keys() {
+        for key in host.partition_keys() {
             let reason = host.replica(key).and_then(|replica| replica.stop_reason());
             assert_eq!(reason, None, "{key:?} stopped");
         }

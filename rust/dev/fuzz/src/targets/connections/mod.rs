@@ -59,7 +59,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
         let script = ScriptedStream::new(&bytes, expected.disconnect_after_bytes(), reading, writing);
         let written = script.written();
         let end = runtime.block_on(serve_client(script, request_class, |frame| service.execute(frame)));
-        expected.check(&end, &service.started.borrow(), &written.borrow());
+        expected.assert_matches(&end, &service.started.borrow(), &written.borrow());
     });
     FuzzOutcome::accepted_if(expected.frame_error.is_none() && !expected.responses.is_empty())
 }
@@ -142,7 +142,7 @@ impl ExpectedOutcome {
         disconnects.then_some(self.responses.len())
     }
 
-    fn check(&self, end: &str, started: &[Bytes], written: &[u8]) {
+    fn assert_matches(&self, end: &str, started: &[Bytes], written: &[u8]) {
         assert!(self.frames.starts_with(started), "unexpected or reordered requests");
         assert!(self.responses.starts_with(written), "unexpected or reordered responses");
         if let Some(error) = self.frame_error {

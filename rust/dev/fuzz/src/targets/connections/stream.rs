@@ -38,7 +38,7 @@ impl Pace {
     }
 
     /// Returns this pace, raised if necessary to transfer `stream_bytes` within `CALLS_MAX` calls.
-    fn at_least_for(self, stream_bytes: usize) -> Pace {
+    fn fast_enough_for(self, stream_bytes: usize) -> Pace {
         Pace { bytes: self.bytes.max(stream_bytes.div_ceil(CALLS_MAX)), ..self }
     }
 
@@ -73,7 +73,7 @@ impl<'a> ScriptedStream<'a> {
         reading: Pace,
         writing: Pace,
     ) -> ScriptedStream<'a> {
-        let [reading, writing] = [reading, writing].map(|pace| pace.at_least_for(bytes.len()));
+        let [reading, writing] = [reading, writing].map(|pace| pace.fast_enough_for(bytes.len()));
         ScriptedStream {
             unsent: bytes,
             disconnect_after,

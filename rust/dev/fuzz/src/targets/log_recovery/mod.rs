@@ -38,7 +38,7 @@ struct WrittenLog {
 }
 
 impl WrittenLog {
-    fn last(&self) -> Index {
+    fn last_index(&self) -> Index {
         Index(self.entries.len() as u64)
     }
 }
@@ -55,7 +55,7 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let disk = MemDisk::new();
     let written = write_log(&mut input, &disk, &config);
     match input.below(4) {
-        0 => disk.kill(),
+        0 => disk.simulate_process_kill(),
         1 => disk.crash(UnsyncedPolicy::Drop),
         2 => disk.crash(UnsyncedPolicy::Keep),
         _ => disk.crash(UnsyncedPolicy::Torn { seed: input.u64() }),
@@ -82,8 +82,9 @@ fn check_inspection(disk: &MemDisk) {
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let files = LogFiles::open(&shared, DIR).expect("the disk works");
     for at in 0..files.segment_count() {
-        assert!(files.segment(at).expect("the disk works").is_some());
-        let entries = files.entries(at, files.log_start()).expect("the disk works").into_iter().flatten();
+        assert!(files.describe_segment(at).expect("the disk works").is_some());
+        let entries =
+            files.open_segment_entries(at, files.log_start()).expect("the disk works").into_iter().flatten();
         // There cannot be more entries than bytes, so a higher count means that the iteration loops.
         assert!(entries.count() as u64 <= before);
     }
@@ -165,7 +166,7 @@ fn apply_retention(log: &mut PartitionLog, synced: Index) {
             state_machine: Bytes::from_static(b"state"),
             prefix: Bytes::new(),
         };
-        log.save_snapshot(&snapshot).expect("the disk has free space");
+        log.queue_snapshot(&snapshot).expect("the disk has free space");
     }
     log.drop_segments_below_log_start().expect("the disk works");
     log.run_snapshot_jobs().expect("the disk works");
@@ -189,7 +190,7 @@ fn check_recovered_log(
     }
     let entries = entries.expect("what was recovered can be read");
     records.expect("what was recovered can be read");
-    assert!(last <= written.last(), "recovered index {last} was never written");
+    assert!(last <= written.last_index(), "recovered index {last} was never written");
     for entry in &entries {
         assert_eq!(Some(entry), written.entries.get(entry.index.0 as usize - 1));
     }

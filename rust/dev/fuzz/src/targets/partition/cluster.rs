@@ -78,7 +78,7 @@ impl Cluster {
             reads: Vec::new(),
             completed_reads: Vec::new(),
         };
-        (0..count).for_each(|node| cluster.restart(node));
+        (0..count).for_each(|node| cluster.start_if_down(node));
         cluster
     }
 
@@ -90,7 +90,7 @@ impl Cluster {
     // ---- faults
 
     /// Starts the node if it is down.
-    pub(super) fn restart(&mut self, node: usize) {
+    pub(super) fn start_if_down(&mut self, node: usize) {
         let voters: Vec<NodeId> = (0..self.nodes.len()).map(node_id).collect();
         let Some(target) = self.nodes.get_mut(node).filter(|target| target.host.is_none()) else { return };
         target.start_count += 1;
@@ -161,7 +161,7 @@ impl Cluster {
         self.reconnect_all();
         for node in 0..self.nodes.len() {
             self.nodes[node].syncs_stalled = false;
-            self.restart(node);
+            self.start_if_down(node);
         }
     }
 
@@ -249,7 +249,7 @@ impl Cluster {
     }
 
     /// Returns the reads that succeeded since the last call.
-    pub(super) fn take_reads(&mut self) -> Vec<ReadResult> {
+    pub(super) fn take_completed_reads(&mut self) -> Vec<ReadResult> {
         std::mem::take(&mut self.completed_reads)
     }
 
@@ -258,7 +258,7 @@ impl Cluster {
     /// Runs one turn on every node, then delivers at most `deliveries` messages.
     pub(super) fn step(&mut self, deliveries: usize) {
         (0..self.nodes.len()).for_each(|node| {
-            self.turn(node);
+            self.run_node_turn(node);
         });
         for _ in 0..deliveries {
             let Some(envelope) = self.in_flight.pop_front() else { break };
@@ -271,7 +271,7 @@ impl Cluster {
         for _ in 0..PASSES_MAX {
             let mut progressed = false;
             for node in 0..self.nodes.len() {
-                progressed |= self.turn(node);
+                progressed |= self.run_node_turn(node);
             }
             while let Some(envelope) = self.in_flight.pop_front() {
                 self.deliver(envelope);
@@ -295,7 +295,7 @@ impl Cluster {
         }
     }
 
-    fn turn(&mut self, node: usize) -> bool {
+    fn run_node_turn(&mut self, node: usize) -> bool {
         let target = &mut self.nodes[node];
         let Some(host) = &mut target.host else { return false };
         let mut progressed = false;
@@ -382,7 +382,7 @@ impl Cluster {
     }
 
     /// Describes the pending requests and the state of each replica, for failure messages.
-    pub(super) fn describe(&self) -> String {
+    pub(super) fn format_state(&self) -> String {
         let views = self.nodes.iter().map(|node| node.host.as_ref().map(|host| host.view(KEY)));
         format!(
             "{} produces, {} reads pending; {:?}",
@@ -393,7 +393,7 @@ impl Cluster {
     }
 
     /// Returns all records that are visible at a node.
-    pub(super) fn content(&mut self, node: usize) -> LogContent {
+    pub(super) fn visible_records(&mut self, node: usize) -> LogContent {
         self.read_local(node, ObservedOffsets::default()).content
     }
 

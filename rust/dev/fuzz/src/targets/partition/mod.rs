@@ -86,7 +86,7 @@ fn run_operation(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model
             };
             cluster.crash(node, policy);
         }
-        9 => cluster.restart(node),
+        9 => cluster.start_if_down(node),
         10 => cluster.isolate(node),
         11 => cluster.reconnect_all(),
         12 => cluster.drop_messages(),
@@ -119,7 +119,7 @@ fn run_transactional_operation(
         }
         2 => cluster.write_marker(node, model.transactions.decide(producer, operands & 4 == 0)),
         _ => {
-            if let Some(end) = model.transactions.last_end(producer) {
+            if let Some(end) = model.transactions.last_decision(producer) {
                 cluster.write_marker(node, end);
             }
         }
@@ -132,10 +132,10 @@ fn collect_results(cluster: &mut Cluster, model: &mut Model) {
         model.record_outcome(number, outcome);
     }
     for (end, outcome) in cluster.take_marker_outcomes() {
-        model.transactions.record_outcome(end, outcome);
+        model.transactions.record_marker_outcome(end, outcome);
     }
-    for read in cluster.take_reads() {
-        model.observe_read(&read);
+    for read in cluster.take_completed_reads() {
+        model.check_and_record_read(&read);
     }
 }
 
@@ -145,21 +145,21 @@ fn heal_and_check(cluster: &mut Cluster, model: &mut Model) {
     cluster.heal();
     let deadline_ms = cluster.now_ms() + RECOVERY_TIMEOUT_MS;
     while !cluster.has_converged() {
-        assert!(cluster.now_ms() < deadline_ms, "no convergence after healing: {}", cluster.describe());
+        assert!(cluster.now_ms() < deadline_ms, "no convergence after healing: {}", cluster.format_state());
         cluster.advance_ticks(1);
         collect_results(cluster, model);
     }
     produce_until_acknowledged(cluster, model, deadline_ms);
     end_all_transactions(cluster, model, deadline_ms);
     cluster.advance_ticks(40);
-    let contents: Vec<_> = (0..NODES).map(|node| cluster.content(node)).collect();
+    let contents: Vec<_> = (0..NODES).map(|node| cluster.visible_records(node)).collect();
     assert!(contents.iter().all(|content| *content == contents[0]), "replicas differ: {contents:?}");
     model.check_final_content(&contents[0]);
     for node in 0..NODES {
         let read = cluster.read_local(node, model.observed_offsets());
         assert_eq!(read.stable, read.end, "a transaction stays open at node {node}");
-        model.observe_read(&read);
-        model.check_committed(&read);
+        model.check_and_record_read(&read);
+        model.check_read_committed(&read);
     }
 }
 
@@ -176,9 +176,9 @@ fn end_all_transactions(cluster: &mut Cluster, model: &mut Model, deadline_ms: u
             assert!(
                 cluster.now_ms() < deadline_ms,
                 "no marker is written after healing: {}",
-                cluster.describe()
+                cluster.format_state()
             );
-            end = model.transactions.last_end(producer).unwrap_or(end);
+            end = model.transactions.last_decision(producer).unwrap_or(end);
         }
     }
 }
@@ -196,7 +196,11 @@ fn produce_until_acknowledged(cluster: &mut Cluster, model: &mut Model, deadline
                 return;
             }
         }
-        assert!(cluster.now_ms() < deadline_ms, "no batch is accepted after healing: {}", cluster.describe());
+        assert!(
+            cluster.now_ms() < deadline_ms,
+            "no batch is accepted after healing: {}",
+            cluster.format_state()
+        );
         cluster.advance_ticks(4);
     }
 }

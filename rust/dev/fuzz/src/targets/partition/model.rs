@@ -150,7 +150,7 @@ impl Model {
     }
 
     /// Checks a read against all earlier observations, and records its result.
-    pub(super) fn observe_read(&mut self, read: &ReadResult) {
+    pub(super) fn check_and_record_read(&mut self, read: &ReadResult) {
         assert!(read.end >= read.lower_bounds.end, "stale read: {read:?}");
         assert!(read.log_start >= read.lower_bounds.log_start, "the log start went back: {read:?}");
         assert!(read.stable >= read.lower_bounds.stable, "the last stable offset went back: {read:?}");
@@ -185,7 +185,7 @@ impl Model {
     }
 
     /// Checks that a `read_committed` consumer gets exactly the non-transactional and the committed records.
-    pub(super) fn check_committed(&self, read: &ReadResult) {
+    pub(super) fn check_read_committed(&self, read: &ReadResult) {
         let is_visible = |number: u32| {
             number != MARKER && self.transaction_decision(number).is_none_or(|commit| commit == Some(true))
         };

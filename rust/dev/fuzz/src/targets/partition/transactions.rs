@@ -57,13 +57,13 @@ impl Transactions {
     }
 
     /// Returns the producer's most recent decision, so that its marker can be sent again.
-    pub(super) fn last_end(&self, producer: usize) -> Option<TransactionEnd> {
+    pub(super) fn last_decision(&self, producer: usize) -> Option<TransactionEnd> {
         self.producers.get(&producer)?.last_end
     }
 
     /// Records the outcome of an attempt to write a marker. An acknowledgement starts the producer's next
     /// epoch.
-    pub(super) fn record_outcome(&mut self, end: TransactionEnd, outcome: AppendOutcome) {
+    pub(super) fn record_marker_outcome(&mut self, end: TransactionEnd, outcome: AppendOutcome) {
         let Some(producer) = self.producers.get_mut(&end.producer) else { return };
         if matches!(outcome, AppendOutcome::Acknowledged(_)) && producer.epoch == end.epoch {
             *producer = Producer { epoch: end.epoch + 1, last_end: producer.last_end, ..Producer::default() };

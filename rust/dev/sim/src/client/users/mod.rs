@@ -20,7 +20,7 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use chronik_wire::types::NodeId;
 
-pub(crate) use self::operator::{change_users, create_users};
+pub(crate) use self::operator::{churn_password_and_acls, create_users};
 use super::connection::Connection;
 use super::requests::{self, FETCH_VERSIONS, PRODUCE_VERSION_TRANSACTION_V1};
 use super::{Client, REQUEST_TIMEOUT_US, TopicPartition};
@@ -63,7 +63,7 @@ impl UserWrites {
 
     /// Reports a value that was rejected but is in the log. Either fact can be observed first, so both the
     /// writer and the reader call this.
-    fn check_value(&self, client: &Client, value: &Text) {
+    fn check_rejected_value_not_stored(&self, client: &Client, value: &Text) {
         if self.rejected.borrow().contains(value) && self.stored.borrow().contains(value) {
             client.report_violation(&format!("{value} was rejected but is in the log"));
         }
@@ -80,7 +80,7 @@ pub(super) async fn run_user(client: Client, user: User, writes: Rc<UserWrites>)
 }
 
 /// Reads the guarded topic and checks that it contains no rejected write.
-pub(super) async fn read_user_writes(client: Client, writes: Rc<UserWrites>) {
+pub(super) async fn audit_user_writes(client: Client, writes: Rc<UserWrites>) {
     let mut position = 0;
     while !client.is_closing() {
         client.long_pause().await;
@@ -91,9 +91,9 @@ pub(super) async fn read_user_writes(client: Client, writes: Rc<UserWrites>) {
             let (records, next) = requests::decode_visible_records(&data, position);
             position = next.unwrap_or(position);
             for record in records {
-                client.workload.observations.count_rare_path("writes_of_users_read");
+                client.workload.observations.record_rare_path("writes_of_users_read");
                 writes.stored.borrow_mut().insert(record.value.clone());
-                writes.check_value(&client, &record.value);
+                writes.check_rejected_value_not_stored(&client, &record.value);
             }
         }
     }
@@ -115,7 +115,7 @@ impl UserSession<'_> {
         let auth_bytes = format!("\0{user:?}\0{PASSWORD}").into();
         let code = self.send_request(2, &SaslAuthenticateRequest { auth_bytes }).await?.error_code;
         if !code.is_none() {
-            client.workload.observations.count_rare_path("logins_refused");
+            client.workload.observations.record_rare_path("logins_refused");
             if *user != User::Changing {
                 client.report_violation(&format!(
                     "node {node} rejected a password that has never changed: {code}"
@@ -157,9 +157,9 @@ impl UserSession<'_> {
                 ));
             }
             if is_rejected && topic.name == GUARDED_TOPIC {
-                client.workload.observations.count_rare_path("writes_refused");
+                client.workload.observations.record_rare_path("writes_refused");
                 writes.rejected.borrow_mut().insert(value.clone());
-                writes.check_value(client, &value);
+                writes.check_rejected_value_not_stored(client, &value);
             }
         }
         (!client.is_closing()).then_some(())

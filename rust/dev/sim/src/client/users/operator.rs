@@ -46,7 +46,7 @@ pub(crate) async fn create_users(workload: Rc<Workload>, random: Random) {
 }
 
 /// Repeatedly changes the password and the write permission of `User::Changing`.
-pub(crate) async fn change_users(client: Client) {
+pub(crate) async fn churn_password_and_acls(client: Client) {
     while !client.is_closing() {
         let is_done = match client.random.below(10) {
             0 => set_password(&client, User::Changing, None).await,
@@ -56,7 +56,7 @@ pub(crate) async fn change_users(client: Client) {
             _ => revoke_write(&client, User::Changing).await,
         };
         if is_done {
-            client.workload.observations.count_rare_path("users_changed");
+            client.workload.observations.record_rare_path("users_changed");
         }
         client.long_pause().await;
     }

@@ -21,14 +21,14 @@ pub(super) fn check_failure_detection(
     for (id, node) in servers.running().filter(|(id, _)| !servers.is_frozen(*id)) {
         // A node that joined after the fault began is not affected by it.
         let Some(since_us) = links.blackholed_since_us((blackholed, id), fault) else { continue };
-        is_considered_dead |= !node.broker.node().view(|view| view.is_alive(blackholed));
+        is_considered_dead |= !node.broker.node().with_cluster_view(|view| view.is_alive(blackholed));
         if node.has_missed_peer_timeout(blackholed, since_us, now_us) {
             violation =
                 Some(format!("node {id} considers node {blackholed} alive, blackholed since {since_us} us"));
         }
     }
     if is_considered_dead {
-        coverage.count_rare_path("silent_nodes_given_up");
+        coverage.record_rare_path("silent_nodes_given_up");
     }
     if let Some(text) = violation {
         servers.auditor.report_violation(text);

@@ -67,7 +67,7 @@ pub(super) fn notify_peers_of_crash(
 /// Restarts a crashed node.
 pub(super) fn restart(servers: &mut Servers, id: NodeId) {
     // A delayed power cut is still pending if the disk has had too few modifications. Apply it now.
-    let policy = servers.get_mut(id).and_then(|server| server.disk.take_power_cut());
+    let policy = servers.get_mut(id).and_then(|server| server.disk.take_pending_power_cut());
     if let Some(policy) = policy {
         servers.kill(id, policy);
     }

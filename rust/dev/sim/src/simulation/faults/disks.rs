@@ -36,7 +36,7 @@ pub(super) fn wipe(servers: &mut Servers, victims: &[NodeId]) -> bool {
         disk.wipe();
         true
     });
-    victims.iter().filter(|_| wiped).for_each(|id| servers.auditor.on_wiped(*id));
+    victims.iter().filter(|_| wiped).for_each(|id| servers.auditor.on_disk_wiped(*id));
     wiped
 }
 
@@ -74,7 +74,7 @@ pub(super) fn corrupt_index_files(
         disk.remove_files(&index_files)
     };
     if affected > 0 {
-        coverage.count_rare_path("index_files_spoilt");
+        coverage.record_rare_path("index_files_spoilt");
     }
     true
 }
@@ -87,13 +87,13 @@ pub(super) fn end_descriptor_shortage(
 ) {
     servers.update_each(victims, |server| server.disk.files().limit_open_files(None));
     if victims.iter().any(|id| servers.get(*id).is_some_and(Server::has_survived_rejected_opens)) {
-        coverage.count_rare_path("shortages_outlived");
+        coverage.record_rare_path("shortages_outlived");
     }
 }
 
 /// Restarts each node that has a failed disk and a replica that stopped or could not be opened. A node that
 /// only ran out of file descriptors is not restarted, because it must recover by itself.
-pub(in crate::simulation) fn restart_if_stopped(servers: &mut Servers, ids: &[NodeId]) {
+pub(in crate::simulation) fn restart_if_replica_stopped(servers: &mut Servers, ids: &[NodeId]) {
     let mut keys = servers.partitions();
     keys.push(PartitionKey::META);
     for id in ids {

@@ -15,13 +15,13 @@ use crate::simulation::servers::Servers;
 pub(super) fn can_safely_lose_data(servers: &Servers, id: NodeId) -> bool {
     let is_intact = servers.get(id).is_some_and(|server| !server.disk.is_corrupt());
     let is_protected =
-        servers.node(id).is_some_and(|node| node.broker.node().membership.level() >= Level::V2);
+        servers.node(id).is_some_and(|node| node.broker.node().membership.active_level() >= Level::V2);
     is_intact && is_protected && servers.can_lose_disk(id)
 }
 
 /// Stops a node and deletes random files or directories from its disk. Returns false and does nothing if the
 /// node cannot safely lose data.
-pub(super) fn delete_paths(
+pub(super) fn delete_random_paths(
     servers: &mut Servers,
     id: NodeId,
     (directories, count): (bool, u64),
@@ -37,8 +37,11 @@ pub(super) fn delete_paths(
     let disk = server.disk.files();
     for _ in 0..count {
         // A disk with another fault may reject the deletion.
-        let deleted =
-            if directories { delete_directory(disk, random) } else { delete_file(disk, is_synced, random) };
+        let deleted = if directories {
+            delete_random_directory(disk, random)
+        } else {
+            delete_random_file(disk, is_synced, random)
+        };
         if let Some(path) = deleted {
             env.print_event(|| format!("{path} is deleted at node {id}"));
         }
@@ -46,18 +49,18 @@ pub(super) fn delete_paths(
     // A disk that has lost its identity counts as wiped, so its earlier votes and acknowledgements no longer
     // apply.
     if matches!(read_levels(disk), Ok(None)) {
-        servers.auditor.on_wiped(id);
+        servers.auditor.on_disk_wiped(id);
     }
     true
 }
 
-fn delete_directory(disk: &MemDisk, random: &SharedRandom) -> Option<String> {
+fn delete_random_directory(disk: &MemDisk, random: &SharedRandom) -> Option<String> {
     let dir = random.pick(&disk.list_dirs().ok()?)?.clone();
     disk.remove_dir(&dir).ok()?;
     Some(dir)
 }
 
-fn delete_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option<String> {
+fn delete_random_file(disk: &MemDisk, is_synced: bool, random: &SharedRandom) -> Option<String> {
     let dir = random.pick(&disk.list_dirs().ok()?)?.clone();
     let names = disk.list(&dir).ok()?;
     // Prefer the first and the last segment: their loss is the hardest to detect, and there may be hundreds
@@ -92,9 +95,9 @@ pub(super) fn copy_disk(servers: &mut Servers, id: NodeId, running: bool) -> Opt
 /// Stops a node and replaces the contents of its disk with a copy.
 pub(super) fn restore_disk(servers: &mut Servers, id: NodeId, copy: &DiskImage) {
     servers.kill(id, UnsyncedPolicy::Keep);
-    servers.auditor.on_restored(id);
+    servers.auditor.on_disk_restored(id);
     servers.update_each(&[id], |server| {
-        server.disk.files().restore(copy);
+        server.disk.files().restore_image(copy);
         server.disk.mark_awaiting_repair();
     });
 }

@@ -24,7 +24,7 @@ pub(super) fn install_release(servers: &mut Servers, id: NodeId, max_level: Leve
 pub(super) fn start_installed_release(servers: &mut Servers, id: NodeId, coverage: &CoverageCounters) {
     crashes::restart(servers, id);
     if servers.get(id).is_some_and(|server| !server.can_release_open_disk()) {
-        coverage.count_rare_path("rollbacks_rejected");
+        coverage.record_rare_path("rollbacks_rejected");
         if servers.node(id).is_some() {
             servers
                 .auditor
@@ -60,7 +60,7 @@ pub(in crate::simulation) fn check_release_compatibility(
             .report_violation(format!("the level rose although node {previous} runs the previous release"));
     }
     let connected = levels.required == Level::V1;
-    if connected && previous == to && message.level() > Level::V1 {
+    if connected && previous == to && message.required_level() > Level::V1 {
         servers
             .auditor
             .report_violation(format!("node {from} sent {message:?} to the previous release at node {to}"));
