@@ -1,9 +1,10 @@
 // Zoom and selection, by pointer and by keyboard.
 /** @import { Item, Track } from "./types" */
+
+import { renderDetails } from "./details.js";
 import { canvas, chart, itemUnder, overview, repaint, timeOf, view } from "./draw.js";
 import { end } from "./events.js";
 import { byId, clamp, element, seconds } from "./helpers.js";
-import { renderDetails } from "./details.js";
 
 const VIEW_US_MIN = 50;
 const DRAG_PX_MIN = 4;

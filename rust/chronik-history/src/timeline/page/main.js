@@ -1,13 +1,13 @@
 // Renders the heading, the filters, the lane labels, the event list and the note about omitted data.
 /** @import { Lane } from "./types" */
 import { memberships, rebalances } from "./coordinators.js";
+import { renderListEntry } from "./details.js";
 import { chart, repaint, view } from "./draw.js";
 import { anomalies, end, eventsOf, failures, header, requests, unreadable } from "./events.js";
 import { byId, byName, count, duration, element, groupBy, inOrder } from "./helpers.js";
 import { select, showRange, zoomToSelected } from "./input.js";
 import { layOut, nodeIds } from "./lanes.js";
 import { leaderships } from "./leaders.js";
-import { renderListEntry } from "./details.js";
 
 const LISTED_MAX = 400;
 
