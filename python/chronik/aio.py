@@ -348,7 +348,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         interceptions: list[Interception] = []
 
         def undo() -> None:
-            # A cancelled caller never gets the handle with which to end the outage.
+            # End the outage here, because a cancelled caller never gets the handle with which to end it.
             interceptions[0].remove()
 
         await run_to_completion(lambda: interceptions.append(self._blocking.unreachable(client_id)), undo=undo)

@@ -45,7 +45,7 @@ __tracebackhide__ = True
 
 _POOLS: WeakKeyDictionary[pytest.Config, Pool] = WeakKeyDictionary()
 _WATCHES: WeakKeyDictionary[pytest.Item, list[ClusterWatch]] = WeakKeyDictionary()
-# The watch on the session cluster, which consecutive tests share.
+# The `ClusterWatch` that checks the session cluster's logs for errors. Consecutive tests share it.
 _SESSION_WATCHES: WeakKeyDictionary[pytest.Config, ClusterWatch] = WeakKeyDictionary()
 # The cluster of `chronik_listen`.
 _LISTEN_CLUSTERS: WeakKeyDictionary[pytest.Config, Cluster | ExternalCluster] = WeakKeyDictionary()
@@ -123,7 +123,8 @@ def pytest_configure(config: pytest.Config) -> None:
         config.getini("chronik_snapshot")
     except (TypeError, ValueError) as error:
         raise pytest.UsageError(f"chronik_snapshot: {error}; expected true or false") from error
-    # A plugin that a conftest.py loads with `pytest_plugins` misses the earlier hook.
+    # Also started here, because a plugin that a conftest.py loads with `pytest_plugins` misses the hook
+    # `pytest_load_initial_conftests`.
     _start_listen_cluster(config, config.option)
 
     def on_cluster_start(cluster: Cluster) -> None:

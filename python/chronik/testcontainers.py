@@ -34,7 +34,7 @@ __all__ = ["KafkaContainer"]
 # pytest shows the arguments of frames that are not hidden, and variables may contain passwords.
 __tracebackhide__ = True
 
-# The settings of the original class that have an effect in chronik.
+# The default settings of testcontainers-python's `KafkaContainer` that have an effect in chronik.
 _DEFAULT_ENV = {
     "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1",
     "KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS": "1",

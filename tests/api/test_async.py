@@ -157,7 +157,7 @@ def test_waiting_calls_do_not_delay_other_calls():
 
 
 def test_cancellation_at_any_moment_leaks_no_ports_files_or_threads(tmp_path: Path):
-    """Cancels the task during the start, the block or the stop. When it ends, the ports and files must be free."""
+    """Cancels the task while the cluster starts, runs or stops. When the task ends, ports and files must be free."""
     ports = free_ports(2)
     threads = os_thread_count()
 

@@ -232,7 +232,7 @@ def test_records_returns_each_record_exactly_once_right_after_a_failover(chronik
     cluster.create_topic("dlq")
     cluster.create_topic("orders")
     for first_call in ("records", "produce"):
-        # The failed node is also the controller, because the internal client prefers that node.
+        # Fail the controller, because the internal client prefers that node.
         victim = cluster.controller()
         cluster.transfer_leader("orders", 0, victim)
         cluster.transfer_leader("dlq", 0, victim)

@@ -121,7 +121,7 @@ def test_a_raw_fetch_at_each_follower_returns_records_and_watermarks(chronik_clu
 
 
 def test_consumer_that_only_bootstraps_from_a_follower_reads_from_the_leader(chronik_cluster, topic):
-    """Control test: without a rack or a pinned address, the consumer follows the metadata to the leader."""
+    """Control test: with no rack, a consumer that bootstraps at a follower's regular address reads at the leader."""
     produce(chronik_cluster, topic)
     leader, follower = chronik_cluster.leader(topic), chronik_cluster.followers(topic)[0]
     deltas = CounterDeltas(chronik_cluster.nodes)

@@ -185,7 +185,7 @@ def test_two_thousand_idle_connections_do_not_affect_other_clients(chronik_clust
     open_before = chronik_cluster.nodes[0].stats()["connections_open"]
     try:
         for number in range(IDLE_CONNECTIONS):
-            # Use several loopback source addresses, because one address may not take all of the broker's connections.
+            # Use several loopback source addresses, so that no limit on the connections from one address is reached.
             clients.append(socket.create_connection(address, source_address=(f"127.0.1.{1 + number % 4}", 0)))
         wait_for(lambda: chronik_cluster.nodes[0].stats()["connections_open"] >= open_before + IDLE_CONNECTIONS, 20)
         with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection:

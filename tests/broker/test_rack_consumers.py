@@ -159,7 +159,7 @@ def test_restarted_follower_serves_rack_consumers_again(chronik_cluster, topic, 
 
 
 def test_follower_redirects_rack_aware_client_to_leader_when_read_gate_fails(chronik_cluster, topic):
-    """The follower redirects because kafka-python would keep retrying there after an error.
+    """The follower redirects to the leader because kafka-python would keep retrying at the follower after an error.
 
     The response carries no watermarks, so it makes no claim about the end of the log.
     """

@@ -96,7 +96,8 @@ def test_signals_are_forwarded():
 
 
 def test_ctrl_c_is_not_forwarded_because_the_terminal_sends_it_to_the_command():
-    # The reporter leaves the terminal's foreground process group, so it receives only what is forwarded.
+    # The `SIGNAL_REPORTER` script leaves the terminal's foreground process group, so it receives only the signals that
+    # `chronik run` forwards.
     command = [*CHRONIK, "run", "-q", "--port", "auto", "--", sys.executable, "-c", SIGNAL_REPORTER, "detach"]
     with_terminal = (
         "import fcntl, os, sys, termios; fcntl.ioctl(0, termios.TIOCSCTTY); os.execv(sys.argv[1], sys.argv[1:])"

@@ -92,7 +92,7 @@ class ProduceConsume(Client):
 
 
 class PinnedFollowerReads(Client):
-    """Reads from a follower through its pinned address. This is for clients without rack support."""
+    """Reads at a follower's pinned address, where that node serves all reads. For clients without rack support."""
 
     def test_follower_serves_reads_at_its_pinned_address(self, chronik_cluster, topic):
         self.produce(chronik_cluster, topic, ["a", "b"])

@@ -61,5 +61,5 @@ def run_example(python: Path, example: Path, packages: Path) -> subprocess.Compl
 
 
 def is_a_race_outside_chronik(report: str) -> bool:
-    """Whether the report shows a dictionary modified during iteration, with no chronik frame in the traceback."""
+    """Whether pytest's output shows a dictionary modified during iteration, with no chronik frame in the traceback."""
     return "dictionary changed size during iteration" in report and not CHRONIK_FRAME.search(report)

@@ -157,7 +157,8 @@ def test_copy_of_a_node_under_load_has_all_records_acknowledged_before_the_copy(
             if method == "state-last":
                 copy_state_last(data, backup, acknowledged)
             else:
-                # These programs fail when a temporary file vanishes or a segment grows while they read it.
+                # Ignore the exit status: cp and tar fail when a temporary file vanishes or a segment grows while they
+                # read it.
                 subprocess.run(commands[method], shell=True, cwd=tmp_path, capture_output=True, check=False)
             goal = len(acknowledged) + 100
             wait_for(lambda: len(acknowledged) >= goal, SECONDS)

@@ -59,7 +59,10 @@ def test_every_stored_release_has_a_complete_set_of_archives():
 
 
 def archive_param(archive):
-    """Marks the archive of release 0.1's cleanly stopped servers as extended, because servers take seconds to start."""
+    """Returns an archive as a test parameter. Release 0.1's cleanly stopped servers get the `extended` marker.
+
+    The marker is for slow tests, and servers take seconds to start.
+    """
     is_slow = archive_id(archive) == "release-0.1-servers-stopped"
     return pytest.param(archive, marks=[pytest.mark.extended(reason="starts three servers")] if is_slow else [])
 

@@ -87,9 +87,9 @@ def timeline_events(cluster: chronik.Cluster, kind: str) -> list[dict[str, Any]]
 
 
 def faults(cluster: chronik.Cluster) -> list[str]:
-    """Returns the descriptions of the faults on the timeline.
+    """Returns the descriptions of the faults on the cluster's timeline, its record of events.
 
-    Also asserts that any fault has marked the cluster, so that the pytest plugin would not reuse it.
+    Also asserts that any fault has set the cluster's `had_faults`, so that the pytest plugin would not reuse it.
     """
     texts = [event["text"] for event in timeline_events(cluster, "fault")]
     assert runtime_of(cluster).had_faults or not texts

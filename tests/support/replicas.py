@@ -55,7 +55,7 @@ class Replicas:
 
 @contextmanager
 def checked_history(cluster: chronik.Cluster, topic: str) -> Iterator[ClusterRecording]:
-    """Records clients at every replica while the block injects faults, then checks the history for anomalies."""
+    """Records a client history at every replica while the `with` block injects faults, then checks for anomalies."""
     with cluster.history(topic) as history:
         yield history
     history.check()

@@ -63,7 +63,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    # Under xdist the controller receives the reports of all workers and decides the exit status.
+    # Skip xdist workers: the main pytest process receives all their reports and decides the exit status.
     if config.getoption("--strict-skips") and not hasattr(config, "workerinput"):
         config.pluginmanager.register(StrictSkips())
 

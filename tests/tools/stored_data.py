@@ -71,7 +71,7 @@ WRITE_CONFIG = AUTHORIZER | {"log.retention.check.interval.ms": "50"}
 
 @dataclass(frozen=True)
 class RunningCluster:
-    """Three running nodes: their bootstrap address, each node's pinned address, and a reader for their logs."""
+    """Three running nodes: their bootstrap address, each node's pinned address, and a reader for their log output."""
 
     address: str
     pinned_addresses: Sequence[str]
@@ -172,7 +172,7 @@ def read_users_acls_and_quotas(address: str) -> dict[str, Any]:
 
 
 def cluster_level(address: str) -> int:
-    """Returns the cluster level. Release 0.1 reports none, which means level 1."""
+    """Returns the cluster level, which selects the data formats. Release 0.1 reports none, which means level 1."""
     with Connection(address) as connection:
         response = connection.ask("ApiVersions", 3, client_software_name="test", client_software_version="1")
     levels = {feature["name"]: feature["max_version_level"] for feature in response["finalized_features"]}

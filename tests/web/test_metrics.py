@@ -95,8 +95,8 @@ def test_reassignment_and_catch_up_report_progress(capfd):
             connection.ask("CreateTopics", 5, topics=[topic])
         cluster.node(3).kill()
         connection.produce("behind", [b"missed"])
-        # Node 3 can send to node 1 but receives nothing from it, so both tasks stay in progress until the link
-        # recovers.
+        # Node 3 can send to node 1 but receives nothing from it, so its catch-up and the reassignment below stay in
+        # progress until the link recovers.
         cluster.cut(1, 3, one_way=True)
         cluster.node(3).restart()
         move = {"name": "moved", "partitions": [{"partition_index": 0, "replicas": [1, 3]}]}

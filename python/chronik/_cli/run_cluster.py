@@ -54,7 +54,10 @@ def run_cluster(options: Namespace) -> None:
 
 @contextlib.contextmanager
 def running_cluster(cluster: Cluster, port_option: str) -> Iterator[None]:
-    """Runs the cluster during the block, and reports its warnings and a busy port in terms of the command line."""
+    """Runs the cluster for a ``with`` block and prints its startup warnings.
+
+    If a port is in use, the error suggests the command-line option ``port_option`` instead of a Python argument.
+    """
     with contextlib.ExitStack() as stack:
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", ChronikWarning)

@@ -54,7 +54,7 @@ def run_command(options: Namespace) -> int:
 
 
 def cluster_options(options: Namespace) -> dict[str, Any]:
-    """Returns the options of the cluster. A command that reads the address from a variable needs no fixed port."""
+    """Returns the options of the cluster. With ``--env``, which passes the address on, the port defaults to auto."""
     port = options.port or ("auto" if options.env else DEFAULT_PORT)
     return {
         **launch.parse_listen("--port", port, options.nodes),

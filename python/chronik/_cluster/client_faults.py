@@ -159,7 +159,7 @@ class ClientFaults(ClusterBase):
             future.get(timeout=30)
         """
         clients = _describe_clients(client_id)
-        # New requests are blocked first, so that no client can reconnect between the two steps.
+        # Block new requests before closing the connections, so that a client that reconnects at once is not served.
         handle = self._runtime.running_engine().block_client(client_id)
         try:
             with self._runtime.inject_fault(f"disconnection of {clients}") as engine:
@@ -224,7 +224,7 @@ def _describe_clients(client_id: str | None) -> str:
 
 
 def _describe_fault(checked: InterceptOptions, filters: Filters) -> str | None:
-    """Returns the text of an interception for the timeline, or None if it only counts."""
+    """Describes an interception for the timeline. Returns None if it only counts requests and injects no fault."""
     effects = [f"{checked.delay_ms} ms delay"] if checked.delay_ms else []
     if checked.error is not None:
         is_number = checked.error.lstrip("+-").isdigit()

@@ -1,4 +1,4 @@
-"""The handle of an interception, and the description of the requests that it matches."""
+"""The handle of an interception (a rule that counts, delays or fails client requests), and the requests it matches."""
 
 from __future__ import annotations
 
@@ -162,7 +162,7 @@ class Interception:
 
     @contextmanager
     def _waiting(self, count: int, timeout: Duration) -> Iterator[Condition]:
-        """Yields the condition of :meth:`wait`, and adds the progress to the message of a timeout."""
+        """Yields the condition of :meth:`wait`, and adds the number of matched requests to a timeout's message."""
         lifetime.check_process(self._pid)
         options.integer("count", count, 1, REQUESTS_MAX)
         awaited = self._filters.describe("request" if count == 1 else "requests")
@@ -205,5 +205,5 @@ class Interception:
 
 
 def waiting_for(interception: Interception, count: int, timeout: Duration) -> AbstractContextManager[Condition]:
-    """Returns the context of ``Interception.wait``, for callers that poll its condition asynchronously."""
+    """Returns a context manager that yields the condition of ``Interception.wait``, for asynchronous polling."""
     return interception._waiting(count, timeout)  # noqa: SLF001

@@ -12,7 +12,7 @@ RELEASES: Final[tuple[str, ...]] = get_args(KafkaVersion)
 
 
 def settings_for_kafka_version(version: object, config: dict[str, str]) -> dict[str, str]:
-    """Returns the broker settings that select a release, which must not contradict ``config``."""
+    """Returns the broker setting that selects the Kafka release ``version``. Raises if ``config`` selects another."""
     __tracebackhide__ = True  # pytest would show the passwords in `config`
     if version is None:
         return {}

@@ -96,7 +96,8 @@ class Runtime:
         self.options, ignored = settings.translate(self.options, has_snapshot=snapshot is not None)
         lifetime.install_hooks()
         logs.acquire(self._log_owner)
-        # Set only now, because it refers to the cluster and so creates a reference cycle.
+        # Set here and not in the constructor, because `make_node` refers to the cluster and so creates a reference
+        # cycle.
         self._make_node = make_node
         self.engine = engine = _chronik.Cluster.start(**self._options_with_internal_user()._asdict(), snapshot=snapshot)
         self.had_faults = False

@@ -155,7 +155,7 @@ def _select_host_listener(
 
 
 def _settings_of_listener(config: Mapping[str, str], listener: str) -> dict[str, str]:
-    """Returns the names of the settings with a listener's prefix, each mapped to the name without it."""
+    """Maps each setting named ``listener.name.<listener>.<key>`` in ``config`` to its ``<key>``."""
     prefix = f"listener.name.{listener.lower()}."
     return {name: name.removeprefix(prefix) for name in config if name.startswith(prefix)}
 

@@ -100,7 +100,7 @@ class StepLog:
 
     @contextmanager
     def fault(self, text: str, nodes: Sequence[int], *, lasts: bool, heals: bool) -> Iterator[None]:
-        """Records the fault that the block injects. If the block raises ``ChronikError``, records a mark instead."""
+        """Records the fault that the ``with`` block injects, or only a mark if the block raises ``ChronikError``."""
         event = self.add("fault", text, nodes=nodes, lasts=lasts, heals=heals)
         try:
             yield

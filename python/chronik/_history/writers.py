@@ -20,8 +20,8 @@ OUT_OF_ORDER_SEQUENCE = 45
 RETRIABLE_ERRORS = {3, 5, 6, 19, 56} | INDETERMINATE_ERRORS
 """The errors after which the same batch is sent again.
 
-Besides the indeterminate errors, these are UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER,
-NOT_ENOUGH_REPLICAS and KAFKA_STORAGE_ERROR.
+These are UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS,
+KAFKA_STORAGE_ERROR, and the errors that leave it unknown whether the batch was written.
 """
 
 

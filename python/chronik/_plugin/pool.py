@@ -72,7 +72,7 @@ class Pool:
         if options.get("data_dir") is not None:
             _delete_topics(cluster)
         if _has_fixed_resources(cluster):
-            # The next test may need the same files or ports with other options.
+            # Stop the cluster, because the next test may need the same files or ports with other options.
             cluster.stop()
         elif has_clients:
             self._quarantine(cluster)
@@ -184,7 +184,7 @@ def _has_clients(cluster: Cluster) -> bool:
 
 
 def _delete_topics(cluster: Cluster) -> None:
-    """Deletes all topics from a cluster's data directory, provided that the cluster can be recovered."""
+    """Restores a cluster's links and nodes, then deletes all its topics. Gives up silently on a ``ChronikError``."""
     try:
         cluster.recover()
         for node in cluster.nodes:

@@ -62,7 +62,10 @@ class Timelines:
             self._fixture_clusters[cluster] = fixture
 
     def report(self, item: pytest.Item, report: pytest.TestReport) -> None:
-        """Writes the timelines and snapshots that the test's outcome requires, and adds their paths to the report."""
+        """Writes the timelines of the test's clusters, and snapshots if enabled, and adds their paths to the report.
+
+        This happens at the test's first failure. Timelines can also be configured to be written for every test.
+        """
         should_write = report.failed or (self._always and report.when == "call")
         if self._has_failed or not should_write:
             return

@@ -55,7 +55,7 @@ class RequireAwait:
         self._is_collecting = phase == "start"
 
     def claim(self, coroutine: CoroutineType[Any, Any, Any]) -> bool:
-        """Records a discarded coroutine if the block is responsible for it, and returns whether it is."""
+        """Records a discarded coroutine and returns True, unless the block has ended or the cycle collector runs."""
         # The cycle collector can run at any time, and finalizes coroutines that other code left behind.
         if self._is_collecting or self not in _active:
             return False

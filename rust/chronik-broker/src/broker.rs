@@ -176,8 +176,8 @@ impl Broker {
         self.parts.removal.cancel(node, deadline_ms).await
     }
 
-    /// Raises the cluster level to `level`, and returns when the metadata records it and every live node has stored it.
-    /// With `validate_only` nothing is changed.
+    /// Raises the cluster level, which selects the formats that nodes may write, to `level`. Returns when the
+    /// metadata records it and every live node has stored it. With `validate_only` nothing is changed.
     ///
     /// # Errors
     /// [`RaiseError`].
@@ -210,8 +210,9 @@ impl Broker {
         self.parts.controller.await_topics_on_live_nodes(applied, topics, deadline_ms).await
     }
 
-    /// Sends heartbeats to the other nodes, detects unresponsive ones and maintains the disk history. Must be
-    /// called on shard 0 once per heartbeat interval.
+    /// Sends heartbeats to the other nodes, detects unresponsive ones, and stores the disk history (which
+    /// reveals a disk restored from an older copy) if that is due. Must be called on shard 0 once per
+    /// heartbeat interval.
     pub fn on_heartbeat_interval(&self, now_ms: u64) {
         self.parts.cluster.on_heartbeat_interval(now_ms);
         self.parts.cluster.maintain_disk_history();

@@ -45,8 +45,9 @@ pub struct BrokerConfig {
     /// Whether this node requests that the cluster admit its disk in place of a different disk that is
     /// registered under the same node id.
     pub requests_admission: bool,
-    /// The highest cluster level that this node supports: [`Level::LATEST`], except in tests. With
-    /// [`Level::V1`] the node emulates release 0.1, which neither announces nor follows a level.
+    /// The highest cluster level (version of the formats that nodes write) that this node supports:
+    /// [`Level::LATEST`], except in tests. With [`Level::V1`] the node emulates release 0.1, which neither
+    /// reports its level nor adopts that of its peers.
     pub max_level: Level,
     /// The rack of this node, by which clients are directed to a nearby replica (KIP-392).
     pub rack: Option<String>,

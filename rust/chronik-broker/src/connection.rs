@@ -21,8 +21,8 @@ pub struct Connection {
     pub id: u64,
     /// The client's address; the port is 0 for a forwarded request.
     pub peer: SocketAddr,
-    /// Whether the connection was accepted on the node's pinned address. Metadata responses then advertise
-    /// only this node.
+    /// Whether the connection was accepted on the node's pinned address, a second address that keeps a client
+    /// on this node. Metadata responses then advertise only this node.
     pub pinned: bool,
     /// The named listener that accepted the connection. Metadata responses advertise every node's address for
     /// the same listener.
@@ -42,7 +42,8 @@ pub struct Connection {
     pub(crate) share_sessions: Arc<ConnectionShareSessions>,
 }
 
-/// Delays a connection's requests, for quota throttling or an interception.
+/// Delays a connection's requests, for quota throttling or for an interception (a rule by which a test delays
+/// or fails requests).
 #[derive(Debug, Default)]
 struct MuteState {
     until_ms: AtomicU64,

@@ -92,7 +92,8 @@ counters! {
     topics_unknown,
     /// Partitions rejected because the local replica's storage has failed or is full (KAFKA_STORAGE_ERROR).
     storage_refusals,
-    /// Produced batches that were received on the pinned address and forwarded to the leader.
+    /// Produced batches that were forwarded to the leader, because they arrived on the pinned address, where
+    /// this node presents itself as the only broker.
     produces_forwarded,
     /// Times that a group, transaction or share coordinator became active at this node.
     coordinators_opened,

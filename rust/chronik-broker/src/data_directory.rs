@@ -160,12 +160,12 @@ impl DataDirectory<'_> {
         self.membership.with_bootstrap(|bootstrap| bootstrap.stored_levels().active) == Level::V1
     }
 
-    /// Whether release 0.1 was the last to use this directory, which shows in a metadata log without a
-    /// last-segment record. A node that never syncs cannot detect this, because it does not write that record
-    /// either.
+    /// Whether release 0.1 was the last to use this directory. That release drops the record of a log's last
+    /// segment, so the metadata log then lacks it. A node that never syncs cannot detect this, because it
+    /// does not write that record either.
     ///
-    /// Cluster level 1 alone is not a sufficient reason to rebuild the registry: a replica that was assigned
-    /// just before a crash would be reported as lost.
+    /// Being at cluster level 1 (the formats of release 0.1) is not a sufficient reason to rebuild the
+    /// registry: a replica that was assigned just before a crash would be reported as lost.
     fn was_last_used_by_release_0_1(&self) -> Result<bool, LogError> {
         if !self.is_at_level_1() || self.sync == SyncMode::Never {
             return Ok(false);
@@ -247,7 +247,8 @@ impl DataDirectory<'_> {
     /// Discards the corrupt part of a replica's log.
     fn salvage_replica_log(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
         let dir = directory_name(key, generation);
-        // A diverged log needs no salvage: it is intact, and its partition has a majority without it.
+        // A log that is marked as diverged from the other replicas needs no salvage: it is intact, and its
+        // partition has a majority without it.
         if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
             return Ok(());
         }
@@ -258,7 +259,8 @@ impl DataDirectory<'_> {
             };
         let salvage = Salvage::plan(self.disk, &dir)?;
         let kept = salvage.kept_offsets();
-        // With empty metadata the node would delete all partitions as those of deleted topics.
+        // Fail if nothing of the metadata log would remain, because the node would then delete all its
+        // partitions as those of deleted topics.
         if key == PartitionKey::META && kept.end == Offset::ZERO {
             return Err(cause);
         }

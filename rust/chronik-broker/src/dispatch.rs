@@ -172,7 +172,8 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     };
     let encoded = match check_reachable(&context, api.key) {
         Ok(()) if is_offered => (api.run)(context, header, reader).await,
-        // Kafka closes the connection too. Doing so this late puts the request and the reason on the timeline.
+        // The presented Kafka release lacks this API version, so close the connection, as Kafka does. Doing
+        // so this late records the request and the reason on the timeline.
         Ok(()) => Err(CloseReason::NotInRelease {
             api: header.api,
             version: header.version,
@@ -199,8 +200,9 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
 }
 
-/// Starts recording a request on the timeline, if there is one. Forwarded requests are not recorded. A
-/// request from the process that runs the node is recorded only if it succeeds and is not a lookup.
+/// Starts recording a request on the timeline (a test cluster's event history), if there is one. Forwarded
+/// requests are not recorded. A request from the process that runs the node is recorded only if it succeeds
+/// and its API is not one for lookups or setup.
 fn begin_trace<'a>(
     broker: &'a BrokerParts,
     connection: &Connection,

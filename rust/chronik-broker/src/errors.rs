@@ -37,8 +37,9 @@ pub(crate) fn downgrade_for_version(code: ErrorCode, api: ApiKey, version: i16) 
     }
 }
 
-/// Replaces an error code that a release does not have. Kafka reported invalid records as CORRUPT_MESSAGE until 2.4
-/// (KIP-467); later releases use INVALID_RECORD for every version of Produce.
+/// Replaces an error code that the Kafka release which the node presents does not have. Kafka reported
+/// invalid records as CORRUPT_MESSAGE until 2.4 (KIP-467); later releases use INVALID_RECORD for every
+/// version of Produce.
 pub(crate) fn downgrade_for_release(code: ErrorCode, release: Release) -> ErrorCode {
     if code == ErrorCode::INVALID_RECORD && release < Release(2, 4) {
         ErrorCode::CORRUPT_MESSAGE
@@ -80,7 +81,8 @@ pub(crate) fn from_list_offsets_gate_error(kind: GateErrorKind, version: i16) ->
 /// the partition's Raft group and rejoined it in the meantime, a new, empty replica has replaced the one that
 /// passed.
 pub(crate) fn check_gate_index_applied(pass: Index, view: &ReadView) -> Result<(), ErrorCode> {
-    // These mutants let readers pass the gate too early, and this check would mask them.
+    // These mutants (injected bugs) let readers pass the gate too early. Skip the check for them, because it
+    // would mask them.
     let is_early_pass_mutant =
         is_injected(Mutant::ApplyNotAwaited) || is_injected(Mutant::CommittedNotApplied);
     if view.applied < pass && !is_early_pass_mutant { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) } else { Ok(()) }

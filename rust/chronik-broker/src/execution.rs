@@ -103,8 +103,8 @@ pub(crate) fn report_malformed(counters: &BrokerCounters, error: &dyn std::fmt::
     CloseReason::Malformed(error.to_string())
 }
 
-/// Records a request and its response on the timeline, if there is one. Holds the metadata image that
-/// resolves their topic ids to names.
+/// Records a request and its response on the timeline (a test cluster's event history), if there is one.
+/// Holds the metadata image that resolves their topic ids to names.
 struct TimelineObserver(Option<(RequestTrace, Arc<MetaImage>)>);
 
 impl TimelineObserver {

@@ -18,7 +18,8 @@ pub const FETCH_WAIT_MS_MAX: u64 = 300_000;
 /// precedence.
 pub const GATE_WAIT_MS_MIN: u64 = 250;
 /// Timeout at the metadata read gate for requests that describe the cluster, as a multiple of the peer
-/// timeout. After it, the node assumes that it may be partitioned.
+/// timeout (after which a silent node counts as down). When it expires, the node assumes that it may be
+/// partitioned.
 pub const METADATA_GATE_PEER_TIMEOUTS: u64 = 6;
 /// Maximum time for which a pending read gate may delay a response that already has results from other
 /// partitions.
@@ -31,7 +32,8 @@ pub const REQUEST_PARTITIONS_MAX: usize = 10_000;
 pub const QUORUM_WAIT_MS_MIN: i32 = 100;
 /// Maximum records of a rejected batch that get an error message; the others are listed by index only.
 pub const RECORD_ERROR_MESSAGES_MAX: usize = 100;
-/// Distinct denials and warnings whose repetitions are counted. Beyond that, all counts restart.
+/// Maximum distinct authorization denials and warnings whose repetitions are counted. Beyond that, all counts
+/// restart.
 pub const AUDIT_EVENTS_MAX: usize = 10_000;
 /// Number of identical denials that are each logged.
 pub const DENIALS_ALWAYS_LOGGED: u64 = 10;
@@ -166,7 +168,8 @@ pub const KNOWN_CLIENT_IDS_MAX: usize = 1_024;
 /// Maximum length of a remembered client id, in bytes.
 pub const KNOWN_CLIENT_ID_BYTES_MAX: usize = 1_024;
 
-/// Maximum events that a timeline keeps in each of its six classes; the oldest are evicted.
+/// Maximum events that a timeline (a test cluster's event history) keeps in each of its six classes; the
+/// oldest are evicted.
 pub const TIMELINE_EVENTS_PER_CLASS_MAX: usize = 4_096;
 /// Maximum evicted leadership events that a timeline retains because they were still in effect.
 pub const TIMELINE_LEADERS_MAX: usize = 16_384;
@@ -179,8 +182,9 @@ pub const TIMELINE_MEMBERS_MAX: usize = 128;
 /// Maximum bytes of a name or message that a timeline keeps. The longest valid topic name fits.
 pub const TIMELINE_NAME_BYTES_MAX: usize = 256;
 
-/// Interval at which the epoch of a disk that is being written advances, in milliseconds. Peers cannot
-/// distinguish a copy from the original if the node stopped within this time after the copy was taken.
+/// Interval at which the epoch of a disk that is being written advances, in milliseconds (see
+/// `cluster::rollback`). Peers cannot detect that a disk was restored from a copy if the node stopped within
+/// this time after the copy was taken.
 pub const DISK_HISTORY_INTERVAL_MS: u64 = 1_000;
 /// Maximum replicas of a rolled-back disk that wait at the read gate at the same time.
 pub const REPLICAS_RECOVERING_MAX: usize = 64;

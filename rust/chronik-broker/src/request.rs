@@ -28,7 +28,7 @@ pub(crate) struct Context {
     pub(crate) arrived_ms: u64,
     /// The size of the request, including its header.
     pub(crate) frame_bytes: usize,
-    /// The request's trace, if the request is recorded on a timeline.
+    /// The request's trace, if the request is recorded on a timeline (a test cluster's event history).
     pub(crate) trace: Option<RequestTrace>,
 }
 

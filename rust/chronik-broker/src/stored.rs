@@ -42,9 +42,11 @@ pub fn read_metadata(disk: &Arc<dyn Disk>) -> Result<Arc<MetaImage>, LogError> {
             continue;
         }
         for found in files.open_segment_entries(position, from)?.into_iter().flatten().flatten() {
-            // The controller accepts commands only in increasing offset order.
+            // Skip batches that are already applied, because the metadata state machine accepts commands only
+            // in increasing offset order.
             if found.entry.kind == EntryKind::Batch && found.entry.base_offset > metadata.image().offset {
-                // Unlike a replica, an offline reader shows everything that it can decode.
+                // Ignore a batch that does not decode. Unlike a replica, an offline reader continues and
+                // shows everything that it can decode.
                 let _ = state_machine.apply(&found.entry.data, found.entry.base_offset, found.entry.index);
             }
         }

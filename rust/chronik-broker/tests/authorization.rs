@@ -279,7 +279,8 @@ fn a_streams_group_needs_describe_on_every_topic_and_create_to_create_one() {
         join_request(Subtopology { repartition_sink_topics: vec!["plans".to_owned()], ..Default::default() });
     assert!(is_denied(&mut cluster, &with_sink) && is_denied(&mut cluster, &join));
 
-    // On a pinned address, requests are forwarded to the coordinator.
+    // On the pinned address, the node presents itself as the only broker and forwards requests to the
+    // coordinator.
     let client = new_connection(true).with_certificate_principal("User:mallory");
     let find = FindCoordinatorRequest { coordinator_keys: vec!["app".to_owned()], ..Default::default() };
     cluster.call(NODE, 4, &find);

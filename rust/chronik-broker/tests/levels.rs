@@ -1,5 +1,5 @@
-//! Tests of the cluster level: the initial level, the conditions for raising it, and the handling of records
-//! that a node cannot decode.
+//! Tests of the cluster level, which selects the formats that nodes may write: the initial level, the
+//! conditions for raising it, and the handling of records that a node cannot decode.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeSet;
@@ -116,8 +116,8 @@ fn failure_to_store_the_level_is_logged_once() {
     cluster.advance_ms(500);
     cluster.node(THREE).disk.limit_open_files(Some(0));
     let errors = Arc::new(AtomicUsize::new(0));
-    // With a single subscriber, `tracing` caches whether a call site is enabled for the first thread that
-    // reaches it, which may be that of another test.
+    // Keep a second subscriber alive. With a single one, `tracing` caches whether a call site is enabled for
+    // the first thread that reaches it, which may be that of another test.
     let _second = Dispatch::new(LevelErrorCounter(Arc::default()));
     tracing::subscriber::with_default(LevelErrorCounter(Arc::clone(&errors)), || {
         assert_eq!(cluster.raise_level_to_latest(ONE), Err(RaiseError::TimedOut(Level::V2)));
@@ -203,7 +203,8 @@ fn an_oversized_command_that_release_0_1_left_in_the_log_does_not_stop_the_upgra
     let mut cluster = TestCluster::start_at_level_1(1, &Options::default());
     let id = CommandId { node: ONE, incarnation: 1, sequence: 1 };
     let empty = Command { id, action: Action::SetClusterId { cluster_id: String::new() } }.encode().unwrap();
-    // This release does not encode such a string, so replace the empty one at the end.
+    // This release does not encode an oversized string, so substitute one for the empty string at the end of
+    // the encoded command.
     let string = vec![b'x'; chronik_metadata::limits::STRING_BYTES_MAX + 1];
     let command = [&empty[..empty.len() - 4], &(string.len() as u32).to_be_bytes()[..], &string[..]].concat();
     append_raw_record(&mut cluster, PartitionKey::META, None, &command);

@@ -59,7 +59,8 @@ fn list_reassignments(cluster: &mut TestCluster, at: i32) -> Vec<(Vec<i32>, Vec<
 
 fn await_reassignment(cluster: &mut TestCluster) {
     cluster.wait_for("the end of the reassignment", |cluster| {
-        // Skip draining nodes, because a node stops receiving metadata once it is drained.
+        // Skip nodes that are being removed (drained), because a node stops receiving metadata once it is
+        // drained.
         let newest = image(cluster, 2);
         let nodes = cluster.nodes.values().filter(|node| !newest.is_draining(node.id));
         nodes
@@ -301,8 +302,8 @@ fn a_node_that_the_majority_needs_is_not_removed_at_either_level() {
         cluster.create_topic("t", 1, &[]);
         let error = start_node_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("partition t-0") && error.contains("node 3 is down"), "{error}");
-        // Act as if node 3 had failed after the check. The Raft leaders must then delay the membership
-        // changes.
+        // Bypass the removal's safety check, as if node 3 had failed just after it. The Raft leaders must
+        // then delay the membership changes.
         cluster.call_controller(NodeId(1), Action::DrainBroker(DrainBroker { id: NodeId(2), live: vec![] }));
         let error = finish_node_removal(&mut cluster, 2).expect_err("node 3 is down");
         assert!(error.contains("waiting for partition t-0 to move; node 3 is down"), "{error}");

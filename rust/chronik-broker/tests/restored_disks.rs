@@ -73,8 +73,8 @@ fn a_restored_disk_elects_no_leader_that_lacks_an_acknowledged_record() {
     assert_eq!(rollback_counts(&cluster), [0, 1]);
     assert_eq!(leader_according_to(&cluster, NodeId(2)), None, "a node without the record leads");
 
-    // The peer has accepted the new lineage by now, so only the recovery flag on the disk keeps the node from
-    // voting.
+    // The peer has accepted the restored disk's new history by now, so only the recovery flag on the disk
+    // keeps the node from voting.
     cluster.kill(RESTORED);
     cluster.stopped_disk(RESTORED).crash(UnsyncedPolicy::Drop);
     cluster.restart(RESTORED);
@@ -113,7 +113,7 @@ fn a_disk_without_its_history_follows_no_leader_until_a_peer_has_checked_it() {
     let mut cluster = cluster_with_one_record(3);
     NODES.into_iter().for_each(|node| cluster.kill(node));
     cluster.stopped_disk(RESTORED).remove("node", "history").unwrap();
-    // The node receives the messages of the election, but its announcements are lost.
+    // The node receives the messages of the election, but the announcements of its disk history are lost.
     cluster.cut_link(RESTORED, NodeId(1));
     cluster.cut_link(RESTORED, NodeId(2));
     NODES.into_iter().for_each(|node| cluster.restart(node));

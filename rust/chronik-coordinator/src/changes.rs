@@ -1,5 +1,5 @@
-//! Turns coordinator records into the changes that the cluster's timeline shows: members that join or leave,
-//! new group epochs, and transaction state changes.
+//! Turns coordinator records into the changes that a test cluster's timeline (its event history) shows:
+//! members that join or leave, new group epochs, and transaction state changes.
 
 use std::sync::Arc;
 

@@ -36,7 +36,7 @@ pub struct RequestId(pub u64);
 /// its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Inputs {
-    /// The broker clock, in milliseconds, on which session and other timeouts are measured. It never goes
+    /// The monotonic time, in milliseconds, on which session and other timeouts are measured. It never goes
     /// back, and a test may advance it.
     pub now_ms: i64,
     /// The wall clock, in milliseconds since the Unix epoch. It is used for timestamps that outlive the
@@ -188,7 +188,8 @@ pub trait Coordinator {
     /// has advanced the clock.
     fn on_time(&mut self, inputs: Inputs) -> Output<Self::Reply>;
 
-    /// Returns the time on the broker clock at which [`Coordinator::on_time`] must next be called.
+    /// Returns the time, on the clock of [`Inputs::now_ms`], at which [`Coordinator::on_time`] must next be
+    /// called.
     fn next_deadline_ms(&self) -> Option<i64>;
 
     /// Handles a transaction marker that has been committed in this partition's log.

@@ -7,8 +7,8 @@ use chronik_wire::limits::{MAX_STATE_BYTES, MAX_STORED_STATE_BYTES};
 pub const STATE_BYTES_MAX: usize = MAX_STATE_BYTES;
 /// Existing groups, transactions and share-partitions may grow the state to this multiple of [`STATE_BYTES_MAX`].
 pub const EXISTING_STATE_FACTOR: usize = 4;
-// Requests may fill at most half of the storable size. The other half is for records that a coordinator
-// writes on its own, such as assignments after a topic has grown.
+// Requests may grow the state to at most half of `MAX_STORED_STATE_BYTES`. The other half is for records that
+// a coordinator writes on its own, such as assignments after a topic has grown.
 const _: () = assert!(2 * EXISTING_STATE_FACTOR * STATE_BYTES_MAX <= MAX_STORED_STATE_BYTES);
 
 /// Maximum length of a client's regular expression, in bytes.

@@ -161,11 +161,12 @@ pub enum Isolation {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Consistency {
-    /// Every response that reports the end of the log has passed the read gate.
+    /// Every response that reports the end of the log has passed the read gate (the wait for a Raft
+    /// ReadIndex), so it is never stale.
     #[default]
     Linearizable,
-    /// A fetch is never falsely empty, but its watermarks may be stale. ListOffsets and OffsetForLeaderEpoch
-    /// still pass the read gate.
+    /// A fetch never implies that there are no records at its offset if readable ones exist, but its
+    /// watermarks may be stale. ListOffsets and OffsetForLeaderEpoch are still linearizable.
     Tail,
     /// Any read may be stale.
     Local,

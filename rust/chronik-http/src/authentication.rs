@@ -29,7 +29,8 @@ pub(crate) async fn authenticate_client(
             "authentication required; send a Kafka user's name and password, or a bearer token",
         ));
     };
-    // With stale metadata, the node could accept a user who has since been removed.
+    // Respond with 503 until the node has applied the metadata changes made before it started. Otherwise it
+    // could accept a user who has since been removed.
     if !node.state().membership.has_caught_up() {
         return Err(health::unavailable_error(node.state()));
     }

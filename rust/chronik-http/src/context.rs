@@ -28,8 +28,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) node: &'a dyn LocalNode,
     pub(crate) client: ForwardedClient,
     pub(crate) visibility: Visibility,
-    /// The node's local metadata image. It is read without the read gate and may be stale, because the web UI
-    /// is needed most when there is no quorum.
+    /// The node's local metadata image. It may be stale: it is read without waiting for a Raft ReadIndex,
+    /// because the web UI is needed most when there is no quorum.
     pub(crate) image: Arc<MetaImage>,
 }
 

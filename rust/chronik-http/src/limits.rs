@@ -38,7 +38,8 @@ pub(crate) const READ_BYTES_MAX: usize = 32 << 20;
 pub(crate) const SCAN_PARTITIONS_MAX: usize = 1_000;
 /// Time after which a scan stops fetching and returns a cursor.
 pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
-/// What each record adds to a scan's [`READ_BYTES_MAX`] besides its data, so that empty records are bounded too.
+/// The bytes that each record counts towards a scan's [`READ_BYTES_MAX`] in addition to its data, so that the
+/// number of empty records is bounded too.
 pub(crate) const SCAN_RECORD_OVERHEAD_BYTES: usize = 32;
 /// Bytes at the beginning of a key or value that a search examines.
 pub(crate) const SEARCHED_BYTES_MAX: usize = 1 << 20;

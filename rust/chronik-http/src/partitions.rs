@@ -9,7 +9,7 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
 use crate::context::RequestContext;
 use crate::leaders::effective_leader;
 
-/// The assignment, leader and ISR of a partition, according to the local node's view.
+/// The assignment of a partition, and its leader and ISR as the local node knows them.
 pub(crate) struct PartitionStatus<'a> {
     pub(crate) key: PartitionKey,
     pub(crate) assignment: &'a Assignment,
@@ -20,7 +20,8 @@ pub(crate) struct PartitionStatus<'a> {
 
 impl PartitionStatus<'_> {
     /// Whether the partition has a leader and its ISR is smaller than its replication factor. As in Kafka, a
-    /// replica that a reassignment is adding does not count as missing, unless it fills a vacancy.
+    /// replica that a reassignment is adding does not count as missing, unless it replaces one that was lost
+    /// to a broker removal and had no successor (a vacancy).
     pub(crate) fn is_under_replicated(&self) -> bool {
         self.leader.is_some() && self.isr.len() < self.assignment.replication_factor()
     }
@@ -31,7 +32,8 @@ pub(crate) fn statuses_for_topic<'a>(
     context: &RequestContext<'_>,
     topic: &'a Topic,
 ) -> Vec<PartitionStatus<'a>> {
-    // The shards need the view too, so it is locked for only one partition at a time.
+    // The shards need the lock on the node's `ClusterView` too, so it is held for only one partition at a
+    // time.
     let status_of = |(key, assignment)| {
         context.state().with_cluster_view(|view| {
             let (leadership, leader) = (view.leadership(key), effective_leader(view, key, assignment));

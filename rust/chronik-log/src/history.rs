@@ -33,7 +33,8 @@ pub struct DiskEpoch {
     pub rollbacks: u32,
     /// The number of this start of the node within the lineage.
     pub start: u64,
-    /// A random number drawn at this start. It distinguishes two starts from the same copy.
+    /// A random number drawn at this start of the node. It distinguishes two starts from the same backup of
+    /// the disk, which have the same `start`.
     pub token: u64,
     /// How many times the epoch was advanced since this start.
     pub step: u64,

@@ -51,8 +51,8 @@ const HEAD_BYTES: usize = 8 + 4 + 16 + 4;
 const COPY_STRIDE_BYTES: usize = 4096;
 const COPIES: usize = 2;
 
-/// The cluster level as stored on a disk. Neither value ever decreases, and `active` never exceeds
-/// `required`.
+/// The cluster level (the version of the formats that nodes may write) as stored on a disk. Neither value
+/// ever decreases, and `active` never exceeds `required`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StoredLevels {
     /// The level that a binary must support to open this disk, or to connect to its node.

@@ -44,8 +44,8 @@ pub(crate) const UNSETTLED_BYTES_MAX: u64 = if cfg!(test) { 2_500 } else { 2 << 
 /// size if that is less, are unindexed. Recovery must scan these bytes.
 pub(crate) const ACTIVE_UNINDEXED_BYTES_MAX: u64 = 64 << 10;
 
-/// While a log is being written, its active segment gets a new index file only after it has grown by the
-/// already indexed size divided by this number.
+/// While the active segment has recent writes, it gets a new index file only if its unindexed bytes exceed
+/// its indexed bytes divided by this number.
 pub(crate) const ACTIVE_GROWTH_DIVISOR: u64 = 4;
 
 /// Maximum number of entries that an inspection reads at either end of a segment to find a timestamp.
@@ -91,8 +91,9 @@ pub(crate) const REGISTRY_BYTES_MAX: usize = 64 << 20;
 /// The replica registry is rewritten when it has more than two records per replica plus this many.
 pub(crate) const REGISTRY_OBSOLETE_RECORDS_MAX: usize = 1024;
 
-/// Shortest time between two checks of whether the active segment was linked or deleted, milliseconds. The
-/// interval is per file, so it must be long enough to span many appends on a node with many partitions.
+/// Shortest time between two checks of whether the active segment was hard-linked (as by a backup) or
+/// deleted, in milliseconds. The interval is per file, so it must be long enough to span many appends on a
+/// node with many partitions.
 pub(crate) const LINK_CHECK_INTERVAL_MS: u64 = 1_000;
 
 /// A compaction pass stops collecting keys after the batch that reaches this number. Each key takes about 25

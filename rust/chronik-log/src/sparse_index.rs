@@ -10,7 +10,7 @@ use crate::index_file::{BLOCK_POINTS, IndexFile, IndexPoint};
 #[derive(Debug, Default)]
 pub(crate) struct SparseIndex {
     points: Vec<IndexPoint>,
-    /// If set, this file has all points, and `points` has only the first of each block.
+    /// If set, this index file has all points, and `points` has only the first of every [`BLOCK_POINTS`].
     file: Option<IndexFile>,
 }
 

@@ -160,8 +160,8 @@ pub enum Action {
         /// The new expiry time in milliseconds since the Unix epoch, or `None` to remove the token.
         at_ms: Option<i64>,
     },
-    /// Raises the cluster level. It is proposed only after every node has recorded on its disk that it
-    /// requires this level.
+    /// Raises the cluster level, the version of the formats that nodes may write. It is proposed only after
+    /// every node has recorded on its disk that it requires this level.
     RaiseLevel {
         /// The new level. A level that is not above the current one changes nothing.
         level: Level,
@@ -351,7 +351,8 @@ pub struct BrokerRegistration {
     pub incarnation: u64,
     /// The advertised address for clients.
     pub endpoint: Endpoint,
-    /// The pinned address. A client that connects through it sees only this broker.
+    /// The pinned address: an optional second client address, on which Metadata responses list only this
+    /// broker, so that it serves all of the client's reads.
     pub pinned: Option<Endpoint>,
     /// The address that other nodes dial, or `None` if peers reach the broker without one, as in an
     /// in-process cluster.

@@ -68,7 +68,8 @@ pub struct MetaImage {
     pub offset: Offset,
     /// The cluster id, or `None` until a command sets it.
     pub cluster_id: Option<String>,
-    /// The cluster level. It is V1 until a command raises it; a new cluster does so before its first registration.
+    /// The cluster level, the version of the formats that nodes may write. It is V1 until a command raises
+    /// it; a new cluster does so before its first broker registers.
     pub level: Level,
     /// The first producer id of the next block to allocate.
     pub next_producer_id: i64,

@@ -71,7 +71,8 @@ pub(crate) fn encode(image: &MetaImage, cursor: u64, replies: Vec<(CommandId, Co
 /// The state that exists only from cluster level 2 on.
 struct Level2Fields {
     level: Level,
-    /// The displaced replicas of each partition that has any, by topic and partition index.
+    /// The records of the replicas that partitions lost to broker removals, by topic and partition index.
+    /// Partitions without such records are omitted.
     displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<DisplacedReplica>>>,
 }
 coded_struct!(Level2Fields { level: Level, displaced: BTreeMap<TopicId, BTreeMap<u32, Vec<DisplacedReplica>>> });

@@ -44,8 +44,8 @@ fn wiped_data_directory_stays_without_a_vote_after_cluster_restart() {
     eventually("the records are back", || client.latest_offset("t").unwrap() == Ok(3));
     cluster.stop().unwrap();
 
-    // The missing vote is a property of the data directory, so it persists in a new cluster on the same
-    // directories.
+    // The data directory records that the wiped node may not vote, so the node still has no vote in a new
+    // cluster on the same directories.
     let cluster = start_with_data_dir(directory.path(), Durability::Fsync, Transport::InProcess);
     let mut client = Client::connect_to_node(&cluster, wiped);
     eventually("the records are still there", || client.latest_offset("t").unwrap() == Ok(3));

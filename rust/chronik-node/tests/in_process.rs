@@ -157,7 +157,8 @@ fn clients_are_served_when_ticks_overrun_their_interval() {
         })
         .collect();
     turns_per_request.sort_unstable();
-    // Each turn of the shard adds a few passes for each of the three nodes to the counter.
+    // The counter counts the turns of each node, so one turn of the shard adds a few for each of the three
+    // nodes.
     assert!(
         turns_per_request[turns_per_request.len() / 2] < 300,
         "turns that clients waited for: {turns_per_request:?}"

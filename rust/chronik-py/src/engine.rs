@@ -36,8 +36,8 @@ impl Engine {
         let call_id = call.id();
         let started = gil::run_on_worker(py, move || {
             call.wait_for_abandoned(ABANDONED_LIFECYCLE_TIMEOUT);
-            // Return the call after the cluster in one tuple. If the caller is gone, the tuple is dropped in
-            // order, so the call finishes only after the cluster has stopped.
+            // Put `call` after the cluster in the tuple. If the caller is gone, the fields are dropped in
+            // order, so the call counts as finished only after the cluster has stopped.
             Cluster::start(options).map(|cluster| (cluster, call))
         });
         lifecycle_call_tracker().abandon(call_id);

@@ -25,7 +25,8 @@ impl PendingResponse {
 
 impl Drop for PendingResponse {
     fn drop(&mut self) {
-        // Cancelling wakes a shard. In the child of a fork the shard does not exist and its descriptors are closed.
+        // In the child of a fork, leak the request. Dropping it would cancel it and wake its shard, but the
+        // shard does not exist in the child and its descriptors are closed.
         if !self.owner.is_current() {
             std::mem::forget(self.pending.take());
         }

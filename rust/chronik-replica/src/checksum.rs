@@ -29,7 +29,7 @@ pub(crate) struct LogChecksum {
     applied: Index,
     current: Option<u64>,
     /// The checksums at the indexes just before `applied`, oldest first. They are needed because this replica
-    /// may have applied past the index of a peer's checkpoint.
+    /// may have applied past the index for which a peer sends its checksum.
     recent: VecDeque<u64>,
 }
 
@@ -75,7 +75,8 @@ impl LogChecksum {
         }
     }
 
-    /// Returns the checkpoint at `index`, or at the applied index if that is lower.
+    /// Returns the checksum at `index`, or at the applied index if that is lower, together with the index
+    /// used. Returns `None` if that checksum is not known.
     pub(crate) fn checkpoint(&self, index: Index) -> Option<Checkpoint> {
         let index = index.min(self.applied);
         self.at(index).map(|checksum| Checkpoint { index, checksum })

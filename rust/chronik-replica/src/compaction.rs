@@ -12,8 +12,8 @@ use chronik_wire::types::Offset;
 
 use crate::limits;
 
-/// Starts the `delete.retention.ms` period of the tombstones below the offset `below`: a plan from wall-clock
-/// time `since_ms` covered them.
+/// Marks the start of the `delete.retention.ms` period for the tombstones below the offset `below`: at
+/// wall-clock time `since_ms`, the leader proposed a plan that compacts up to that offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct TombstoneMark {
     below: Offset,
@@ -34,7 +34,7 @@ impl CompactionState {
     }
 
     /// Applies a plan that the leader proposed at wall-clock time `now_ms`. A plan that repeats the current
-    /// one, or covers less, is stale and is ignored.
+    /// one, or has a lower `up_to` or `tombstones_below`, is stale and is ignored.
     pub(crate) fn apply_plan(&mut self, plan: CompactionPlan, now_ms: i64) {
         let is_stale = |current: CompactionPlan| {
             plan.up_to < current.up_to || plan.tombstones_below < current.tombstones_below || plan == current

@@ -128,8 +128,8 @@ impl HostConfig {
     }
 
     /// Returns two heartbeat intervals, within fixed bounds. This is the read gate's initial timeout for a
-    /// ReadIndex response, its backoff after a rejection, and the timeout of a request for a chunk of a
-    /// compacted prefix.
+    /// ReadIndex response, its backoff after a rejection, and the timeout of a follower's request for a chunk
+    /// of the files that hold a log's compacted records.
     pub(crate) fn round_trip_timeout_ms(&self) -> u64 {
         let heartbeats_ms = 2 * self.tick_ms * self.heartbeat_ticks as u64;
         heartbeats_ms.clamp(limits::ROUND_TIMEOUT_MS_MIN, limits::ROUND_TIMEOUT_MS_MAX)

@@ -112,7 +112,8 @@ counters! {
     snapshots_too_large,
     /// Compactions that completed and were installed in their log.
     compactions,
-    /// Chunks of a log's compacted prefix sent to followers that need it to install a snapshot.
+    /// Chunks of the files that hold a log's compacted records (its compacted prefix), sent to followers that
+    /// need them to install a snapshot.
     prefix_pieces_sent,
     /// Replicas opened after the recovery of their log.
     replicas_opened,
@@ -163,7 +164,8 @@ counters! {
     member_changes,
     /// Vote requests dropped because their sender is no longer a member of the group.
     votes_refused_left,
-    /// Messages dropped because they were addressed to another generation of the member on this node.
+    /// Messages dropped because they were addressed to an earlier or later member of the group on this node,
+    /// that is, to another generation.
     messages_for_another_member,
     /// Times a replica applied its own removal from its group.
     members_left,

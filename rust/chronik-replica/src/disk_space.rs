@@ -14,7 +14,8 @@ use crate::limits;
 pub(crate) enum DiskSpace {
     /// Even writes to metadata and coordinator partitions are about to be rejected.
     Exhausted,
-    /// Produce requests are rejected. Metadata and coordinator partitions use the reserve.
+    /// Produce requests are rejected. Metadata and coordinator partitions can still write, using the free
+    /// space that is reserved for them.
     Full,
     /// All writes are accepted.
     #[default]
@@ -76,8 +77,8 @@ impl DiskSpaceMonitor {
         let is_below = |state: DiskSpace, bytes: u64| {
             free_bytes < if self.space <= state { bytes.saturating_add(bytes / 4) } else { bytes }
         };
-        // The threshold is twice the limit of the metadata and coordinator partitions, so that their
-        // leadership moves before an append fails.
+        // The threshold is twice the free space at which metadata and coordinator partitions reject appends,
+        // so that their leadership moves before an append fails.
         self.space = if is_below(DiskSpace::Exhausted, 2 * (reserve_bytes / limits::DISK_RESERVE_DIVISOR)) {
             DiskSpace::Exhausted
         } else if is_below(DiskSpace::Full, reserve_bytes)

@@ -113,8 +113,8 @@ pub enum AppendError {
     /// lost, or when the replica stopped or was removed. It may still be committed.
     #[error("appended but not known to be committed; retry with an idempotent producer")]
     TimedOut,
-    /// The disk is full, writes are stalled, or the replica has stopped or could not be opened; nothing was
-    /// appended.
+    /// The disk is full, Raft is paused because an earlier write did not succeed, or the replica has stopped
+    /// or could not be opened; nothing was appended.
     #[error("storage of this replica failed or is full; nothing was appended")]
     Storage,
     /// The batch's first sequence number does not follow the producer's last one.

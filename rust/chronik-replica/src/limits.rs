@@ -35,7 +35,8 @@ pub const REPLICAS_PER_TURN_MAX: usize = 256;
 /// Number of awake replicas per host above which idle replicas receive only every second tick. Above twice
 /// this number they receive every third tick, and so on, as far as the election timeout allows.
 pub const IDLE_REPLICAS_PER_TICK_MAX: usize = 128;
-/// Maximum number of idle logs in one sync job. The others wait for the next job.
+/// Maximum number of idle logs in one sync job; further ones wait for the next job. A topic partition's log
+/// is idle if no client has used it since its group last hibernated.
 pub const IDLE_LOGS_PER_SYNC_MAX: usize = 64;
 /// Maximum number of Raft `Ready`s that one replica processes per turn. If more are pending, the replica
 /// stays dirty.
@@ -96,8 +97,8 @@ pub const EXPECTED_RETRIES_MAX: usize = 1_024;
 pub const EXPECTED_RETRY_TIMEOUT_MS: u64 = 10_000;
 /// Maximum size of the state machine's part of a snapshot that is accepted when decoding, in bytes.
 pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
-/// Maximum size of a snapshot that is sent as one message, in bytes. Only cluster level 1, which has no
-/// chunks, sends messages this large.
+/// Maximum size of a snapshot that is sent as one message, in bytes. Messages get this large only at cluster
+/// level 1, the format version that cannot send snapshots in chunks.
 pub const SNAPSHOT_MESSAGE_BYTES_MAX: usize = MESSAGE_BYTES_MAX - MESSAGE_HEADER_BYTES_MAX;
 /// Default and maximum size of a snapshot chunk, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 256 * 1024;
@@ -152,7 +153,8 @@ const _: () = {
     assert!(ENTRY_DATA_BYTES_MAX + APPEND_MESSAGE_BYTES_MAX as usize <= payload_max);
     assert!(PREFIX_CHUNK_BYTES_MAX <= payload_max);
     assert!(SNAPSHOT_CHUNK_BYTES_MAX <= payload_max);
-    // Any state within its size limit must fit into one message, because cluster level 1 has no chunks.
+    // A state machine's state of the maximum size must fit into one message, because cluster level 1 cannot
+    // send snapshots in chunks.
     assert!(MAX_STATE_BYTES < SNAPSHOT_MESSAGE_BYTES_MAX);
 };
 /// Maximum size of the `context` field of a Raft message, which holds a read context or a campaign type, in
@@ -221,11 +223,11 @@ pub const COMPACTED_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// another snapshot.
 pub const PREFIX_REQUEST_RETRIES_MAX: u32 = 8;
 
-/// Number of recent applied entries whose checksums an awake replica keeps, so that it can compare a
-/// checkpoint that it has already passed.
+/// Number of recent applied entries whose log checksums an awake replica keeps, so that it can compare a
+/// peer's checksum at an index that it has already applied past.
 pub const RECENT_CHECKSUMS_MAX: usize = 512;
-/// Maximum number of checkpoints that wait for a follower to apply their entries. At the limit, a new one
-/// replaces the newest.
+/// Maximum number of checkpoints (the leader's log checksums, each at one index) that a follower keeps until
+/// it has applied those indexes. At the limit, a new one replaces the newest.
 pub const PENDING_CHECKPOINTS_MAX: usize = 8;
 /// Maximum number of messages that a restarted host buffers until their senders have checked its disk for a
 /// rollback. Further ones are dropped.

@@ -147,8 +147,8 @@ fn a_rollback_detected_after_the_divergence_does_not_block_the_majority() {
     assert_only_node_1_diverges(&mut world);
 }
 
-/// Returns a cluster at the given level, with small segments and 40 records, of which the first 30 are
-/// deleted.
+/// Returns a cluster at the given cluster level (format version), with small segments and 40 records, of
+/// which the first 30 are deleted.
 fn world_with_snapshots(level: Level) -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });
@@ -189,8 +189,8 @@ fn the_checksum_survives_retention_a_restart_and_the_installation_of_a_snapshot(
 
 #[test]
 fn logs_of_level_1_get_a_common_checksum_after_the_upgrade_to_level_2() {
-    // A level 1 snapshot has no checksum, so a restarted replica loses it. Restart either one follower or all
-    // nodes.
+    // A snapshot written at cluster level 1 has no log checksum, so a restarted replica no longer knows its
+    // checksum. Restart either one follower or all nodes.
     for restarted in [&[2][..], &[1, 2, 3]] {
         let mut world = world_with_snapshots(Level::V1);
         world.pass_gate(2).unwrap();

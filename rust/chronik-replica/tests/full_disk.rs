@@ -33,8 +33,8 @@ fn set_free_disk_bytes(world: &mut World, node: i32, free_bytes: Option<u64>) {
     world.settle();
 }
 
-/// Fills the node's disk to just inside the reserve, so that it rejects produce requests but can still
-/// replicate as a follower.
+/// Fills the node's disk until slightly less than the disk reserve is free, so that it rejects produce
+/// requests but can still replicate as a follower.
 fn fill_disk(world: &mut World, node: i32) {
     set_free_disk_bytes(world, node, Some(RESERVE_BYTES - 1024));
 }

@@ -107,8 +107,8 @@ fn a_group_does_not_hibernate_before_it_reports_a_completed_reassignment() {
 }
 
 /// Returns a cluster in which a failed background compaction has stopped the replica at `node` while the
-/// group hibernates. With `is_notice_lost`, the replica's first stop notice is dropped, and the next periodic
-/// check repeats it.
+/// group hibernates. With `is_notice_lost`, the first message by which the stopped replica wakes its group is
+/// dropped, and the next periodic check repeats it.
 fn world_with_a_stop_in_hibernation(node: i32, is_notice_lost: bool) -> World {
     let mut world = World::new(3);
     world.log_config = Arc::new(LogConfig { segment_bytes: 500, ..LogConfig::default() });

@@ -399,7 +399,8 @@ fn the_number_of_members_joining_on_one_node_is_limited() {
         world.open_replica(NodeId(1), key(number), TopicSettings::default());
     }
     world.settle();
-    // Node 2 has no replicas yet, so the joining members cannot catch up and keep their slots.
+    // Node 2 has no replicas yet, so the joining members cannot catch up. They continue to occupy the
+    // leader's limited slots for new members.
     let to_target = |members: &[(i32, u32)]| {
         let to_voter = |(node, generation): &(i32, u32)| TargetMember {
             id: MemberId { node: NodeId(*node), generation: *generation },

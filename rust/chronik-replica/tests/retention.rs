@@ -9,7 +9,7 @@ use chronik_log::{Disk, LogConfig};
 use chronik_replica::*;
 use chronik_wire::types::Offset;
 
-/// Returns a single node with several closed segments. Its background tasks are held.
+/// Returns a single node with several closed segments. Its background tasks are paused.
 fn world_with_closed_segments(sync: SyncMode) -> World {
     let mut world = World::with_config(1, |config| HostConfig { sync, ..config });
     world.log_config = Arc::new(LogConfig { segment_bytes: 4 * 1024, ..LogConfig::default() });

@@ -138,7 +138,8 @@ fn level_1_reports_a_snapshot_that_is_too_large_and_level_2_sends_it() {
         world.counters(1).snapshots_too_large.get() >= 2
     });
     assert_eq!(world.counters(1).snapshots_sent.get(), 0);
-    // Only the leader is at level 2. The follower has not learned of the new level yet.
+    // Raise only the leader to cluster level 2, which allows snapshots in chunks. The follower has not
+    // learned of the new level yet.
     world.host(1).set_level(Level::V2);
     assert_catches_up(&mut world);
 }

@@ -194,8 +194,9 @@ impl AclIndex {
     }
 }
 
-/// Returns the ACLs that match the requester's host and its principal, the wildcard principal or its legacy
-/// name. ALLOW ACLs of the legacy name are included only if `LegacyPrincipal::grants` is set.
+/// Returns the ACLs that match the requester's host and one of three names: its principal, the wildcard
+/// principal, or its legacy name (the principal as release 0.1 formatted it). ALLOW ACLs of the legacy name
+/// are included only if `LegacyPrincipal::grants` is set.
 fn applicable_rules<'a>(
     by_principal: &'a RulesByPrincipal,
     requester: AclRequester<'_>,

@@ -6,8 +6,8 @@ pub(crate) const PRINTED_CHARS_MAX: usize = 512;
 pub(crate) const RULE_BACKTRACK_MAX: usize = 1_000_000;
 /// The maximum nesting depth of character classes in a principal mapping rule.
 pub(crate) const RULE_CLASS_DEPTH_MAX: usize = 16;
-/// The maximum number of existing credentials that are candidates for the decoy of an unknown SCRAM user to
-/// imitate.
+/// The maximum number of existing SCRAM credentials from which the template for a decoy is chosen. A decoy is
+/// the fake credential that is used for an unknown user.
 pub(crate) const DECOY_TEMPLATES_MAX: usize = 16;
 /// The maximum number of keys in a JSON Web Key Set. A token without a key id is verified against each of
 /// them.

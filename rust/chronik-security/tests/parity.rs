@@ -42,7 +42,8 @@ fn decode_hex(hex: &str) -> Vec<u8> {
 fn subjects_are_formatted_as_in_kafka() {
     assert_matches_kafka("subjects", |der, case| {
         let name = DistinguishedName::from_der(&decode_hex(der)).unwrap().to_string();
-        // The intentional difference: where Java loses bytes, chronik prints them in hexadecimal.
+        // An intentional difference: where Kafka prints U+FFFD for bytes that it cannot decode, chronik
+        // prints the value in hexadecimal.
         if case["kafka"].as_str().is_some_and(|kafka| kafka.contains(char::REPLACEMENT_CHARACTER)) {
             assert!(name.contains("=#") && !name.contains(char::REPLACEMENT_CHARACTER), "{name}");
             return case["kafka"].clone();
@@ -58,13 +59,15 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
     for case in load_cases("subjects") {
         let der = decode_hex(case["input"].as_str().unwrap());
         let Ok(before) = x509_cert::name::Name::from_der(&der) else { continue };
-        // Certificates are DER, in which the attributes of a set are sorted. Some of the cases are not.
+        // Skip cases that are not valid DER, which requires the attributes of a set to be sorted.
+        // Certificates are DER.
         if x509_cert::der::Encode::to_der(&before).unwrap() != der {
             continue;
         }
         let name = DistinguishedName::from_der(&der).unwrap();
         assert_eq!(name.to_legacy_string(), before.to_string());
-        // Java's text does not show the string type, which decided whether release 0.1 printed `CN=` or `2.5.4.3=#`.
+        // Skip names in which release 0.1 printed a known attribute as `2.5.4.3=#` instead of `CN=`. That
+        // depended on the ASN.1 string type, which a principal in Kafka's format does not show.
         let has_keyword = |oid: &str| {
             ["3", "6", "7", "8", "9", "10", "11"].contains(&oid.trim_start_matches("2.5.4."))
                 || oid.starts_with("0.9.")
@@ -75,7 +78,8 @@ fn every_subject_keeps_the_principal_of_release_0_1() {
         }) {
             continue;
         }
-        // Java's text also does not distinguish a BMPString from another string that begins with NUL.
+        // Also skip values that begin with NUL, because Kafka's format does not distinguish them from a
+        // BMPString.
         if before.to_string().contains(r"=\00") {
             continue;
         }

@@ -15,7 +15,8 @@ use crate::{compat, env};
 /// Separates the values of a repeated flag. A command-line argument cannot contain a NUL byte.
 pub(crate) const VALUE_SEPARATOR: &str = "\0";
 
-/// The output of `--version`. Scripts read its first line, so the levels have a line of their own.
+/// The output of `--version`. Scripts read its first line, so the supported cluster levels (versions of the
+/// disk and peer formats) have a line of their own.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
     let LevelSupport { min, max, .. } = LevelSupport::CURRENT;
     format!("{}\nsupports cluster levels {min} to {max}", env!("CARGO_PKG_VERSION"))

@@ -1,4 +1,5 @@
-//! `chronik-server level`: prints the release and level of every node, and raises the cluster level.
+//! `chronik-server level`: prints the release and level of every node, and raises the cluster level, which
+//! determines the disk and peer formats that nodes may write.
 //!
 //! Like `remove`, it connects to the Raft listeners, so it needs the cluster's secret or a node certificate
 //! instead of user credentials. A single node without a Raft listener is reached through its Kafka listener,

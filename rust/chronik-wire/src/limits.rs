@@ -3,8 +3,9 @@
 /// Largest request frame on a connection that is authenticated or needs no authentication, in bytes.
 pub const MAX_FRAME_BYTES: usize = 100 * 1024 * 1024;
 
-/// Largest replicated state of one partition that is stored and read back, in bytes. The limits of every crate that
-/// writes, sends or decodes such state are derived from it.
+/// Largest replicated state of one partition (not its log, but state such as a coordinator's groups and
+/// offsets) that is stored and read back, in bytes. The limits of every crate that writes, sends or decodes
+/// such state are derived from it.
 pub const MAX_STORED_STATE_BYTES: usize = 1 << 30;
 
 /// Size of one partition's replicated state above which new groups, offsets and the like are rejected, in bytes. The

@@ -2,7 +2,7 @@
 
 Messages from node a to node b travel only on the connection that a opens to b. "From a to b" is therefore the
 forward direction of the link "a>b", whose backward direction carries only the handshake. Clients reach a node
-through two links: one for its regular address and one for its pinned address.
+through two links: one for its regular address and one for its pinned address, where it serves all reads itself.
 """
 
 from __future__ import annotations

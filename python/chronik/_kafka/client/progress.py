@@ -28,7 +28,10 @@ def topics_of(state: GroupState) -> set[str]:
 
 
 def read_progress(brokers: Brokers, state: GroupState, topics: Iterable[str]) -> dict[TopicPartition, Progress]:
-    """Returns the progress in each partition of the topics, in order. Topics that do not exist are omitted."""
+    """Returns the group's committed offset, the end offset and the lag of each partition of the topics, sorted.
+
+    Topics that do not exist are omitted.
+    """
     leaders = brokers.leaders(topics)
     starts, ends = (try_list_offsets(brokers, leaders, timestamp) for timestamp in (EARLIEST, LATEST))
     progress = {}

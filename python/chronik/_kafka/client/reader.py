@@ -31,7 +31,8 @@ class TopicReader:
         self._topic_id: str | None = None
         self._leaders: dict[int, list[int]] = {}
         self._offsets = dict(starts or {})
-        # By partition. A list only grows; if the log is truncated or the topic recreated, a new list replaces it.
+        # The records read so far, by partition. A list only grows; if the log is truncated or the topic recreated, a
+        # new list replaces it.
         self.records: dict[int, list[Record]] = {}
         # Whether the last read saw a last stable offset below the high watermark.
         self.has_open_transaction = False

@@ -27,7 +27,8 @@ class TopicWriter(Producer):
         """Looks up the topic, creating it if the cluster auto-creates topics, and requests a producer id."""
         super().__init__(brokers, topic, "none")
         self._keyless_cursor = 0
-        # The partition, records, base offset and log append time of each batch; None if the call returns no records.
+        # The partition, records, base offset and log append time of each acknowledged batch. None if the current write
+        # does not return the records that it wrote.
         self._acknowledged: list[tuple[int, Batch, int, int]] | None = None
         self._results: list[Record] = []
 

@@ -98,7 +98,8 @@ pub(crate) struct Quota {
 impl Quota {
     /// Returns the quota that applies to a client, if any. The precedence is Kafka's: entities with the
     /// client's user name come first, then those with the default user, then those without a user. The client
-    /// id breaks ties in the same way. A legacy user name is tried after the current name.
+    /// id breaks ties in the same way. `legacy_user`, the user's name in chronik 0.1, is tried after the
+    /// current name.
     pub(crate) fn find(
         image: &MetaImage,
         config: &BrokerConfig,

@@ -80,13 +80,14 @@ impl AuthenticationState {
         self.legacy.get()?.as_ref()
     }
 
-    /// Returns the legacy principal, if the client gets the permissions granted to it.
+    /// Returns the name that release 0.1 gave to this client's principal, if it differs from the current name
+    /// and the client also gets the permissions granted to it.
     pub(crate) fn granted_legacy_name(&self) -> Option<&str> {
         self.legacy_principal().filter(|legacy| legacy.grants).map(|legacy| legacy.name.as_str())
     }
 
-    /// Returns true only on the first call, so that the configuration is searched for the legacy principal
-    /// once per connection.
+    /// Returns true only on the first call, so that super users, ACLs and quotas are searched for the
+    /// principal's name from release 0.1 only once per connection.
     pub(crate) fn try_claim_legacy_check(&self) -> bool {
         !self.is_legacy_checked.swap(true, Ordering::Relaxed)
     }
@@ -223,8 +224,8 @@ impl AuthenticationState {
             let error = AuthenticationError::Malformed("Cannot change principals during re-authentication");
             return Err(self.mark_failed(SaslTokenError::AuthenticationFailed(error)));
         }
-        // A SASL principal can have a legacy form too, because the owner of a delegation token can be a
-        // certificate subject.
+        // Release 0.1 may have formatted a SASL principal differently too, because the owner of a delegation
+        // token can be a certificate subject.
         self.legacy.get_or_init(|| LegacyPrincipal::from_principal(&principal, false));
         let max_reauth_ms = self
             .settings()

@@ -73,7 +73,8 @@ impl AuditLog {
         }
     }
 
-    /// Warns once that the configuration has the legacy form of a principal.
+    /// Warns once that an ACL, a quota or `super.users` refers to `principal` by `legacy`, its name in
+    /// release 0.1.
     pub(super) fn warn_of_legacy_name_once(&self, principal: &str, legacy: &str) {
         if self.count_occurrence((principal, legacy)) == 1 {
             tracing::warn!(

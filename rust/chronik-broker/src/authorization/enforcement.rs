@@ -53,7 +53,7 @@ pub(crate) struct DeniedItems<R> {
 }
 
 /// Authorizes a request, passes the allowed part to `handler`, and returns the combined response. An API that
-/// the presented Kafka release disables gets UNSUPPORTED_VERSION instead.
+/// is disabled in the emulated Kafka release gets UNSUPPORTED_VERSION instead.
 pub(crate) async fn authorize_and_handle<Q, F>(
     context: Context,
     mut request: Q,
@@ -75,7 +75,8 @@ where
             let response = request.error_response(version, code);
             return if expects_response { Ok(Some(response)) } else { Err(acks_zero_close_reason(code)) };
         }
-        // Compiled only with the feature, because this function is instantiated for every API.
+        // This injected bug is compiled only with the `mutants` feature, because this function is
+        // instantiated for every API.
         #[cfg(feature = "mutants")]
         if is_injected(Mutant::RejectedRequestServed)
             && let Some(denied) = request.clone().take_denied(version, &permissions)

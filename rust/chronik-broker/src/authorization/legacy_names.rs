@@ -10,8 +10,9 @@ use crate::authentication::AuthenticationState;
 impl AccessControl {
     /// Returns the principal to send with a request that is forwarded to another node.
     ///
-    /// The message holds one name, and the receiver may run release 0.1, which matches only that name. The
-    /// legacy name is therefore sent whenever it alone determines the client's permissions.
+    /// The message holds one name, and the receiver may run release 0.1, which matches only that name. If the
+    /// client gets the permissions of its legacy name and is not a super user under its current name, the
+    /// legacy name is therefore sent when it is a super user, or when only it appears in ACLs.
     pub(crate) fn forwarded_principal<'a>(&self, auth: &'a AuthenticationState) -> &'a str {
         let principal = auth.principal();
         let Some(legacy) = auth.granted_legacy_name().filter(|_| !self.authorizer.is_unrestricted(principal))
@@ -27,7 +28,8 @@ impl AccessControl {
     /// Warns if super users, ACLs or quotas use the principal name that release 0.1 gave this client. Checks
     /// once per connection.
     pub(crate) fn warn_if_legacy_name_is_configured(&self, auth: &AuthenticationState) {
-        // A legacy name that grants nothing may be another user's, whose ACLs must not be renamed.
+        // Do not warn about a legacy name whose permissions this client does not get. It may be another
+        // user's name, whose ACLs must not be renamed.
         let Some(legacy) = auth.granted_legacy_name() else { return };
         if !self.membership.has_caught_up() || !auth.try_claim_legacy_check() {
             return;

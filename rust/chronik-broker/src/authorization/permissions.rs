@@ -65,8 +65,8 @@ impl Permissions {
         })))
     }
 
-    /// Whether a connection bypasses ACLs: it is trusted, authorization is disabled, or its client is a super
-    /// user.
+    /// Whether a connection bypasses ACLs: its requests come from the process that runs the node or were
+    /// already authorized by another node, authorization is disabled, or its client is a super user.
     pub(crate) fn is_connection_unrestricted(access: &AccessControl, connection: &Connection) -> bool {
         connection.is_trusted
             || connection.auth.principals().any(|name| access.authorizer.is_unrestricted(name))
@@ -216,7 +216,7 @@ impl Permissions {
         let can_write_any_topic =
             client.acls.allows_any_resource(client.acl_requester(), Operation::Write, ResourceType::Topic);
         // With `allow.everyone.if.no.acl.found`, the client may also write to any topic that has no ACLs. The
-        // second check covers that case.
+        // second check detects that case by evaluating a name that no topic can have.
         if can_write_any_topic == Some(true)
             || client.evaluate(Operation::Write, ResourceType::Topic, ILLEGAL_TOPIC_NAME).is_ok()
         {

@@ -1,5 +1,7 @@
 //! Decides when this node advances, stores and announces the history of its disk, and checks the histories
-//! that its peers announce.
+//! that its peers announce. The history reveals a *rollback*: a disk that was restored from an older copy.
+//! Its *lineage* lists the last *epoch* of each recent start of the node; the epoch advances at every start
+//! and periodically while the node writes.
 //!
 //! This module does no I/O. `rollback` explains the protocol and does the I/O, and `chronik_log::DiskHistory`
 //! describes the stored record.

@@ -150,7 +150,8 @@ impl NodeMembership {
         })
     }
 
-    /// Publishes the levels stored on the disk to all shards. Returns whether they have changed.
+    /// Publishes the cluster levels that are stored on the disk to all shards. Returns whether they have
+    /// changed.
     pub(super) fn publish_levels(&self, hosts: &Hosts) -> bool {
         let stored = self.with_bootstrap(|bootstrap| bootstrap.stored_levels());
         let changed = self.levels.send_if_modified(|published| {
@@ -159,7 +160,8 @@ impl NodeMembership {
             *published != before
         });
         if changed {
-            // Two shards may publish concurrently, so their tasks can arrive in either order.
+            // Keep the higher level, because two shards may publish concurrently and their tasks can arrive
+            // in either order.
             hosts.run_on_all_shards(move |host| host.set_level(host.level().max(stored.active)));
         }
         changed

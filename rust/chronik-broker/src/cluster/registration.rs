@@ -111,7 +111,8 @@ impl Registration {
         let mut images = self.metadata.subscribe();
         let is_readmitted = |image: &Arc<MetaImage>| image.offset >= readmitted_at;
         let Ok(image) = images.wait_for(is_readmitted).await.map(|image| Arc::clone(&image)) else { return };
-        // Readmission gives each lost replica a new generation; partitions created since then begin at 0.
+        // Readmission gives each lost replica a new member generation, so generation 0 identifies a replica
+        // that was created since then and was not lost.
         if let Some(warning) = lost_disk_warning(&image, node, |member| member.generation != 0) {
             tracing::error!(node = node.0, "{warning}");
         }
@@ -160,8 +161,8 @@ impl Registration {
             directory,
             votes,
         });
-        // Record the level first, so that a new cluster has its level before its first broker and its first
-        // partition.
+        // Record the cluster level in the metadata first, so that a new cluster has its level before its
+        // first broker and its first partition.
         if !self.raise_metadata_level(deadline_ms).await {
             return false;
         }

@@ -237,8 +237,9 @@ impl Removal {
         }
     }
 
-    /// Waits until the metadata group has the target members of the image at offset `applied`, and a majority
-    /// of them knows this. Returns false if the deadline passes or the removal of `node` ends first.
+    /// Waits until the metadata group has exactly the members that the metadata at offset `applied` assigns
+    /// to it, and a majority knows that this membership is committed. Returns false if the deadline passes or
+    /// the removal of `node` ends first.
     async fn await_metadata_group_target(
         &self,
         node: NodeId,

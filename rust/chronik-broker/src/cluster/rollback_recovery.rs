@@ -30,7 +30,8 @@ use crate::limits;
 /// vote again.
 struct ExpectedReplica {
     key: PartitionKey,
-    /// The assigned generation, or `None` for the metadata partition, whose directory is never replaced.
+    /// The generation that the metadata assigns to the replica, which distinguishes it from earlier members
+    /// of its group on this node. `None` for the metadata partition, whose directory is never replaced.
     generation: Option<u32>,
     /// The nodes that the metadata assigns to the partition, or the live nodes for the metadata partition.
     /// The replica's own member list may be as old as the restored copy.

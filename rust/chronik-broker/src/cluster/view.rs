@@ -110,8 +110,8 @@ impl ClusterView {
         entry.level_report_count += 1;
     }
 
-    /// Returns the levels that `peer` last reported, or `None` if it has sent no heartbeat since this node
-    /// started.
+    /// Returns the cluster levels that `peer` last reported, or `None` if it has sent no heartbeat since this
+    /// node started.
     pub(crate) fn level_report(&self, peer: NodeId) -> Option<LevelReport> {
         self.peers.get(&peer)?.levels
     }

@@ -26,8 +26,9 @@ pub(crate) struct QueuedRequest<K: Coordinator> {
 pub(crate) struct VerifiedTransaction {
     pub(crate) producer: i64,
     pub(crate) epoch: i16,
-    /// The guard that was obtained before the transaction coordinator was queried; `None` if the transaction
-    /// was already open in the partition.
+    /// The token that was obtained from the partition before the transaction coordinator was queried. A
+    /// marker of the producer that is appended in the meantime invalidates it. `None` if the transaction was
+    /// already open in the partition.
     pub(crate) guard: Option<VerificationGuard>,
 }
 

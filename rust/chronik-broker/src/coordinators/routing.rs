@@ -1,9 +1,10 @@
 //! Routes a handler's request to its coordinator.
 //!
 //! A request goes to the coordinator on this node if that is active, and otherwise fails with an error that
-//! makes the client look up the coordinator again. A client on the pinned address cannot switch nodes, so its
-//! requests are forwarded to the coordinator's node instead. In this module, a `name` is the key that selects
-//! a coordinator, such as a group id or a transactional id.
+//! makes the client look up the coordinator again. A client on the pinned address, where Metadata responses
+//! advertise only this node, cannot switch nodes, so its requests are forwarded to the coordinator's node
+//! instead. In this module, a `name` is the key that selects a coordinator, such as a group id or a
+//! transactional id.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -170,7 +170,7 @@ impl InternalTopics {
             ("cleanup.policy", Some("compact".to_owned())),
             ("compression.type", Some("producer".to_owned())),
             // Every committed record is on a Raft quorum anyway. A higher value inherited from the broker
-            // could block all groups when one replica is missing.
+            // could block the coordinators' writes when one replica is missing.
             ("min.insync.replicas", Some("1".to_owned())),
             (segment_bytes_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
         ];

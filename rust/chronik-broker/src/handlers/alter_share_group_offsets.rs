@@ -81,8 +81,8 @@ async fn resolve_partitions(
         for partition in &topic.partitions {
             let partition_index = partition.partition_index;
             let error_code = match found.next() {
-                // Reject this before any state is reset. A later rejection would already have lost the
-                // group's position.
+                // Reject a negative offset before any state is reset. A later rejection would already have
+                // lost the group's position.
                 Some(Ok(_)) if partition.start_offset < 0 => ErrorCode::INVALID_REQUEST,
                 Some(Ok(found)) => {
                     let name_and_offset = (topic.topic_name.clone(), partition.start_offset);

@@ -42,7 +42,7 @@ pub(crate) async fn handle(
         api_keys: api_versions(release),
         supported_features: enabled_features(release).map(supported).collect(),
         finalized_features: enabled_features(release).map(finalized).collect(),
-        // The cluster level is the only feature that changes, and it only rises.
+        // Derive the epoch from the cluster level, which is the only feature that changes, and only rises.
         finalized_features_epoch: i64::from(level.0 - Level::V1.0),
         ..ApiVersionsResponse::default()
     };

@@ -103,7 +103,7 @@ struct QuorumState {
     view: ReadView,
     log_end: Offset,
     voters: Vec<NodeId>,
-    /// The progress and log end offset of every member other than the leader.
+    /// The replication state and log end offset of every member other than the leader.
     members: Vec<(FollowerProgress, Option<Offset>)>,
 }
 

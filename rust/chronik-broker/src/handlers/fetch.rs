@@ -330,7 +330,8 @@ impl ActiveFetch {
                 part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                 continue;
             };
-            // The other error kinds, a stopped or removed replica, are reported before the deadline.
+            // Only these error kinds mean that the gate's deadline has passed. The others, a stopped or
+            // removed replica, are reported earlier and cause no redirect.
             let timed_out = matches!(error.kind, GateErrorKind::Behind | GateErrorKind::NoLeader);
             let chosen_by_rack = role == Role::Follower && self.options.racks.is_some();
             if timed_out

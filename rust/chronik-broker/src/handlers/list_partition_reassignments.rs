@@ -56,8 +56,8 @@ fn ongoing_reassignments(topic: &Topic, requested: Option<&[i32]>) -> Option<Ong
         .map(|(index, assignment)| OngoingPartitionReassignment {
             partition_index: index,
             replicas: to_broker_ids(&assignment.replicas),
-            // A replica that an earlier target added and the current target drops is only listed as being
-            // removed.
+            // A replica that an earlier reassignment was adding and the current one drops is only listed as
+            // being removed.
             adding_replicas: to_broker_ids(&adding_replicas(assignment)),
             removing_replicas: to_broker_ids(&assignment.removing),
         })

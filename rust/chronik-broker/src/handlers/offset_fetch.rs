@@ -99,8 +99,9 @@ async fn fetch_group_offsets(
         },
     };
     let Some(unknown) = unknown else {
-        // The topics may exist, so return a retriable error. An error of the coordinator takes precedence,
-        // because NOT_COORDINATOR makes the client leave this node.
+        // The unknown topic ids may exist, because the metadata read gate failed, so return a retriable
+        // error. An error of the coordinator takes precedence, because NOT_COORDINATOR makes the client leave
+        // this node.
         if response.error_code.is_none() {
             response.error_code = ErrorCode::COORDINATOR_LOAD_IN_PROGRESS;
         }

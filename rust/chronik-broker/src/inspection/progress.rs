@@ -29,7 +29,8 @@ fn follower_progress(host: &Host, image: &MetaImage, live: &[NodeId]) -> Vec<Wor
         let Some(replica) = host.replica(key).filter(|replica| replica.is_leader()) else { continue };
         let Some(topic) = image.topic_by_id(key.topic) else { continue };
         let (Some(assignment), Ok(view)) = (topic.partition(key.partition), host.view(key)) else { continue };
-        // Entries deleted by retention are not replicated, so they do not count.
+        // Entries deleted by retention are not replicated, so they count toward neither the total nor a
+        // follower's progress.
         let dropped = replica.log().first_index().0.saturating_sub(1);
         let total = replica.log().last_index().0.saturating_sub(dropped);
         for node in assignment.replicas.iter().filter(|node| **node != host.config().node) {

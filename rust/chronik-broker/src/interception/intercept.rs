@@ -27,8 +27,8 @@ pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), Clos
     Ok(())
 }
 
-/// Counts and delays a request, and returns its other faults. The caller injects their errors and calls
-/// [`finish`].
+/// Applies the rules to a request, waits out their delay, and returns the resulting faults. The caller
+/// injects their errors and calls [`finish_interception`].
 ///
 /// The request's timeout starts after the delay. Later requests of the connection wait too, as they would
 /// with a slow broker.
@@ -117,8 +117,8 @@ fn build_envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
     }
 }
 
-/// Returns the subject of a request. An incremental share fetch lists only what has changed, so its session
-/// supplies the rest.
+/// Returns the topics, partitions, groups and transactional ids that a request refers to. An incremental
+/// share fetch lists only the partitions that have changed, so its session supplies the rest.
 fn subject_of(
     image: &MetaImage,
     share: &ShareTable,

@@ -65,7 +65,8 @@ pub struct Chance {
 }
 
 impl Chance {
-    /// Whether the decision at position `index` of the SplitMix64 sequence selects its request.
+    /// Whether the request that gets random draw number `index` is intercepted. The result depends only on
+    /// the seed, the probability and `index`.
     pub(super) fn selects(self, index: u64) -> bool {
         SplitMix::at(self.seed, index).chance(self.probability)
     }

@@ -102,7 +102,8 @@ impl ControllerClient {
         deadline_ms: u64,
     ) -> Result<CommandReply, ControllerError> {
         increment(&self.counters.controller_calls);
-        // The image can be ahead of the stored level, for example while the disk is full.
+        // Use the higher cluster level: the one in the metadata image can be ahead of the one stored on the
+        // disk, for example while the disk is full.
         let level = self.membership.active_level().max(self.metadata.image().level);
         action.check_level(level).map_err(ControllerError::Rejected)?;
         let started_ms = self.runtime.now_ms();
@@ -135,7 +136,8 @@ impl ControllerClient {
             if let Some(reply) = self.metadata.cached_reply(id) {
                 return Ok(reply);
             }
-            // This attempt failed. Retry as soon as the view changes, or after a backoff.
+            // This attempt failed. Retry as soon as this node's view of live nodes and leaders changes, or
+            // after a backoff.
             let pause_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
             timeout_at(&*self.runtime, pause_ms, view_changes.changed()).await;
         }

@@ -16,7 +16,8 @@ use chronik_wire::types::DirectoryId;
 pub struct LevelReport {
     /// The release of the node's binary and the levels that it supports.
     pub support: LevelSupport,
-    /// The required and active levels that are durable on the node's disk.
+    /// The levels that are durable on the node's disk: the required one, which a binary must support to open
+    /// the disk, and the active one, whose formats the node writes.
     pub stored: StoredLevels,
     /// The first disk in the list of initial members, which identifies the cluster. Zero before the
     /// bootstrap.

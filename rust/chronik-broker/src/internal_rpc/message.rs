@@ -45,9 +45,11 @@ pub enum NodeMessage {
     LeadershipRequest,
     /// Announces leadership and ISR changes of the sender's replicas.
     Leadership {
-        /// The first version that these changes cover, or 0 for the complete list.
+        /// The first version of the sender's announcements that these changes include, or 0 for the complete
+        /// list.
         from_version: u64,
-        /// The last version that these changes cover, or 0 if more chunks of the complete list follow.
+        /// The last version of the sender's announcements that these changes include, or 0 if more chunks of
+        /// the complete list follow.
         to_version: u64,
         /// The new leadership of each affected partition.
         changes: Vec<LeaderChange>,
@@ -82,7 +84,8 @@ pub enum NodeMessage {
         /// The id from the request.
         call_id: u64,
     },
-    /// Queries the leader of the metadata group whether the group has reached its target members.
+    /// Asks the leader of the metadata group whether the group's Raft membership matches the members that the
+    /// metadata assigns to it.
     QuorumStatusRequest {
         /// The id that the reply echoes.
         call_id: u64,
@@ -97,7 +100,7 @@ pub enum NodeMessage {
         has_reached_target: bool,
     },
     /// A Kafka request for the receiver to serve, sent by a node for itself or on behalf of a client, such as
-    /// a client of its pinned address.
+    /// a client of its pinned address, where it presents itself as the only broker.
     ForwardRequest {
         /// The id that the reply echoes.
         call_id: u64,
@@ -137,10 +140,10 @@ pub enum NodeMessage {
     DiskHistoryReply {
         /// The incarnation from the request.
         incarnation: u64,
-        /// The newest epoch in the request, or the default epoch if its lineage is empty.
+        /// The newest disk epoch in the request, or the default epoch if the request lists none.
         checked: DiskEpoch,
-        /// An epoch of the checked disk that the sender has seen but the lineage lacks, which indicates a
-        /// rollback.
+        /// An epoch of the checked disk that the sender has seen but the request's history lacks, which
+        /// indicates that the disk was restored from an older copy.
         missing: Option<DiskEpoch>,
     },
     /// The response to `ForwardRequest`.
@@ -212,7 +215,8 @@ const MEMBER_BYTES: usize = 4 + 16;
 const LEADER_CHANGE_BYTES_MIN: usize = KEY_BYTES + 4 + 4 + 2;
 
 impl PeerMessage {
-    /// Returns the lowest cluster level at which this message may be sent.
+    /// Returns the lowest cluster level (format version; see `cluster::levels`) at which this message may be
+    /// sent.
     pub fn required_level(&self) -> Level {
         match self {
             PeerMessage::Replica(_, message) => message.required_level(),

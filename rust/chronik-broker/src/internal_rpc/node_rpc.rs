@@ -27,8 +27,8 @@ pub struct NodeRpc {
 }
 
 impl NodeRpc {
-    /// Creates the endpoint. `levels` limits which messages are sent, and `wake` notifies the I/O layer that
-    /// the outbox is not empty.
+    /// Creates the endpoint. Only messages that the active cluster level in `levels` allows are sent. `wake`
+    /// notifies the I/O layer that the outbox is not empty.
     pub(crate) fn new(
         config: &BrokerConfig,
         levels: watch::Receiver<StoredLevels>,
@@ -48,8 +48,8 @@ impl NodeRpc {
     /// Queues a message for another node.
     ///
     /// The message is dropped if the outbox is full, which is safe because every sender retries or recovers.
-    /// A message above this node's active level is dropped too; it can only be a response to a peer that
-    /// activated the level earlier.
+    /// A message that requires a higher cluster level than this node has activated is dropped too; it can
+    /// only be a response to a peer that activated the level earlier.
     pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
         if message.required_level() > self.levels.borrow().active {
             tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");

@@ -184,8 +184,8 @@ impl MetadataView {
     }
 }
 
-/// Lists this node for a pinned connection. It prefers the endpoint of the connection's named listener, then
-/// the pinned address, then the default address.
+/// Returns this node's entry for a client of the pinned address. It prefers the endpoint of the connection's
+/// named listener, then the pinned address, then the default address.
 fn pinned_broker(own: &Registration, listener_endpoint: Option<&Endpoint>) -> ListedBroker {
     ListedBroker {
         id: own.id,

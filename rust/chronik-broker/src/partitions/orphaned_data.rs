@@ -30,8 +30,9 @@ impl Partitions {
         self.unregister_replicas(replicas).await;
     }
 
-    /// Deletes the directories, except those of diverged replicas. It does so in one batch on another thread,
-    /// because deleting hundreds of directories is slow.
+    /// Deletes the directories, except those of replicas that have diverged from the majority, which may hold
+    /// the only copy of acknowledged records. It does so in one batch on another thread, because deleting
+    /// hundreds of directories is slow.
     async fn remove_directories(&self, directories: Vec<String>) -> Option<Result<(), DiskError>> {
         let disk = Arc::clone(self.hosts.own_host().borrow().disk());
         let node = self.config.node.0;

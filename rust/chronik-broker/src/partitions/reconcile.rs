@@ -85,8 +85,9 @@ impl Partitions {
                 let (new_replica, log) = tokio::select! {
                     biased;
                     changed = images.changed() => if changed.is_ok() { break } else { return },
-                    // This node's registration may be recorded on another thread after `state.is_current` was
-                    // evaluated, without a new image.
+                    // The image can become current without changing, because another thread may record this
+                    // node's registration after `state.is_current` was evaluated. Start a new pass in that
+                    // case too.
                     registered = self.membership.startup.await_registered_as_of(image.offset), if !state.is_current => {
                         if registered { break } else { return }
                     }
@@ -147,7 +148,8 @@ impl Partitions {
     async fn start_replicas(&self, replicas: Vec<NewReplica>, state: &mut ReconcileState) {
         let (registered, failed) = self.register_replicas(replicas, &state.startup_directories).await;
         state.failed_to_open.extend(failed.iter().map(|new_replica| new_replica.topic.id));
-        // Writing the registry waits for the disk, and a topic may have been deleted meanwhile.
+        // Read the image again, because a topic may have been deleted while the registry was written to the
+        // disk.
         let image = self.metadata.image();
         for new_replica in registered {
             let topic = new_replica.topic.id;

@@ -96,8 +96,9 @@ impl Partitions {
     }
 }
 
-/// Registers replicas. If the disk is full, it releases reserved space, as the first writes of those replicas
-/// will, but keeps the quarter of the reserve that is set aside for the metadata.
+/// Registers replicas. If the disk is full, it frees part of the disk's preallocated reserve and retries, as
+/// the first writes of those replicas will. It keeps the quarter of the reserve that is set aside for the
+/// metadata.
 fn register_using_reserved_space(
     registry: &ReplicaRegistry,
     replicas: &[(ReplicaId, String)],

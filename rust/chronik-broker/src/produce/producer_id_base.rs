@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// A number that is added to the producer ids of every block. All nodes of a cluster share one instance.
+/// A number that is added to every block of producer ids that the controller reserves. All nodes of a cluster
+/// share one instance.
 ///
 /// After a test has restored an earlier state, the controller reserves the same blocks again, while clients
 /// may still use ids from them. The base moves the new blocks above those ids.

@@ -46,9 +46,9 @@ pub(crate) async fn confirm_leadership(
     led
 }
 
-/// Returns a leader hint for each partition and the addresses of the hinted leaders. Only partitions that are
-/// led by another node get a real hint, and none does on the pinned address, where clients must stay on this
-/// node.
+/// Returns a leader hint for each partition and the addresses of the hinted leaders. Only partitions that
+/// failed with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH get a real hint, and none does on the pinned
+/// address, whose clients know only this node.
 pub(crate) fn leader_hints(
     context: &Context,
     partitions: impl Iterator<Item = (SessionPartition, ErrorCode)>,
@@ -57,7 +57,8 @@ pub(crate) fn leader_hints(
         .map(|((topic, partition), code)| {
             let leader_moved_codes = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
             if context.connection.pinned || !leader_moved_codes.contains(&code) {
-                // Unlike Produce and Fetch, these responses have no default value for "unknown".
+                // Send zeros for "no hint", because unlike in Produce and Fetch, this field has no default
+                // value for "unknown".
                 return LeaderIdAndEpoch { leader_id: 0, leader_epoch: 0 };
             }
             current_leader_hint(

@@ -509,7 +509,8 @@ impl TestCluster {
     }
 }
 
-/// Returns a new client connection, to the pinned address if `pinned` is set.
+/// Returns a new client connection. With `pinned`, it is to the pinned address, where a node presents itself
+/// as the only broker.
 pub fn new_connection(pinned: bool) -> Connection {
     Connection::new(1, SocketAddr::from(([127, 0, 0, 1], 1)), pinned)
 }

@@ -59,8 +59,8 @@ impl ClassicGroups {
         self.groups.remove(name)
     }
 
-    /// Runs `action` on a group, creating the group if necessary. Afterwards the group is dropped if it is
-    /// idle and has no record in the log.
+    /// Runs `action` on a group, creating the group if necessary. Afterwards the group is dropped if it has
+    /// no members, no pending member ids and no record in the log.
     pub(crate) fn update_or_create(
         &mut self,
         ctx: &mut Context<'_>,
@@ -75,7 +75,7 @@ impl ClassicGroups {
         }
     }
 
-    /// Drops the idle groups that no longer have a record in the log.
+    /// Drops the groups that have no members, no pending member ids and no record in the log.
     pub(crate) fn remove_deleted(&mut self, state: &GroupsState) {
         self.groups.retain(|name, group| {
             !group.has_no_members_or_pending_ids() || has_classic_group_record(state, name)

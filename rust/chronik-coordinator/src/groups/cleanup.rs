@@ -73,11 +73,12 @@ pub(crate) fn purge_deleted_topics(ctx: &mut Context<'_>, before: &MetaImage) {
 pub(crate) enum ExpiryScope {
     /// The periodic check, which also deletes empty groups that have no offsets.
     AllGroups,
-    /// A check on request, which leaves groups without offsets until the next periodic one.
+    /// A check that a test has requested. It skips groups without committed offsets, which are left for the
+    /// next periodic check.
     GroupsWithOffsets,
 }
 
-/// Deletes the expired offsets of the groups in `scope`, and those of the groups that then have neither
+/// Deletes the expired offsets of the groups in `scope`, and then each of these groups that has neither
 /// members nor offsets. Share groups never expire.
 pub(crate) fn expire_offsets(ctx: &mut Context<'_>, classics: &mut ClassicGroups, scope: ExpiryScope) {
     let (mut records, mut changed) = (Vec::new(), Vec::new());

@@ -104,7 +104,8 @@ impl TransactionCoordinator {
     }
 }
 
-/// Validates a request of version 4 or lower against the transaction's state.
+/// Decides from the transaction's state what an EndTxn of version 4 or lower does, or which error it gets.
+/// The request must have the current producer ID and epoch.
 fn validate_without_epoch_bump(
     current: &Transaction,
     request: &EndTxnRequest,
@@ -128,7 +129,8 @@ fn validate_without_epoch_bump(
     }
 }
 
-/// Validates a request of version 5 or higher against the transaction's state.
+/// Decides from the transaction's state what an EndTxn of version 5 or higher does, or which error it gets. A
+/// retry has the producer ID and epoch from before the epoch bump.
 fn validate_with_epoch_bump(
     current: &Transaction,
     request: &EndTxnRequest,

@@ -140,7 +140,8 @@ fn init_rotates_producer_id_when_epochs_are_exhausted() {
     let last = init_until_last_epoch(&mut broker);
     assert_eq!(last, (7_001, LAST_EPOCH));
     assert_eq!(broker.init_producer(), (7_002, 0));
-    // The same applies to a producer that bumps its own epoch (KIP-360), and it can retry the request.
+    // A producer that bumps its own last epoch (KIP-360) also gets a new producer id, and a retry of that
+    // request returns the same id.
     let last = init_until_last_epoch(&mut broker);
     let next = producer_from(broker.call(init_request(ID, Some(last))));
     assert_eq!(next, Ok((7_003, 0)));

@@ -223,8 +223,8 @@ impl Proofs {
             if let Some(log_start) = result.log_start.filter(|log_start| *log_start >= 0) {
                 self.seen_log_start.push(proof_of(log_start));
             }
-            // Only a read that passed the read gate proves that an offset is still readable. A lagging
-            // replica may serve records that other replicas have already deleted.
+            // Only a linearizable read proves that an offset is still readable. In the weaker modes, a
+            // lagging replica may serve records that other replicas have already deleted.
             if !fetch.is_redirect() && fetch.args.consistency == Consistency::Linearizable {
                 let number =
                     result.log_start.filter(|start| *start >= 0).unwrap_or(i64::MAX).min(fetch.args.offset);

@@ -81,7 +81,8 @@ impl<'g> GapContext<'g> {
     }
 }
 
-/// Checks the fetch responses and the final phase of one partition for missing records.
+/// Checks one partition for records that a fetch response omitted, or that no client had read by the end of
+/// the final phase, in which every partition is read from start to end.
 pub(super) fn check_gaps(
     findings: &mut Findings<'_, '_>,
     history: &IndexedHistory<'_>,

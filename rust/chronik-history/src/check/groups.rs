@@ -130,7 +130,8 @@ fn check_generations(
     let newest = MaxRegister::new(generations.to_vec());
     for Proof { number: generation, event: id, .. } in generations {
         let event = history.event(*id);
-        // A join response may be delayed and describe an old generation. Only commits must be fenced.
+        // A join response may be delayed and describe an old generation, so only an accepted commit can
+        // violate the `fencing` rule.
         if matches!(event.operation, Operation::Join(_)) {
             continue;
         }

@@ -51,7 +51,8 @@ pub(super) struct IndexedHistory<'a> {
     pub(super) compacted: BTreeMap<&'a str, EventId>,
     /// The earliest `delete` event that may have succeeded, by topic id.
     pub(super) deleted: BTreeMap<&'a str, EventId>,
-    /// The time at which the final phase began, if the history has one.
+    /// The time at which the final phase began, if the history has one. In that phase all faults have been
+    /// removed and every partition is read from start to end.
     pub(super) final_phase_ns: Option<u64>,
 }
 

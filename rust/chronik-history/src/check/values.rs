@@ -152,7 +152,8 @@ impl<'a> Values<'a> {
         (0..self.all.len() as u32).map(ValueId)
     }
 
-    /// Returns the slot at `offset`, or `None` if no value is known to be stored there.
+    /// Returns the value at `offset` and the event that first reported it, or `None` if no value is known to
+    /// be stored there.
     pub(super) fn slot_at(&self, offset: i64) -> Option<Slot> {
         self.slots.get(&offset).copied()
     }

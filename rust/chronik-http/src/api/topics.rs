@@ -32,7 +32,8 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
     // Log sizes require DESCRIBE on the cluster, as in DescribeLogDirs.
     let shows_sizes = context.visibility.may_describe_cluster();
     let topics = shown.iter().map(|(topic, partitions)| {
-        // A total is null if any partition is missing: a partial sum would look like lost records.
+        // A total is null if the offsets of any partition are unknown, because a partial sum would look like
+        // lost records.
         let total = |amount: fn(&DescribeLogDirsPartition) -> i64| {
             let logs = partitions.iter().map(|partition| replicas.get(&leader(partition)?));
             logs.map(|log| log.filter(|log| log.high_watermark >= 0).map(amount)).sum::<Option<i64>>()
@@ -62,7 +63,8 @@ pub(super) async fn describe(context: &RequestContext<'_>, request: &Request) ->
     // Log sizes require DESCRIBE on the cluster, as in DescribeLogDirs.
     let shows_sizes = context.visibility.may_describe_cluster();
     let partitions = shown.iter().map(|partition| {
-        // A node that runs an earlier release does not report offsets.
+        // A node that runs an earlier release reports no high watermark or log start offset, so ignore its
+        // replica.
         let replica = |node| replicas.get(&(node, partition.key)).filter(|replica| replica.high_watermark >= 0);
         let leader = partition.leader.and_then(replica);
         let replicas = partition.assignment.replicas.iter().map(|node| {

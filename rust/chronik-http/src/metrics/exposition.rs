@@ -32,7 +32,8 @@ impl Exposition {
         self.write_sample(metric, kind, "", labels, value);
     }
 
-    /// Reports how many partitions, groups or offsets have no series because of a limit.
+    /// Reports how many partitions, groups or offsets were left out of the scrape to limit the number of
+    /// series.
     pub(super) fn add_omitted_count(&mut self, category: &str, count: usize) {
         self.add_with_labels(OMITTED_SERIES, &[("of", category)], &count);
     }

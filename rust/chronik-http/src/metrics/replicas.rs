@@ -124,8 +124,8 @@ fn write_inventory_metrics(out: &mut Exposition, context: &RequestContext<'_>, i
         .iter()
         .filter_map(|replica| Some((&*context.image.topic_by_id(replica.key.topic)?.name, replica)));
     let mut named: Vec<_> = named.filter(|(topic, _)| context.visibility.may_describe_topic(topic)).collect();
-    // Sort, so that every scrape exports the same partitions and user topics take precedence over internal
-    // ones.
+    // Sort before applying `PARTITION_SERIES_MAX`, so that the same partitions are left out of each scrape,
+    // and internal topics are left out before user topics.
     named.sort_unstable_by_key(|(topic, replica)| (topic.starts_with("__"), *topic, replica.key.partition));
     out.add_omitted_count("partitions", named.len().saturating_sub(limits::PARTITION_SERIES_MAX));
     for (topic, replica) in named.into_iter().take(limits::PARTITION_SERIES_MAX) {

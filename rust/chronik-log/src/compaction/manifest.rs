@@ -161,8 +161,8 @@ impl Manifest {
     }
 }
 
-/// Returns the id that the CRCs of a prefix file's entry headers cover. The top bit of the generation is set,
-/// so it never equals the id of a real segment.
+/// Returns the segment id of a prefix file, which is an input to the CRC of each of its entry headers. The
+/// top bit of the generation is set, so it never equals the id of a real segment.
 pub(crate) fn segment_id((up_to, tombstones_below): PrefixId, number: u32) -> SegmentId {
     SegmentId {
         generation: 1 << 63 | up_to.0.unsigned_abs(),

@@ -119,8 +119,8 @@ const REMEDIES: &[(Errno, &str)] = &[
     (Errno::TIMEDOUT, UNREACHABLE_REMEDY),
     (Errno::NODEV, UNREACHABLE_REMEDY),
     (Errno::NXIO, UNREACHABLE_REMEDY),
-    // These two apply to syncs. For a write they become `DiskError::Full`, and the write is retried when
-    // there is space.
+    // The remedies for `NOSPC` and `DQUOT` apply to failed syncs. For a write these errors become
+    // `DiskError::Full`, and the write is retried when there is space.
     (Errno::NOSPC, "free space and restart the node"),
     (Errno::DQUOT, "raise the quota or free space, and restart the node"),
     (Errno::MFILE, DESCRIPTOR_LIMIT_REMEDY),

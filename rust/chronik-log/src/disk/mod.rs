@@ -53,8 +53,8 @@ pub enum LinkState {
     Deleted,
 }
 
-/// An open file. It is shared with the disk thread, which syncs it and records the last segment in the state
-/// file.
+/// An open file. It is shared with the disk thread, which syncs it and, if it is a log's state file, writes
+/// to it which segment is the newest.
 ///
 /// Overwriting and truncating never change the content seen through other hard links. Appending does, so a
 /// caller that appends checks [`hard_link_state`](DiskFile::hard_link_state) first.

@@ -32,8 +32,9 @@ pub(super) struct CompactedState {
 }
 
 impl CompactedState {
-    /// Creates the state after recovery. If the prefix covers the `oldest` segment, its manifest counts as
-    /// unsynced, because that segment would normally have been dropped after the directory sync.
+    /// Creates the state after recovery. If the `oldest` segment ends at or below the end of the prefix, the
+    /// manifest counts as unsynced: that segment would normally have been dropped after the directory sync,
+    /// so the sync may not have happened.
     pub(super) fn new(prefix: Option<Box<Prefix>>, oldest: Option<&Segment>) -> CompactedState {
         let covers_oldest =
             |manifest: &&Manifest| oldest.is_some_and(|oldest| oldest.end_offset <= manifest.up_to);

@@ -112,8 +112,8 @@ fn a_large_payload_is_shared_and_never_copied() {
     let from_tail = log.read(Offset(0), Offset(1), 1, true).unwrap();
     assert_eq!(from_tail.batches[0].as_ptr(), entry.data.as_ptr());
     log.sync_now().unwrap();
-    // Recovery rewrites entries unless a later header marks them as synced, and a rewrite would copy the
-    // payload.
+    // Append another entry, whose header marks the first as synced. Otherwise recovery would rewrite the
+    // first entry, which would copy its payload.
     let later = Entry { base_offset: Offset(1), ..noop(2, 1) };
     log.append(std::slice::from_ref(&later)).unwrap();
     drop(log);

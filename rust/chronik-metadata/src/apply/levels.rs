@@ -1,4 +1,5 @@
-//! Raises the cluster level, and rejects actions that require a higher level than the cluster has.
+//! Raises the cluster level (the version of the formats that nodes may write), and rejects actions that
+//! require a higher level than the cluster has.
 
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;

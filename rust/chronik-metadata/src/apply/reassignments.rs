@@ -193,8 +193,8 @@ pub(crate) fn cancel_broker_removal(state: &mut ControllerState, id: NodeId) -> 
     state.image.clear_draining(id);
     let before = state.image.clone();
     let is_unrecorded = |assignment: &Assignment| {
-        // A removal that began at cluster level 1 left no displacement records, so only its unfinished moves
-        // can be undone.
+        // A removal that began at cluster level 1 left no `DisplacedReplica` records of which replicas it
+        // moved, so only its unfinished moves can be undone.
         let original = assignment.original_replicas();
         assignment.removing.contains(&id)
             && original.contains(&id)

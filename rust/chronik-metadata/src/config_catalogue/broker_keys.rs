@@ -54,7 +54,8 @@ static CHRONIK: &[ConfigKey] = &[
     boolean("chronik.sasl.oauthbearer.unsecured", "false").implemented(),
     without_default("chronik.ssl.crl", ConfigKind::Password).implemented(),
     without_default("chronik.ssl.crl.location", ConfigKind::String).implemented(),
-    // Disables the read gate, so that a test of the gate can show that it detects stale reads.
+    // `off` disables the read gate, where a read waits until the replica has confirmed the end of the log
+    // with the leader. A test uses it to show that it detects the resulting stale reads.
     string("chronik.test.gate", "on").one_of(allowed_values::ON_OFF).implemented(),
 ];
 

@@ -47,8 +47,8 @@ pub fn broker_keys() -> &'static [ConfigKey] {
 }
 
 /// Returns the broker keys that the controller may use when it applies a command, which are those of release
-/// 0.1. Nodes of both releases can be in one cluster, so a command that names a later key, even to delete it,
-/// must fail on every node.
+/// 0.1. A cluster can mix nodes of release 0.1 and of this release, so a command that names a later key, even
+/// to delete it, must fail on every node.
 fn controller_broker_keys() -> &'static [ConfigKey] {
     static KNOWN: OnceLock<Vec<ConfigKey>> = OnceLock::new();
     KNOWN.get_or_init(|| broker_keys().iter().filter(|key| key.is_known_to_controller).copied().collect())

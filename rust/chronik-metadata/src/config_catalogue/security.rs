@@ -56,8 +56,8 @@ pub fn is_security_critical(name: &str, value: &str) -> bool {
         return value.contains("SSL") || value.contains("SASL");
     }
     let is_security = SECURITY_PREFIXES.iter().any(|prefix| key.name.starts_with(prefix));
-    // A store's type is only validated and enables nothing, and a setting with its default value changes
-    // nothing.
+    // The type of a keystore or truststore enables no protection, and a setting with its default value
+    // changes nothing, so neither is critical.
     is_security
         && key.effect == ConfigEffect::Implemented
         && !key.name.ends_with("store.type")

@@ -82,9 +82,11 @@ pub struct PendingResponse {
 }
 
 impl PendingResponse {
-    /// Waits up to `limit` for the first of these requests of one cluster to end, and returns its outcome.
+    /// Waits up to `limit` for the first of these requests to end, and returns its outcome. All requests must
+    /// belong to the same cluster.
     ///
-    /// The response has no length prefix. A frozen node is detected when `limit` expires, so wait in short slices.
+    /// The response has no length prefix. A frozen node is detected only when `limit` expires, so call this
+    /// repeatedly with a short `limit`.
     pub fn wait_for_first(requests: &[&PendingResponse], limit: Duration) -> Option<RequestOutcome> {
         let signal = &requests.first()?.slot.signal;
         let deadline = Instant::now() + limit;

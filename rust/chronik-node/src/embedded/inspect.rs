@@ -47,8 +47,8 @@ impl Cluster {
         self.http.lock().as_ref().map(|listener| listener.url().to_owned())
     }
 
-    /// Restarts the timeline at the current time. Of the earlier events, it keeps only the current node
-    /// states and leaders.
+    /// Restarts the timeline, the cluster's event history, at the current time. Of the earlier events, it
+    /// keeps only the current node states and leaders.
     pub fn restart_timeline(&self) {
         if let Some(timeline) = &self.context.timeline {
             timeline.reset(self.context.clock.now_us());

@@ -23,7 +23,8 @@ enum CleanupPhase {
     FindingEnd { is_forced: bool },
     /// The leader has cleanup left to do.
     Leader(Cleanup),
-    /// The leader finished at this index, and the followers have yet to catch up.
+    /// The leader had applied this Raft index when it finished its cleanup. The followers have yet to apply
+    /// it and finish theirs.
     Followers { applied: Index },
 }
 
@@ -159,7 +160,8 @@ fn advance_phase(
     statuses: &Statuses,
 ) -> bool {
     let status = |node: NodeId| statuses.get(&(key, node));
-    // A replica with a lower term than a follower has been deposed, even if it has not noticed yet.
+    // A leader with a lower term than a replica that it can reach has been deposed, even if it has not
+    // noticed yet, so it is skipped.
     let current_leader = |node: NodeId| {
         let leader = status(node).filter(|status| status.is_established_leader)?;
         let replicas = quorums.replicas_reachable_from(node, key);

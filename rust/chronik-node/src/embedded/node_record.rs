@@ -88,8 +88,8 @@ pub(crate) struct ClusterContext {
     /// The base that is added to new producer ids. Restoring a snapshot raises it, so that ids are not
     /// reused.
     pub(crate) producer_id_base: Arc<ProducerIdBase>,
-    /// The broker time at which the cluster was opened from a snapshot file. No data counts as older than
-    /// that.
+    /// The broker time at which the cluster was started from a snapshot, if it was. For retention and expiry,
+    /// the age of older data is measured from this time.
     pub(crate) ages_from_ms: Option<i64>,
     pub(crate) timeline: Option<Arc<Timeline>>,
 }

@@ -78,7 +78,8 @@ pub struct ClusterOptions {
     pub fetch_from_followers: bool,
     /// The longest wait at the read gate, in milliseconds.
     pub gate_cap_ms: u64,
-    /// Whether reads pass the read gate. A test sets it to `false` to show that it fails without the gate.
+    /// Whether reads wait at the read gate. A test sets it to `false` to show that reads can be stale without
+    /// the gate.
     pub read_gate: bool,
     /// Whether the cluster records a timeline of events.
     pub timeline: bool,

@@ -25,8 +25,8 @@ impl Cluster {
     pub fn advance_clock(&self, by_ms: i64) -> Result<(), ClusterError> {
         let has_faults = self.links.has_faults();
         let limit = if has_faults { limits::DUE_WORK_WITH_FAULTS_TIMEOUT } else { limits::DUE_WORK_TIMEOUT };
-        // A coordinator restarts all timeouts when it becomes active, so one that became active after the
-        // clock moved would expire nothing.
+        // Wait for the coordinators before moving the clock. A coordinator restarts all timeouts when it
+        // becomes active, so one that became active after the clock moved would expire nothing.
         match await_coordinators(&self.runner, Instant::now() + limit) {
             Ok(_) | Err(ClusterError::NoLiveNode) => {}
             Err(error) => return Err(error),

@@ -130,8 +130,8 @@ fn try_bind_all(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
 }
 
 fn bind(address: SocketAddr) -> io::Result<(Socket, PortClaim)> {
-    // Create the socket under the claim's lock too. A child forked between creation and claim would keep the
-    // socket open.
+    // Create the socket inside `PortClaim::bind`, whose lock blocks forks. A child forked before the port is
+    // claimed would not know that it must close its copy of the socket.
     PortClaim::bind(|| {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
         // Connections of a previous incarnation may still be in TIME_WAIT, and must not prevent a restarted

@@ -26,8 +26,8 @@ impl SecurityReview<'_> {
             } else if let Some(reason) = self.unused_prefix_reason(parsed) {
                 self.report_unused(name, is_security_critical(name, value), &reason);
             } else if parsed.key == JAAS && parsed.mechanism.is_none() {
-                // This is only a warning: users that are ignored cannot authenticate, so no protection is
-                // lost.
+                // Without a mechanism prefix, the JAAS setting is ignored. This is only a warning: the users
+                // that it defines cannot authenticate, so no protection is lost.
                 self.report_unused(
                     name,
                     false,

@@ -38,8 +38,8 @@ pub(super) fn start_listeners(
                 tracing::info!("node {id} serves metrics at {}/metrics", listener.url());
                 listeners.push(listener);
             }
-            // Only warn. Earlier releases ignored this setting, so nodes on one host may share the same port
-            // and must still be able to start.
+            // Only warn. Earlier releases ignored the metrics port, so several nodes on one machine may be
+            // configured with the same port and must still be able to start.
             Err(error) => tracing::warn!("node {id} cannot serve metrics on port {port}: {error}"),
         }
     }

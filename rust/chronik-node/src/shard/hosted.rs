@@ -1,5 +1,5 @@
-//! The part of a node that runs on one shard: its host, its broker, its tasks, and the messages that wait
-//! while it is frozen.
+//! The part of a node that runs on one shard: its host (the set of its replicas on that shard), its broker,
+//! its tasks, and the messages that wait while it is frozen.
 
 use std::cell::{Cell, RefCell};
 use std::collections::btree_map::{BTreeMap, Entry};
@@ -200,8 +200,8 @@ impl HostedNode {
         if self.shard == 0 { self.state.rpc.take_outgoing_messages() } else { Vec::new() }
     }
 
-    /// Runs one turn of the host, and starts the sync job, cold reads and log tasks that result from it.
-    /// Returns `None` if the host has no pending work.
+    /// Runs one turn of the host, and starts the resulting sync job, background log tasks and cold reads
+    /// (which load log ranges into the page cache). Returns `None` if the host has no pending work.
     pub(crate) fn run_turn(&self, now_ms: u64) -> Option<TurnOutput> {
         if !self.host.borrow().needs_turn() {
             return None;

@@ -138,7 +138,8 @@ impl Shard {
 
     /// Removes all nodes atomically and discards delayed messages. The caller must end the nodes' tasks.
     pub(crate) fn take_all_nodes(&self) -> Vec<Rc<HostedNode>> {
-        // After a restore, a message of the discarded run would describe a state that its sender never had.
+        // Discard the delayed messages: after a snapshot is restored, they would describe a state that their
+        // restored sender never had.
         *self.delayed.borrow_mut() = DelayQueue::default();
         self.hosted_nodes.take()
     }

@@ -1,8 +1,9 @@
-//! The shard's event loop: the single task that drives every host on the shard. One iteration is a turn.
+//! The shard's event loop: the single task that drives every host (the replicas of one node) on the shard.
+//! One iteration is a turn.
 //!
 //! The task is scheduled after everything that was ready before it, so connections have already been read and
-//! their records appended. A turn then takes the Raft `ready()` of every dirty group, delivers the resulting
-//! messages, and repeats until no group makes progress.
+//! their records appended. A turn then takes the Raft `ready()` of every group with pending work, delivers
+//! the resulting messages, and repeats until no group makes progress.
 //!
 //! In an embedded cluster, an append is thus replicated, committed and applied on the leader within one poll
 //! of this task. The turn then yields so that the responses are written, and the followers process the new

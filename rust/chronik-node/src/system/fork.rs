@@ -108,9 +108,9 @@ fn lock_claims() -> MutexGuard<'static, Claims> {
     CLAIMS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Blocks other threads from claiming ports or directories and from sending lines to the log feed. The
-/// forking thread holds it across the fork, because a lock that another thread held would stay locked in the
-/// child permanently.
+/// Blocks other threads from claiming ports or directories and from queuing diagnostic log lines (the feed in
+/// `telemetry::logs`). The forking thread holds this guard across the fork, because a lock that another
+/// thread held would stay locked in the child permanently.
 pub struct ForkGuard {
     _claims: MutexGuard<'static, Claims>,
     _feed: FeedGuard,

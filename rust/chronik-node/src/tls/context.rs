@@ -46,8 +46,8 @@ impl TlsContext {
     /// Reads the stores, and logs a warning for a certificate that expires soon.
     pub(crate) fn read(mut settings: TlsSettings) -> Result<TlsContext, String> {
         if settings.client_auth == ClientAuth::None {
-            // A Kafka configuration may also have a trust store for the broker's outgoing connections, which
-            // chronik does not need.
+            // A port that requests no client certificates ignores its trust stores and revocation lists. A
+            // Kafka configuration may still have them for the broker's outgoing connections.
             settings.trust_stores.clear();
             settings.revocation_lists.clear();
         }

@@ -54,9 +54,10 @@ impl Host {
         self.replicas.shared.env.disk_space.space() != DiskSpace::Available
     }
 
-    /// Delivers a message from a replica on another node. The message is buffered if its sender has not been
-    /// [released](Host::release_peer) after a restart, or briefly if its group does not exist here yet. A
-    /// message for a replica that could not be opened is dropped, as if this node were down.
+    /// Delivers a message from a replica on another node. After a restart, the message is buffered until its
+    /// sender has checked this node's disk for a rollback (see [`Host::release_peer_messages`]). It is also
+    /// buffered briefly if its group does not exist here yet. A message for a replica that could not be
+    /// opened is dropped, as if this node were down.
     pub fn on_message(&mut self, from: NodeId, key: PartitionKey, message: ReplicaMessage) {
         if let Some(held) = self.held.as_mut().filter(|held| held.should_hold(from)) {
             return held.push(from, key, message);

@@ -354,8 +354,8 @@ impl Host {
     }
 
     /// Makes the leader report again through [`Host::take_completed_reassignments`] once its group has
-    /// reached its target. This is needed when the target is unchanged for the leader, because it never saw
-    /// an intermediate one.
+    /// reached its target membership. Setting an unchanged target triggers no report, and a new reassignment
+    /// looks unchanged if this node never saw the target in between.
     pub fn request_completion_report(&mut self, key: PartitionKey) {
         self.replicas.with_replica(key, |replica, shared| {
             replica.request_completion_report(&shared.env, &mut shared.queues)

@@ -26,7 +26,8 @@ impl Host {
         }
     }
 
-    /// Takes what the replicas have reported about the disk since the last call.
+    /// Takes whether any replica has written entries, or was found to lack entries that it had acknowledged,
+    /// since the last call.
     pub fn take_disk_activity(&mut self) -> DiskActivity {
         std::mem::take(&mut self.replicas.shared.outbox.disk_activity)
     }

@@ -171,9 +171,9 @@ impl SyncState {
     }
 }
 
-/// Takes the logs for the next job: all that are in use, and a limited number of idle ones. Thousands of idle
-/// groups may hold elections at once, and a produce that shared a job with all their votes would wait for
-/// seconds.
+/// Takes the logs for the next job: all that are in use (see `Replica::is_in_use`), and a limited number of
+/// the others. Thousands of groups without clients may hold elections at once, and a produce that shared a
+/// job with all their votes would wait for seconds.
 fn take_unsynced(replicas: &mut Replicas) -> BTreeSet<PartitionKey> {
     let mut keys = std::mem::take(&mut replicas.shared.queues.unsynced);
     if keys.len() > limits::IDLE_LOGS_PER_SYNC_MAX {

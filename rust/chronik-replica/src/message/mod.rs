@@ -61,8 +61,9 @@ pub enum ChecksumComparison {
 pub enum ReplicaMessage {
     /// A message of the Raft protocol.
     Raft(Message),
-    /// The response of an [unadmitted replica](crate::VoterStatus::Learner) to an append or a heartbeat. The
-    /// leader uses it only to decide what to send next; it counts toward no quorum.
+    /// The response to an append or a heartbeat from a [replica on a replaced or rolled-back
+    /// disk](crate::VoterStatus::Learner). The leader uses it only to decide what to send next; it counts
+    /// toward no quorum.
     LearnerResponse(Message),
     /// A follower's request to the leader to confirm its leadership and return its commit index (see `gate`).
     ReadIndexRequest {
@@ -155,7 +156,7 @@ pub enum DurableResponse {
 }
 
 impl ReplicaMessage {
-    /// Returns the lowest cluster level at which this message may be sent.
+    /// Returns the lowest cluster level (the cluster-wide format version) at which this message may be sent.
     pub fn required_level(&self) -> Level {
         match self {
             ReplicaMessage::Checksum { .. }
@@ -173,8 +174,8 @@ impl ReplicaMessage {
             | ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::PrefixChunk { .. }
             | ReplicaMessage::Hibernate { .. } => Level::V1,
-            // This request only follows an offer, so its receiver understands it. The follower may need the
-            // offered snapshot to learn of the new level.
+            // Allowed at level 1: this request only follows a `SnapshotOffer`, so its receiver understands
+            // it, and the follower may need the offered snapshot to learn that the level was raised.
             ReplicaMessage::SnapshotRequest { .. } => Level::V1,
             ReplicaMessage::SnapshotOffer { .. } | ReplicaMessage::SnapshotChunk { .. } => Level::V2,
         }

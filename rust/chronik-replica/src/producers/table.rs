@@ -49,7 +49,8 @@ impl AppliedProducers {
         AppliedProducers { has_removed_producers: true, ..AppliedProducers::default() }
     }
 
-    /// Validates a batch against the applied state only. Any batch of an unknown producer is accepted.
+    /// Checks a batch's epoch, sequence numbers and transaction against the applied state only, ignoring
+    /// proposals in flight. Any batch of an unknown producer is accepted.
     pub(crate) fn check_batch(&self, batch: &ProducerBatch) -> BatchDecision {
         if let Some(producer) = self.by_id.get(&batch.producer) {
             return check_batch(batch, producer.status, producer.batches.iter());

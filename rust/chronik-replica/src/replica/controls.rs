@@ -1,7 +1,8 @@
-//! Control entries that a leader has requested and not applied yet.
+//! Control entries that a leader has requested and not applied yet. These Raft entries move the log start
+//! offset, expire producers, start a compaction or restart the log checksums.
 //!
-//! Each kind has its own slot, so a request never displaces one of another kind. Whether an entry is in flight is
-//! derived from its index and the applied index: there is no flag that could outlive its operation.
+//! Each kind has its own slot, so a request never displaces one of another kind. Whether an entry is in
+//! flight is derived from its index and the applied index: there is no flag that could outlive its operation.
 
 use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};

@@ -41,8 +41,8 @@ impl DiskBudget {
         }
     }
 
-    /// Returns the disk space as it affects this partition. A partition without a state machine cannot use
-    /// the reserves, so it sees `Exhausted` as `Full`.
+    /// Returns the disk space as it affects this partition. Only metadata and coordinator partitions can
+    /// still append when the disk is `Full`, so all others see `Exhausted` as `Full`.
     pub(super) fn effective_space(&self, env: &Environment) -> DiskSpace {
         let space = env.disk_space.space();
         if self.has_state_machine { space } else { space.max(DiskSpace::Full) }

@@ -131,7 +131,8 @@ impl Replica {
         env: &Environment,
         outbox: &mut Outbox,
     ) {
-        // The checkpoint of a probe arrives before the append from which Raft learns the leader's id.
+        // The checkpoint that precedes a probe arrives before Raft has learned the leader's id from that
+        // append, so fall back to the member on the sender's node.
         let is_following = self.member.remote_leader() == Some(from);
         let id = if is_following { self.member.leader_id() } else { self.member.raft_id_of(from) };
         if term < self.term() || id == raft::INVALID_ID {
@@ -177,7 +178,8 @@ impl Replica {
         if own != checkpoint.checksum {
             return self.enter_conflict(leader, index, env, outbox);
         }
-        // A checkpoint in the leader's own term covers everything that was committed before it.
+        // A match at an entry of the leader's own term ends the conflict, because that checksum includes
+        // everything that earlier leaders committed.
         if self.divergence.is_in_conflict() && self.member.term_at(index.0) == Some(leader.term.0) {
             self.end_conflict();
         }

@@ -6,7 +6,7 @@
 //! configuration and responds normally (see `members`).
 //!
 //! Raft's configuration may still list a learner as a voter. The leader therefore keeps the learner's
-//! `matched_index` index in Raft at 0, uses Raft's progress only to decide what to send next, and tracks the real
+//! `matched` index in Raft at 0, uses Raft's `Progress` only to decide what to send next, and tracks the real
 //! position here. Commits, the ISR, ReadIndex confirmations and the leader's quorum check thus depend on real
 //! voters only.
 

@@ -148,7 +148,7 @@ impl Replica {
     /// [`Host::run_cleanup_step`](crate::Host::run_cleanup_step).
     ///
     /// Unlike the periodic cleanup, it waits neither for a pause in the appends nor for a lagging follower,
-    /// which may be frozen. Such a follower catches up from a snapshot.
+    /// whose node the test may have frozen. Such a follower catches up from a snapshot.
     pub(crate) fn run_cleanup_step(
         &mut self,
         now_wall_ms: i64,

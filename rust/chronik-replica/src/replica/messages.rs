@@ -227,8 +227,9 @@ fn is_valid_for_member(member: &mut RaftMember, from: NodeId, message: &Message,
         && member.adopt_id_and_check_recipient(message, env)
 }
 
-/// Whether Raft may process this message. The disk must have space for an append, a snapshot must be valid,
-/// and a leadership transfer must not assume more disk space than there is.
+/// Whether Raft may process this message. The disk must have space for an append. A snapshot must decode and
+/// match the index, term and members in the message. A leadership transfer must not assume more disk space
+/// than this node has.
 fn check_disk_space_and_snapshot(member: &mut RaftMember, message: &Message, env: &Environment) -> bool {
     match message.get_msg_type() {
         MessageType::MsgAppend => {

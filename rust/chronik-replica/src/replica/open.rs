@@ -73,8 +73,8 @@ impl Replica {
         let node = env.config.node;
         let successor = spec.successor.map(|generation| raft_id(MemberId { node, generation }));
         let configured_id = raft_id(MemberId { node, generation: spec.generation });
-        // If the group has admitted this disk as the replacement for a lost one, the replica runs under its
-        // successor id.
+        // If the group has admitted this disk as the replacement for a lost one, the replica runs under the
+        // new Raft id from `spec.successor` instead of the configured one.
         let admitted_id =
             successor.filter(|successor| *successor != configured_id && members.contains(*successor));
         let voter_status = if admitted_id.is_some() { Some(VoterStatus::Voter) } else { spec.voter_status };

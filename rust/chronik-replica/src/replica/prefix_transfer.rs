@@ -178,7 +178,8 @@ fn next_position(
             member.disk_budget.record_disk_full(env);
             Ok(None)
         }
-        // A manifest that cannot be decoded comes from a node that runs another version.
+        // A manifest (the list of the prefix's files) that cannot be decoded comes from a node that runs
+        // another version, so it does not stop this replica.
         Err(LogError::Corrupt { .. }) => Ok(None),
         Err(error) => Err(format!("cannot write compacted files: {error}")),
     }

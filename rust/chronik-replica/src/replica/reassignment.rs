@@ -170,7 +170,8 @@ impl Reassignment {
         let is_unchecked = is_injected(Mutant::RemovalIgnoresMajority);
         members.next_step(&self.target, member.raft_id(), |change| match change {
             MemberChange::Add(new) => adding_members.try_take(key, new.node, down),
-            // An additional live voter cannot cost the majority, so a promotion need not wait for new responses.
+            // An additional live voter cannot cause the loss of a live majority, so a promotion relies on the
+            // ISR and does not wait for new responses.
             MemberChange::Promote(new) => {
                 let promoted = raft_id(new);
                 !down.contains(&new.node)

@@ -14,7 +14,8 @@ use super::raft_member::RaftMember;
 use crate::limits;
 use crate::shared::{Environment, Shared, WorkQueues};
 
-/// The log's last index at the time `since_ms`. It shows later which entries are old enough to be indexed.
+/// The log's last index at the time `since_ms`. A later check uses it to find the entries that are old enough
+/// to be written to a segment's index file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct LastIndexSample {
     last_index: Index,

@@ -191,7 +191,7 @@ impl ScriptRunner {
     }
 
     /// `ask NODE [times=COUNT] [wait=MS] [unsettled]`: starts `COUNT` reads at the node's read gate, with a
-    /// timeout of `MS`.
+    /// timeout of `MS`. With `unsettled`, their messages are sent but not delivered.
     fn start_reads(&mut self, node: i32, options: &[&str]) {
         let option =
             |name: &str| options.iter().find_map(|word| word.strip_prefix(name)?.parse::<u64>().ok());

@@ -97,8 +97,8 @@ impl PrincipalRules {
         })
     }
 
-    /// Maps a formatted distinguished name to a principal exactly as Kafka does, without support for legacy
-    /// keywords.
+    /// Maps a formatted distinguished name to a principal exactly as Kafka does, without support for the
+    /// additional attribute keywords of release 0.1, such as `EMAIL=`.
     ///
     /// # Errors
     /// No rule matches, or a rule exceeds the backtracking limit.

@@ -61,8 +61,9 @@ pub fn credential_from_salted_password(
 
 /// Returns a fake credential, with a salt and iteration count but empty keys, for a user that does not exist.
 ///
-/// Tools differ in the salts that they choose, so the decoy imitates one of the first `existing` credentials
-/// of the mechanism. It is the same on every node and at every attempt.
+/// Tools differ in the salts that they choose, so the decoy imitates the salt format and iteration count of a
+/// real credential: one of the first `DECOY_TEMPLATES_MAX` in `existing`, the credentials of the mechanism.
+/// For the same user and `existing`, it is the same on every node and at every attempt.
 pub fn decoy_credential<'a>(
     existing: impl IntoIterator<Item = &'a ScramCredential>,
     user: &str,
@@ -82,7 +83,8 @@ pub fn decoy_credential<'a>(
     let salt = match template.filter(|template| !template.salt.iter().all(is_base_36)) {
         Some(template) => bytes.take(template.salt.len()).collect(),
         None => {
-            // Kafka's tools write a 130-bit number in base 36. Its last digit is drawn separately, to fit in a `u128`.
+            // Imitate the salts of Kafka's tools, which are 130-bit numbers in base 36. The last digit is
+            // drawn separately, so that the rest fits in a `u128`.
             let (mut rest, last) = (number() % (u128::MAX / 9), number() % 36);
             let mut digits = vec![last];
             while rest > 0 {

@@ -181,7 +181,8 @@ impl Jwk {
                 let (n, e) =
                     (decode_integer("n", self.n.as_deref())?, decode_integer("e", self.e.as_deref())?);
                 let bits = n.len() * 8 - n.first().map_or(0, |first| first.leading_zeros() as usize);
-                // Like `ring`, count whole bytes: some generators produce a modulus of 2,047 bits.
+                // Like `ring`, round the size up to whole bytes, so that the 2,047-bit moduli of some
+                // generators are accepted.
                 if !RSA_BITS.contains(&(n.len() * 8)) {
                     return Err(format!("its modulus has {bits} bits instead of 2048 to 8192"));
                 }
@@ -267,7 +268,8 @@ mod tests {
     const SIGNED: &str = "eyJhbGciOiJSUzI1NiJ9.eyJpc3MiOiJqb2UiLA0KICJleHAiOjEzMDA4MTkzODAsDQogImh0dHA6Ly9leGFtcGxlLmNvbS9pc19yb290Ijp0cnVlfQ";
     const SIGNATURE: &str = "cC4hiUPoj9Eetdgtv3hF80EGrhuB__dzERat0XF9g2VtQgr9PJbu3XOiZj5RZmh7AAuHIm4Bh-0Qc_lF5YKt_O8W2Fp5jujGbds9uJdbF9CUAr7t1dnZcAcQjbKBYNX4BAynRFdiuB--f_nZLgrnbyTyWzO75vRK5h6xBArLIARNPvkSjtQBMHlb1L07Qe7K0GarZRmB_eSN9383LcOLn6_dO--xi12jzDwusC-eOkHWEsqtFZESc6BfI7noOPqvhJ1phCnvWh6IeYI2w9QOYEUipUTI8np6LbgGY9Fs98rqVt5AXLIhWkWywlVmtVrBp0igcN_IoypGlUPQGe77Rw";
 
-    /// Verifies the example with its key, after changing some of the key's parameters.
+    /// Verifies the example signature of RFC 7515 with its key, after applying `changes` to the key's
+    /// parameters.
     fn verify_with_modified_key(changes: &Value) -> Result<(), String> {
         let mut key: Value = serde_json::from_str(KEY).unwrap();
         key["kid"] = "a".into();

@@ -37,7 +37,8 @@ pub(super) fn resolve(
     let mut used_addresses = vec![kafka.clone()];
     used_addresses.extend(listeners.pinned_port.as_ref().map(|port| on_kafka_host(port.value)));
     used_addresses.extend(listeners.raft.as_ref().map(|raft| raft.value.clone()));
-    // Reserve the ports of peers on this machine, which may start later.
+    // Count the loopback addresses of peers as used, because those peers run on this machine and may start
+    // later.
     let peer_addresses = peers.iter().flat_map(|peer| peer.kafka.iter().chain([&peer.raft]));
     used_addresses.extend(peer_addresses.filter(|address| address.is_loopback()).cloned());
     let check_unused = |address: HostPort| match used_addresses

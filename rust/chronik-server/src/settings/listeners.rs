@@ -133,8 +133,9 @@ fn first_listener_from_kafka_config(
         Ok((listeners, advertised_only)) => {
             let has_several = listeners.len() > 1;
             let first = listeners.into_iter().next();
-            // With several listeners, the peer entry may describe another one. So if the first listener is
-            // bound to a specific host, advertise that address by default.
+            // With several listeners, the Kafka address in this node's peer entry may not be that of the
+            // first. So if the first listener is bound to a specific host, advertise its bind address by
+            // default.
             let specific_bind = first
                 .as_ref()
                 .map(|first| first.bind.clone())

@@ -57,8 +57,8 @@ pub(super) fn resolve(
     }
     let factor =
         clamp_to_limit(factor, REPLICATION_FACTOR_DEFAULT, nodes, "replication factor", "nodes", findings);
-    // Limit this by the effective replication factor. Otherwise a capped factor would create topics that
-    // reject every produce with `acks=all`.
+    // Cap `min.insync.replicas` at the effective replication factor. Otherwise a capped factor would create
+    // topics that reject every produce with `acks=all`.
     let min_insync = clamp_to_limit(
         min_insync,
         MIN_INSYNC_REPLICAS_DEFAULT,

@@ -65,8 +65,8 @@ pub fn validate_records(batch: &BatchView, rules: &RecordRules) -> Result<Record
         return check_no_trailing_bytes(batch, records.next_position == records.payload.len())
             .map(|()| summary);
     }
-    // Compacted topics get the lower limit: compaction decompresses a whole batch in memory, and can never
-    // remove a batch that it cannot read.
+    // Compacted topics get the lower limit on the decompressed size: compaction decompresses a whole batch in
+    // memory, and can never remove a batch that it cannot read.
     let limit = if rules.requires_key { MAX_DECOMPRESSED_BYTES } else { MAX_STREAMED_BYTES };
     let mut stream = DecompressedStream::new(batch, limit)?;
     let summary = validate_each_record(batch, rules, &mut stream)?;

@@ -73,7 +73,8 @@ message! {
         offset_lag: i64 [1..],
         /// Whether this is a future replica, which is being copied here from another directory.
         is_future_key: bool [1..],
-        /// The high watermark as this replica knows it. It does not pass the read gate, so it may be stale.
+        /// The high watermark as this replica knows it. It is not confirmed with the leader, so it may be
+        /// stale.
         high_watermark: i64 [2.., tag 10_000] = -1,
         log_start_offset: i64 [2.., tag 10_001] = -1,
     }

@@ -14,7 +14,7 @@ ROUNDS = int(sys.argv[1]) if len(sys.argv) > 1 else 5
 SEEDED_RECORDS = 100_000
 VALUE_BYTES = 100
 TOPICS_PER_ROUND = 20
-# `records` reads the whole topic, so each topic gets only a few.
+# `cluster.records` reads the whole topic on each call, so each topic gets only a few records.
 RECORDS_PER_TOPIC = 10
 
 

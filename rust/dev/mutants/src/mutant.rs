@@ -183,8 +183,8 @@ mutants! {
     SequenceIgnoresInFlight = "sequence-one-level",
     /// A metadata replica skips a command that it cannot decode.
     UnknownCommandSkipped = "unknown-command-skipped",
-    /// A node activates a new cluster level, and writes its formats, before every node's disk requires that
-    /// level.
+    /// A node starts writing the formats of a new cluster level before every peer has stored that level as
+    /// required, which is what keeps older releases from running.
     LevelActiveBeforeAllRequireIt = "level-active-before-all-require-it",
     /// A Produce request overtakes an earlier one on the same connection that is waiting for its topic's
     /// metadata. Caught by: the rejection of a batch that was sent in order.
@@ -235,8 +235,8 @@ mutants! {
     MarkersBeforeDecision = "markers-before-decision",
 
     // Compaction.
-    /// Compaction drops tombstones before their retention has expired. Caught by: a consumer that reads from
-    /// the beginning and misses a deletion, or replicas that differ above the bound of the compaction plan.
+    /// Compaction drops tombstones before their retention has expired. Caught by: a tombstone that is missing
+    /// before `delete.retention.ms` has passed.
     TombstoneDroppedEarly = "tombstone-dropped-early",
     /// Compaction drops the newest value of a key along with the older ones. Caught by: a lost key.
     NewestValueDropped = "newest-value-dropped",
@@ -251,11 +251,12 @@ mutants! {
     /// Snapshot chunks are concatenated in arrival order, ignoring their positions. Caught by: a follower
     /// that never catches up over a link that duplicates messages.
     SnapshotChunksUnordered = "snapshot-chunks-unordered",
-    /// Coordinators accept writes regardless of the size of their state. Caught by: a commit beyond the
-    /// limit.
+    /// Coordinators accept writes regardless of the size of their state. Caught by: an offset commit that is
+    /// accepted although the state exceeds its size limit.
     StateUnbounded = "state-unbounded",
-    /// A change of the log start offset displaces a proposed compaction, which then counts as in flight
-    /// permanently. Caught by: a topic with `retention.bytes` that is no longer compacted.
+    /// A pending change of the log start offset discards a compaction entry that is waiting to be proposed,
+    /// and that compaction then counts as in flight permanently. Caught by: a topic with `retention.bytes`
+    /// that is no longer compacted.
     CompactionDisplaced = "compaction-displaced",
     /// A transaction marker that compaction has emptied is served as a control batch. Caught by: a consumer
     /// that expects the batch to contain a control record.
@@ -284,8 +285,8 @@ mutants! {
     // Missing files.
     /// A replica whose directory was deleted is recreated empty and keeps its vote. Caught by: `lost-write`.
     MissingReplicaIsNew = "missing-replica-is-new",
-    /// A sync does not record a new last segment, so the log opens even if that file is missing. Caught by:
-    /// `lost-write`.
+    /// A sync does not record in the state file that the log has a new last segment, so the log opens even if
+    /// that segment's file is missing. Caught by: `lost-write`.
     LastSegmentUnrecorded = "last-segment-unrecorded",
     /// A compacted log opens without its manifest, and deletes the compacted files. Caught by: `lost-write`.
     MissingManifestIgnored = "missing-manifest-ignored",

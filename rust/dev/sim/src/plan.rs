@@ -63,10 +63,12 @@ pub struct ClusterPlan {
     /// Overrides the size of the chunks in which snapshots are sent, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_chunk_bytes: Option<u64>,
-    /// Whether the nodes start on a release that supports only cluster level 1.
+    /// Whether the nodes start on a release that supports only cluster level 1. The level selects the formats
+    /// that nodes store and send to each other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub previous_release: bool,
-    /// Whether the read gate is disabled. This is a negative control: the checker must then find stale reads.
+    /// Whether the read gate is disabled, so that replicas serve reads without confirming that they are up to
+    /// date. This is a negative control: the checker must then find stale reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gate_off: bool,
 }

@@ -19,7 +19,7 @@ JOIN_FIELDS: dict[str, Any] = {
     "topic_partitions": [],
 }
 
-# The fields of a successful heartbeat response. Without them, only the error code remains.
+# The fields of a successful heartbeat response. Omitting them in `normalize` leaves only the error code.
 SUCCESS_FIELDS = ("member_id", "member_epoch", "heartbeat_interval_ms", "assignment")
 
 

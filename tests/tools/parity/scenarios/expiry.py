@@ -30,7 +30,7 @@ SETTINGS = {
 }
 WAIT_SECONDS = 15.0
 SHARE_FETCHES_MAX = 60
-# Each empty fetch waits 500 ms, so this many last twice as long as a record lock.
+# Each empty fetch waits 500 ms, so this number of fetches takes twice as long as a record lock lasts.
 EMPTY_SHARE_FETCHES = 4
 
 

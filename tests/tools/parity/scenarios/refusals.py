@@ -1,4 +1,4 @@
-"""Every request from users who lack permissions: the error, its level in the response, and the ACLs that avoid it."""
+"""Every request from users without permissions: the error, where in the response it is, and the ACLs that avoid it."""
 
 from __future__ import annotations
 

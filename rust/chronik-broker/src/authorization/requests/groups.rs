@@ -174,7 +174,8 @@ impl AuthorizableRequest for StreamsGroupHeartbeatRequest {
     fn authorize(&self, _version: i16, permissions: &Permissions) -> AuthorizationResult {
         permissions.authorize_group(&self.group_id)?;
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        // The handler checks CREATE whenever it finds an internal topic missing, which can be at any later heartbeat.
+        // The Create permission is not checked here. The handler checks it whenever it finds one of the
+        // topology's internal topics missing, which can be at any later heartbeat.
         subtopologies
             .flat_map(|subtopology| subtopology_topics!(subtopology))
             .try_for_each(|topic| permissions.authorize_topic(topic))

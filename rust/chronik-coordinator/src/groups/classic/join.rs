@@ -102,8 +102,8 @@ impl ClassicGroup {
         let known = self.members.all().get(member_id);
         match self.state {
             ClassicState::Empty => members_max > 0 && self.has_capacity_for_pending_member(ctx, member_id),
-            // During a rebalance, members are admitted in the order in which they join, so a late member may
-            // be rejected.
+            // During a rebalance, only members that have already joined count towards `members_max`, so an
+            // existing member that rejoins late may be rejected.
             ClassicState::PreparingRebalance => {
                 known.is_some_and(|member| member.join.is_some())
                     || self.members.joined_ids().count() < members_max
@@ -126,8 +126,9 @@ impl ClassicGroup {
         others + bytes(&request.protocols) <= limits::GROUP_METADATA_BYTES_MAX
     }
 
-    /// Whether the request stays within the limit on pending member ids. They have the same limit as members,
-    /// because clients may never retry with them.
+    /// Whether the request stays within the limit on pending member ids, which were returned with
+    /// MEMBER_ID_REQUIRED and not used yet. Clients may never retry with them, so their number is limited to
+    /// `members_max` too.
     fn has_capacity_for_pending_member(&self, ctx: &Context<'_>, member_id: &str) -> bool {
         !member_id.is_empty() || self.pending.len() < ctx.config.classic.members_max
     }

@@ -158,8 +158,8 @@ impl ClassicGroup {
         self.reject_parked_syncs(ctx, error);
     }
 
-    /// Removes a member and fails its parked requests with `error`. The caller is responsible for the
-    /// resulting rebalance.
+    /// Removes a member and fails its parked requests with `error`. It does not start or advance a rebalance;
+    /// the caller must do that.
     pub(super) fn remove_member(&mut self, ctx: &mut Context<'_>, id: &Arc<str>, error: ErrorCode) {
         let Some(member) = self.members.remove(id) else { return };
         if let Some(request_id) = member.join {

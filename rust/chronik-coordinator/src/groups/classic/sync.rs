@@ -78,8 +78,9 @@ impl ClassicGroup {
         self.transition_to(ctx, ClassicState::Stable);
         let record = self.to_record();
         if is_too_large(&record) {
-            // Kafka fails the append of such a record too. The next rebalance will have the same result, so
-            // report an error to the members.
+            // Kafka also fails to append a group record of this size. The next rebalance would produce an
+            // equally large one, so fail the SyncGroup requests with UNKNOWN_SERVER_ERROR instead of only
+            // telling the members to rejoin.
             (self.state, self.state_since_ms) = previous;
             self.reject_parked_syncs(ctx, ErrorCode::UNKNOWN_SERVER_ERROR);
             self.prepare_rebalance(ctx);

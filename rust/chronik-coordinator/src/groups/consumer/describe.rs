@@ -23,7 +23,8 @@ const CONSUMER_MEMBER: i8 = 1;
 /// Describes a consumer group (KIP-848).
 pub(crate) fn describe(ctx: &Context<'_>, classics: &ClassicGroups, group_id: String) -> DescribedGroup {
     let Some(consumer) = ctx.state.consumer_group(&group_id) else {
-        // Admin clients send this request first for any group, and then fall back to DescribeGroups.
+        // Admin clients send ConsumerGroupDescribe first for a group of any type, and fall back to
+        // DescribeGroups after this error.
         let message = if group_exists(ctx.state, classics, &group_id) {
             format!("Group {group_id} is not a consumer group. Use DescribeGroups for a classic group.")
         } else {

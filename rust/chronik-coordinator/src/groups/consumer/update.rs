@@ -90,8 +90,8 @@ pub(super) fn bump_epoch_if_changed(ctx: &mut Context<'_>, group: &Arc<str>, for
 
 /// Bumps the group epoch after members have been removed.
 pub(super) fn bump_epoch(ctx: &mut Context<'_>, group: &Arc<str>) {
-    // Drop the filters, which may be a removed member's. The next heartbeat of a remaining member supplies a
-    // filter with that member's ACLs.
+    // Drop the ACL filters of the group's patterns, because a removed member may have supplied them. The next
+    // heartbeat of a remaining member supplies a filter with that member's ACLs.
     ctx.pattern_filters.remove(group);
     bump_epoch_if_changed(ctx, group, true);
 }

@@ -129,7 +129,8 @@ fn join_or_update_member(
         return Ok(HeartbeatOutcome::CreateTopics(configured.missing_topics));
     }
     let previous_assignment = existing.map(|member| member.assigned.clone());
-    // Validation is complete. Records are applied as they are written and cannot be rolled back.
+    // All checks of the request must come before this point, because records are applied as they are written
+    // and cannot be rolled back.
     let is_first_member = streams.members.is_empty();
     let changed = !records.is_empty();
     migrate::delete_classic_group(ctx, classics, &group);

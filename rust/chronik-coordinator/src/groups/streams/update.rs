@@ -21,7 +21,8 @@ use crate::groups::timers::Timer;
 
 /// Kafka's name for the only configuration that the assignment depends on.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
-/// The validated topology epoch of a group whose topics do not match its topology.
+/// The value of `validated_topology_epoch` while the group has no topology, or its topics are missing or have
+/// the wrong partition counts.
 const NOT_VALIDATED: i32 = -1;
 
 /// Bumps the group epoch if `force` is set, or if the topic metadata, the validity of the topology or the

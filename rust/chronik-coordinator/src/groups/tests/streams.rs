@@ -438,8 +438,9 @@ fn invalid_heartbeats_are_rejected() {
         Request { member_epoch: -3, ..good() },
         Request { member_epoch: 1, ..good() },
         subtopology(&|subtopology| subtopology.source_topic_regex = vec!["x.*".into()]),
-        // A topology that is too large for one record, and so many small tags that a replica would exceed its
-        // memory limit for decoding a record.
+        // The next two requests cannot be stored: the first has a topology that is too large for one record,
+        // and the second has so many small tags that a replica would exceed its memory limit for decoding the
+        // record.
         subtopology(&|subtopology| {
             subtopology.state_changelog_topics[0].name = "x".repeat(limits::RECORD_BYTES_MAX)
         }),

@@ -94,8 +94,9 @@ pub(super) fn acknowledge(
     Ok(if needs_write { AcknowledgeOutcome::AwaitingWrite(write_number) } else { AcknowledgeOutcome::Done })
 }
 
-/// Checks that the ranges are well-formed, ascending and held by `member`, and that they cannot exceed the
-/// limit on runs. Offsets below the start of the window are ignored.
+/// Checks that the ranges are well-formed and ascending, that `member` has acquired their records, and that
+/// applying them cannot split the window of in-flight records into more than `RUNS_MAX` runs (ranges in the
+/// same state). Offsets below the start offset are ignored.
 fn validate(
     window: &InFlightWindow,
     member: &str,

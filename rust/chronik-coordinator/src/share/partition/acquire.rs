@@ -120,7 +120,7 @@ impl<'a> Acquisition<'a> {
         for batch in batches {
             let next = batch.last.0.saturating_add(1);
             let records = batch.first.0.max(offset)..next;
-            // The window must stay contiguous, so stop if the read began beyond its end.
+            // The window of tracked offsets must stay contiguous, so stop if the read began beyond its end.
             if offset > self.window.end() || self.remaining <= 0 {
                 break;
             }

@@ -173,7 +173,8 @@ impl Merge {
 
     fn add_batch(&mut self, partition: i32, batch: &BatchView) {
         let (order, header) = (self.order, batch.header());
-        // The header proves that the batch is too old for the page, which saves decoding it.
+        // Even the batch's `max_timestamp` is too old for the page, so suspend the partition without decoding
+        // the batch.
         if order == Order::NewestFirst && !self.has_space_for(order.timestamp_sort_key(header.max_timestamp))
         {
             self.partition_mut(partition).is_suspended = true;

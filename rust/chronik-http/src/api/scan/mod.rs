@@ -45,7 +45,8 @@ pub(super) async fn scan_page(context: &RequestContext<'_>, request: &Request) -
     let mut failures = BTreeMap::new();
     let logs = locate_partitions(context, topic, selected.clone(), timestamp, &mut failures).await;
 
-    // A position is a boundary between offsets: the scan reads what is below it, or what is at and above it.
+    // A position is a boundary between offsets. A newest-first scan reads the offsets below it, and an
+    // oldest-first scan those at and above it.
     let positions: BTreeMap<i32, i64> = selected
         .map(|partition| {
             let position = match &resumed {

@@ -67,8 +67,8 @@ pub(super) struct Content {
     length: u64,
     clean_length: u64,
     undo: Vec<Undo>,
-    /// The node incarnation in which a sync of this file failed. Writes and syncs fail for the rest of that
-    /// incarnation.
+    /// The run of the node (its incarnation number) in which a sync of this file failed. Writes and syncs
+    /// fail until the next simulated kill or crash.
     pub(super) sync_failed_in: Option<u64>,
 }
 

@@ -21,7 +21,8 @@ impl RaftMember {
     /// Returns an index at which a leader's append or snapshot proves that the leader's log differs from this
     /// one.
     pub(in crate::replica) fn find_conflict(&self, message: &Message) -> Option<Index> {
-        // A deposed leader may hold uncommitted entries that were replaced since.
+        // Ignore older terms: a deposed leader may hold uncommitted entries that were replaced since, which
+        // is no conflict.
         if message.term < self.raw.raft.term {
             return None;
         }

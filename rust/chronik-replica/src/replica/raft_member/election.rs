@@ -295,9 +295,9 @@ impl RaftMember {
         Some(id) == self.member_status.successor
     }
 
-    /// Switches to the successor id, because the group has admitted this disk as the replacement for a lost
-    /// one. No vote or acknowledgement has been lost under that id, so the member's responses count from now
-    /// on.
+    /// Switches to the successor id, the new Raft id under which the group has admitted this disk as the
+    /// replacement for a lost one. No vote or acknowledgement has been lost under that id, so the member's
+    /// responses count from now on.
     pub(in crate::replica) fn switch_to_successor_id(&mut self, env: &Environment) {
         let Some(successor) = self.member_status.successor.filter(|successor| *successor != self.raw.raft.id)
         else {

@@ -175,8 +175,9 @@ impl RaftMember {
         queues.catch_up.release_follower(self.key, follower);
     }
 
-    /// Advances a learner's progress past `acknowledged` and sends the following entries. This mirrors Raft's
-    /// handling of an acknowledgement, but leaves `matched` unchanged.
+    /// Advances the next index to send to a learner past `acknowledged`, and sends the following entries.
+    /// This mirrors Raft's handling of an acknowledgement, but leaves `matched` unchanged, so that the
+    /// learner counts toward no commit.
     pub(in crate::replica) fn send_entries_after(
         &mut self,
         node: NodeId,

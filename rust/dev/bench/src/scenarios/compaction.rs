@@ -114,7 +114,8 @@ fn run_round(
         during_compaction.merge(&part.latencies);
         Ok::<(), BenchError>(())
     };
-    // `advance` responds only when the compaction has finished, so another thread waits for it.
+    // The server responds to the `advance` command only when the compaction has finished, so another thread
+    // waits for the response while this one produces.
     std::thread::scope(|scope| {
         let advance = scope.spawn(|| server.query("advance"));
         while !advance.is_finished() {

@@ -1,4 +1,5 @@
-//! Measures the overhead of recording a cluster's timeline, and of scraping its metrics.
+//! Measures the overhead of recording a cluster's timeline (its recent requests and state changes, kept for
+//! debugging), and of scraping its metrics.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -87,7 +87,8 @@ async fn serve_connection(mut stream: TcpStream, port: u16, batch: Bytes) -> Res
             }
             continue;
         }
-        // This reuses the consumed front of the buffer, because no reference to the bytes read is kept.
+        // `reserve` can reuse the consumed front of the buffer, because no reference to the bytes read is
+        // kept.
         input.reserve(READ_BYTES);
         if stream.read_buf(&mut input).await.map_err(BenchError::io("reading"))? == 0 {
             return Ok(());

@@ -17,8 +17,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut input = Input::new(data);
     let (message_type, version) = MessageType::choose(&mut input);
     let bytes = Bytes::copy_from_slice(input.rest());
-    // The input size is doubled because the limit covers decoding only, and the message is also encoded
-    // again.
+    // Pass twice the input size, because the memory limit is meant for decoding alone and `canonicalize` also
+    // encodes the message again.
     let canonical = with_decode_memory_limit(message_type.name, 2 * bytes.len(), || {
         (message_type.canonicalize)(bytes.clone(), version)
     });

@@ -1,5 +1,6 @@
-//! Fuzzes the reader for the file that `snapshot.save()` writes. Any input must yield a snapshot or an error
-//! that names the file, and a snapshot that was read can be saved and read again.
+//! Fuzzes the reader for the cluster snapshot file that `snapshot.save()` writes in Python. Any input must
+//! yield a snapshot or an error that names the file, and a snapshot that was read can be saved and read
+//! again.
 
 use std::fs;
 
@@ -32,7 +33,8 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let path = directory.path().join("snapshot");
     let read = if is_raw {
         fs::write(&path, rest).expect("the file is written");
-        // The documented bound on the decompressed size applies; it is too large to assert here.
+        // Memory use is not checked here, because a raw file may decompress up to the reader's size limit,
+        // which is too large for a useful assertion.
         Snapshot::read(&path)
     } else {
         let packed = zstd::encode_all(rest, 1).expect("compression in memory");

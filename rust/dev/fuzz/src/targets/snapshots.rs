@@ -86,8 +86,8 @@ fn start_replica(mut input: Input<'_>) -> FuzzOutcome {
             FuzzOutcome::Accepted
         }
         Err(error) => {
-            // The host catches a panic and returns it as `ReplicaError::Stopped`, so any other error is a
-            // failure.
+            // Only the two errors below mean that the input was rejected. Any other fails the target, because
+            // the host catches a panic and returns it as `ReplicaError::Stopped`.
             let is_expected =
                 matches!(error, ReplicaError::Snapshot { .. } | ReplicaError::StateMachine { .. });
             assert!(is_expected, "expected a snapshot or state machine error, got: {error}");

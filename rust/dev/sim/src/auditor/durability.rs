@@ -47,8 +47,9 @@ impl RemovedReplica {
 /// Tracks the votes and acknowledgements of all replicas.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DurabilityChecker {
-    /// The candidate that each member voted for in each term. A second vote is a violation even after a disk
-    /// wipe. A replica on a readmitted disk is a different member.
+    /// The candidate that each member voted for in each term. A vote for a second candidate is a violation
+    /// even after a disk wipe. Once an operator has readmitted the wiped disk, its replica is a different
+    /// member.
     votes: BTreeMap<(PartitionKey, MemberId, Term), NodeId>,
     expected: BTreeMap<(PartitionKey, NodeId), DurableState>,
     /// Members whose disk was wiped, and which must not vote again. Their nodes may still vote in groups

@@ -33,7 +33,7 @@ impl Connection {
     }
 
     /// Sends a request and waits up to `timeout_us` for the response. If `pinned` is true, the request goes
-    /// to the node's pinned address.
+    /// to the node's pinned address, where the node serves reads itself and forwards writes to the leader.
     pub(super) async fn send_request<R: Request>(
         &self,
         timeout_us: u64,

@@ -308,8 +308,9 @@ impl GroupMember {
         if code.is_none() { Ok(()) } else { Err(code) }
     }
 
-    /// Fetches the group's committed offset from the coordinator, or through a pinned address that forwards
-    /// the request. Returns `None` if the request fails, and -1 if no offset is committed.
+    /// Fetches the group's committed offset from the coordinator, or through a random node's pinned address,
+    /// which forwards the request to the coordinator. Returns `None` if the request fails, and -1 if no
+    /// offset is committed.
     pub(super) async fn query_committed_offset(
         &mut self,
         partition: &TopicPartition,

@@ -171,8 +171,8 @@ impl Observations {
         let is_open =
             |event: &&mut Event| event.returned_ns.is_none_or(|returned_ns| returned_ns > checkpoint.at_ns);
         kept.iter_mut().filter(is_open).for_each(Event::discard_response);
-        // The new clients do not read the restored records of the churned topic, so the checker could not
-        // validate its events.
+        // The clients that start after the rewind do not read the restored records of the topic that is
+        // repeatedly recreated. The checker could not validate that topic's events, so drop them.
         kept.retain(|event| !admin::is_about_churned_topic(event));
         self.history.replace(History { events: kept });
         full_history

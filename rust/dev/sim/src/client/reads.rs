@@ -17,7 +17,8 @@ use super::requests::{
 };
 use super::{Client, TopicPartition};
 
-/// Maximum time for which a request waits at the read gate, in milliseconds.
+/// Maximum time for which a request waits at the read gate, where a replica confirms that it is up to date
+/// before it serves a read, in milliseconds.
 const GATE_CAP_MS: u64 = 5_000;
 /// Latency bound of a request that waits only at the read gate, in milliseconds.
 const GATED_BOUND_MS: u64 = GATE_CAP_MS + 500;

@@ -123,7 +123,8 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
         newer_copiers: false,
         users: false,
     };
-    // Compaction removes the records of aborted transactions, which the checker would report as lost.
+    // Compacted topics get no transactional writers: compaction removes the records of aborted transactions,
+    // which the checker would report as lost.
     if cluster.compacted { WorkloadPlan { transactional_writers: 0, ..plan } } else { plan }
 }
 
@@ -142,7 +143,8 @@ fn with_groups(plan: WorkloadPlan, random: &mut Random, cluster: &ClusterPlan) -
     WorkloadPlan {
         members: draw_count(random, 400),
         newer_members: draw_count(random, 400),
-        // Compaction removes the records of aborted transactions, which the checker would report as lost.
+        // Compacted topics get no copiers: compaction removes the records of aborted transactions, which the
+        // checker would report as lost.
         copiers: if cluster.compacted { 0 } else { draw_count(random, 300) },
         newer_copiers: random.chance(500),
         ..plan

@@ -91,7 +91,8 @@ fn maybe_add_checked_action(
                 FaultKind::RestoreDisk { node: first, running: random.chance(400), down_ms: RESTORE_MS };
             vec![Fault { at_ms, for_ms: random.between(100, for_ms - RESTORE_MS), kind }]
         }
-        // This action comes at the end of the fault phase, because the guarantees do not hold afterwards.
+        // This restore loses acknowledged records, so it comes at the end of the fault phase: the guarantees
+        // do not hold afterwards.
         _ if cluster.nodes == 3 => {
             return replace_overlapping_faults(
                 faults,

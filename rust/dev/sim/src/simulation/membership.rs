@@ -345,7 +345,8 @@ impl MembershipChanges {
                     && change.attempt.get() == AttemptState::None
                     && !image.is_draining(id)
                 {
-                    // The command skips the check of `start_node_removal`, as if the other node had failed just after it.
+                    // Skip the safety check of `start_node_removal`, as if the crashed node had failed just
+                    // after that check.
                     let live = servers.ids();
                     self.call_controller(&change.attempt, servers, |_| {
                         Action::DrainBroker(DrainBroker { id, live })
@@ -384,7 +385,8 @@ impl MembershipChanges {
             return false;
         }
         if servers.get(id).is_some_and(Server::has_last_start_failed) {
-            // Without its identity or its metadata, the node needs an empty disk.
+            // The node cannot start without its identity file or its metadata log, so restart it on an empty
+            // disk.
             servers.update_each(&[id], |server| server.disk.files().wipe());
             servers.auditor.on_disk_wiped(id);
             servers.start(id);

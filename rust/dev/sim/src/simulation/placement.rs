@@ -78,8 +78,8 @@ impl Servers {
         alarms.extend(
             stopped.map(|(id, error)| format!("node {id} cannot decode a committed record: {error}")),
         );
-        // A leader counts conflicts that a follower's disk caused, so a failed disk on any node can explain
-        // them.
+        // A leader also counts the log conflicts that a follower's disk caused, so report conflicts only if
+        // no node's disk has ever failed.
         if !self.iter().any(|(_, server)| server.disk.has_ever_failed()) {
             let alarmed = self.iter().filter(|(_, server)| server.saw_conflicting_logs());
             alarms
@@ -161,8 +161,8 @@ impl Servers {
         incarnation.is_some() && image.brokers.get(&id).map(|broker| broker.incarnation) == incarnation
     }
 
-    /// Whether a wiped node receives replication without being readmitted. That is the case only for an
-    /// initial member that has never been readmitted: its new disk follows as an unadmitted replica.
+    /// Whether a wiped node receives replication before an operator readmits it. That is the case only for an
+    /// initial member that has never been readmitted: its new disk follows the leader without a vote.
     pub(super) fn can_follow_without_readmission(&self, id: NodeId) -> bool {
         let member = self.newest_image().and_then(|image| image.quorum_member(id));
         member.is_none_or(|member| member.generation == 0)

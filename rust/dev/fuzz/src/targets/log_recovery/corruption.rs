@@ -8,8 +8,8 @@ use crate::input::Input;
 /// The number of kinds of corruption that `corrupt_file` distinguishes.
 pub(super) const KINDS: usize = 8;
 
-/// An entry header in a segment starts with this magic number. A checksum follows, which covers the entry's
-/// location and the rest of the header.
+/// An entry header in a segment starts with this magic number. A checksum follows, computed over the entry's
+/// location (its segment and byte position) and the rest of the header.
 const ENTRY_MAGIC: [u8; 4] = [0xC4, 0x0E, 0x1F, 0xE7];
 const ENTRY_HEADER_BYTES: usize = 64;
 /// The layout of the state file: two slots at a fixed stride.
@@ -127,7 +127,8 @@ fn fix_checksums(name: &str, bytes: &mut [u8]) {
     }
 }
 
-/// Parses the generation and the first index from a segment's file name.
+/// Parses a segment's file name into the log's generation (which increases when a snapshot replaces the whole
+/// log) and the segment's first index.
 fn parse_segment_name(name: &str) -> Option<(u64, u64)> {
     let (generation, first_index) = name.strip_suffix(".log")?.split_once('-')?;
     Some((u64::from_str_radix(generation, 16).ok()?, first_index.parse().ok()?))

@@ -151,7 +151,8 @@ impl Cluster {
         self.in_flight.extend(duplicates);
     }
 
-    /// Stalls the node's syncs and log tasks, or resumes them if they are stalled.
+    /// Stalls the node's syncs and the background tasks on its partition log, or resumes them if they are
+    /// stalled.
     pub(super) fn toggle_sync_stall(&mut self, node: usize) {
         self.nodes[node].syncs_stalled ^= true;
     }
@@ -197,7 +198,8 @@ impl Cluster {
         self.marker_writes.push((end, receiver));
     }
 
-    /// Starts a read at a node's read gate. The result must not be behind `lower_bounds`.
+    /// Starts a read at a node's read gate, unless the node is down. The read must not return offsets below
+    /// `lower_bounds`, which clients have already observed.
     pub(super) fn read(&mut self, node: usize, lower_bounds: ObservedOffsets) {
         let deadline_ms = self.now_ms + TIMEOUT_MS;
         if let Some(host) = &mut self.nodes[node].host {
@@ -358,7 +360,8 @@ impl Cluster {
 
     // ---- inspection
 
-    /// Returns the established leader with the highest leader epoch, if any.
+    /// Returns the node with the highest leader epoch among the leaders that have applied an entry of their
+    /// own term, if any.
     pub(super) fn leader(&self) -> Option<usize> {
         let views = self.nodes.iter().enumerate().filter_map(|(node, target)| {
             let view = target.host.as_ref()?.view(KEY).ok()?;

@@ -49,8 +49,8 @@ impl User {
 /// The partitions that users write to, and the values that were rejected or stored.
 pub(super) struct UserWrites {
     guarded: TopicPartition,
-    /// A partition that no user may write to. The history checker reports any record that gets there as
-    /// garbage.
+    /// A partition that no user may write to. If a user's record gets there, the history checker reports it
+    /// as a value that no producer sent.
     forbidden: TopicPartition,
     rejected: RefCell<BTreeSet<Text>>,
     stored: RefCell<BTreeSet<Text>>,
@@ -79,7 +79,7 @@ pub(super) async fn run_user(client: Client, user: User, writes: Rc<UserWrites>)
     }
 }
 
-/// Reads the guarded topic and checks that it contains no rejected write.
+/// Reads the topic that users write to, and checks that it contains no rejected write.
 pub(super) async fn audit_user_writes(client: Client, writes: Rc<UserWrites>) {
     let mut position = 0;
     while !client.is_closing() {

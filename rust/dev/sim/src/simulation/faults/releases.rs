@@ -51,7 +51,8 @@ pub(in crate::simulation) fn check_release_compatibility(
     else {
         return true;
     };
-    // A node that has lost its disk has also lost the level that it required.
+    // A node that has lost its disk no longer knows which cluster level is required and can start on the
+    // previous release, so nodes whose disk ever failed are exempt.
     let has_run_without_data_loss = servers.node(previous).is_some()
         && servers.get(previous).is_some_and(|server| !server.disk.has_ever_failed());
     if levels.active > Level::V1 && has_run_without_data_loss {
