@@ -24,14 +24,15 @@ impl ChecksumTally {
     }
 
     /// Records that a member's log differs at or before `index`. Returns false if the mismatch was already
-    /// known.
+    /// known; the lower index is then kept.
     pub(crate) fn record_mismatch(&mut self, member: u64, index: Index) -> bool {
-        let is_new = !self.has_mismatch(member);
-        if is_new {
-            self.matching.retain(|(known, _)| *known != member);
-            self.differing.push((member, index));
+        if let Some((_, known_index)) = self.differing.iter_mut().find(|(known, _)| *known == member) {
+            *known_index = index.min(*known_index);
+            return false;
         }
-        is_new
+        self.matching.retain(|(known, _)| *known != member);
+        self.differing.push((member, index));
+        true
     }
 
     pub(crate) fn has_mismatch(&self, member: u64) -> bool {
@@ -80,6 +81,17 @@ mod tests {
         tally.record_match(3, Index(5));
         assert_eq!(tally.take_outvoted(&voters), [2]);
         assert!(!tally.has_undecided_mismatch());
+    }
+
+    #[test]
+    fn an_earlier_mismatch_of_the_same_member_lets_the_majority_decide() {
+        let (mut tally, voters) = (ChecksumTally::default(), [1, 2, 3]);
+        tally.record_mismatch(2, Index(7));
+        tally.record_match(3, Index(5));
+        assert!(tally.take_outvoted(&voters).is_empty());
+        assert!(!tally.record_mismatch(2, Index(5)));
+        assert!(!tally.record_mismatch(2, Index(9)));
+        assert_eq!(tally.take_outvoted(&voters), [2]);
     }
 
     #[test]

@@ -102,6 +102,15 @@ impl Replica {
             MessageType::MsgAppend | MessageType::MsgHeartbeat | MessageType::MsgSnapshot
         );
         if !is_from_leader {
+            // The conflict may have been found at an entry that its leader cannot commit without this replica,
+            // but a majority can decide only at a committed entry. That leader soon has to campaign again, and
+            // its vote request names its last committed entry.
+            if let Some(conflict) = &mut self.divergence.conflict
+                && conflict.leader == message.from
+                && let Some(index) = self.member.find_committed_conflict(message.commit, message.commit_term)
+            {
+                conflict.index = conflict.index.min(index);
+            }
             if self.member.is_impossible_acknowledgement(message) {
                 self.record_mismatch(message.from, self.member.last_index(), shared);
                 return false;

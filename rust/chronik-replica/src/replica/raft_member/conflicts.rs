@@ -81,7 +81,8 @@ impl RaftMember {
         self.raw.raft.raft_log.term(index).ok().filter(|term| *term != 0)
     }
 
-    fn find_committed_conflict(&self, index: u64, term: u64) -> Option<Index> {
+    /// Returns `index` if this replica has committed an entry there whose term is not `term`.
+    pub(in crate::replica) fn find_committed_conflict(&self, index: u64, term: u64) -> Option<Index> {
         let is_comparable = index <= self.commit_index().0 && term != 0;
         (is_comparable && self.term_at(index)? != term).then_some(Index(index))
     }
