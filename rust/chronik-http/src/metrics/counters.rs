@@ -33,7 +33,7 @@ const STATS_METRICS: &[(&str, &str, &str)] = &[
     ("peer_messages_dropped", "chronik_peer_messages_dropped_total", "Messages to other nodes that were dropped."),
     ("sync_failures", "chronik_disk_sync_failures_total", "Disk syncs that failed."),
     ("disk_full_refusals", "chronik_disk_full_refusals_total", "Writes rejected for lack of disk space."),
-    ("damage_refusals", "chronik_disk_damaged_reads_total", "Reads that encountered corrupt data."),
+    ("damage_refusals", "chronik_disk_damaged_reads_total", "Reads and log openings that found corrupt data."),
     ("disk_rollbacks", "chronik_disk_rollbacks_total", "Times that this node found its disk restored from an older copy."),
     ("log_conflicts", "chronik_raft_log_conflicts_total", "Times that a replica found its committed log to differ from another replica's."),
     ("replicas_diverged", "chronik_raft_replicas_diverged_total", "Replicas stopped because their log differs from the majority's."),
