@@ -18,6 +18,9 @@ use chronik_log::{
     Disk, DiskError, Entry, EntryKind, FileDisk, Index, LogConfig, LogError, Offset, PartitionLog, Term,
 };
 
+/// Held by a test that lowers the process-wide limit on open files, or whose file must not be evicted.
+static OPEN_FILE_LIMIT: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+
 const LIMITED_ROOT: &str = "CHRONIK_TEST_LIMITED_ROOT";
 
 #[test]
@@ -43,6 +46,7 @@ fn append_of_many_buffers_preserves_their_order() {
 #[test]
 fn many_files_share_few_descriptors() {
     const MAX: usize = 20;
+    let _limit = OPEN_FILE_LIMIT.lock();
     chronik_log::disk::limit_open_files(MAX);
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
@@ -63,6 +67,7 @@ fn many_files_share_few_descriptors() {
         assert_eq!(file.read_at(0, 6, 6).unwrap()[..], [0, number, 1, number, 2, number]);
         file.sync().unwrap();
     }
+    chronik_log::disk::limit_open_files(usize::MAX);
 }
 
 #[test]
@@ -115,6 +120,7 @@ fn removing_many_directories_only_renames_them_before_returning() {
 
 #[test]
 fn removed_file_stays_intact_for_open_handles() {
+    let _limit = OPEN_FILE_LIMIT.lock();
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     disk.create_dir("p").unwrap();
