@@ -26,7 +26,7 @@ def test_data(chronik_cluster):
         client.produce("bills", [b"b"])
     topics = [{"name": "orders", "partitions": [{"committed_offset": 4}]}]
     def is_committed():
-        found = runtime_of(chronik_cluster).connect(30).ask_any("FindCoordinator", key="billing")
+        found = runtime_of(chronik_cluster).connect(30).request_any("FindCoordinator", key="billing")
         if found["error_code"]:
             return False
         with Connection(f"{found['host']}:{found['port']}") as client:
