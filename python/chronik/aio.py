@@ -1,6 +1,6 @@
 """The asynchronous API, for asyncio, anyio and trio. It has the methods of the blocking API as coroutines.
 
-Each call runs on its own thread, so the event loop is never blocked. Properties do not wait and stay properties.
+Each call that can block runs on its own thread, so the event loop is never blocked. Properties stay properties.
 """
 
 from __future__ import annotations

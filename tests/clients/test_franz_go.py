@@ -1,4 +1,4 @@
-"""The client scenarios with franz-go, a Go client that uses KIP-848 if the broker supports it."""
+"""The client scenarios with franz-go, a Go client, using the classic group protocol."""
 
 from __future__ import annotations
 

@@ -150,7 +150,7 @@ pub const PEERS_REMOVED_MAX: usize = 1_024;
 /// The maximum size of an admin request on the peer port, and of its response.
 pub const PEER_ADMIN_FRAME_BYTES_MAX: usize = 1 << 20;
 /// The timeout for the response to a join request. Other admin requests on the peer port get this much time
-/// in addition to the duration of their work.
+/// in addition to the timeout of their operation.
 pub const PEER_ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for all nodes to store a new cluster level when `chronik-server level` raises it.
 pub const RAISE_LEVEL_TIMEOUT: Duration = Duration::from_secs(30);

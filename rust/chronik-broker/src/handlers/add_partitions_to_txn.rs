@@ -7,7 +7,7 @@
 //! can contain several transactions, and can verify that a partition belongs to a transaction without adding
 //! it (KIP-890). Version 5 adds TRANSACTION_ABORTABLE.
 //!
-//! Tests: tests/transactions.rs, tests/broker/test_producers.py.
+//! Tests: tests/transaction_coordinators.rs, tests/broker/test_producers.py.
 
 use chronik_coordinator::transactions::{TransactionCoordinator, TransactionReply, TransactionRequest};
 use chronik_wire::error_code::ErrorCode;

@@ -13,7 +13,8 @@ const SUGGESTIONS_MAX: usize = 3;
 /// The length of the prefix that two names must share to count as similar.
 const COMMON_PREFIX_MIN: usize = 8;
 
-/// An interception with Kafka's names for APIs and errors. [`InterceptionRule`] describes the filters and triggers.
+/// A rule that delays or fails matching requests, with the API and the error given by name.
+/// [`InterceptionRule`] describes the filters and triggers.
 #[derive(Debug, Clone, Default)]
 pub struct InterceptionSpec {
     /// The name (`Produce`, in any case) or number of an API.
