@@ -9,6 +9,9 @@
 //! other slot could forget a vote. The CRC also covers the slot number, which detects misdirected reads and
 //! writes.
 //!
+//! A slot of zeros counts as never written. Recovery rejects a file with two such slots if the log has synced
+//! entries, but it cannot notice a disk that zeroes only the sector of the newer slot.
+//!
 //! The [last-segment record](crate::last_segment) follows the slots.
 
 use std::sync::Arc;
@@ -157,6 +160,11 @@ impl StateFile {
 
     pub(crate) fn exists(&self) -> bool {
         self.file.is_some()
+    }
+
+    /// Whether no slot has been written, or all of them read as zeros.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.sequence == 0
     }
 
     pub(crate) fn file(&self) -> Option<&Arc<dyn DiskFile>> {

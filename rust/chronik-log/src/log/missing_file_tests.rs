@@ -85,6 +85,17 @@ fn required_files(disk: &MemDisk) -> Vec<String> {
 }
 
 #[test]
+fn state_file_of_zeros_is_corrupt_once_entries_were_synced() {
+    let disk = MemDisk::new();
+    let mut log = create_log(&disk);
+    (1..=2).for_each(|index| append_and_sync(&mut log, index, 1).unwrap());
+    drop(log);
+    let state = disk.open(DIR, "state").unwrap();
+    state.write_at(0, &vec![0; state.len() as usize]).unwrap();
+    assert!(matches!(reopen(&disk), Err(LogError::Corrupt { .. })));
+}
+
+#[test]
 fn open_fails_and_deletes_nothing_when_a_required_file_is_missing() {
     for name in required_files(&disk_with_compacted_log()) {
         let disk = disk_with_compacted_log();

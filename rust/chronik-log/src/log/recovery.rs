@@ -154,6 +154,17 @@ fn recover(
         recovery.truncate_if_torn(invalid)?;
     }
     recovery.check_reaches_synced_index()?;
+    // A replica syncs its hard state no later than its first entry or snapshot. If the state is blank after
+    // that, the disk has returned zeros for it, and the replica would forget its vote.
+    let has_synced_data =
+        recovery.known_synced > Index::ZERO || names.segments.iter().any(|(generation, _)| *generation > 0);
+    if must_exist && recovery.config.fsync && state_file.is_blank() && has_synced_data {
+        return Err(LogError::corrupt(
+            state_path,
+            0,
+            "the log has synced entries, but its state reads as zeros",
+        ));
+    }
     if names.segments.iter().any(|(generation, first_index)| !state.has_segment(*generation, *first_index)) {
         // Sync the state before removing the segments that it excludes, because it may exist only in the page
         // cache.
