@@ -47,11 +47,14 @@ fn append_of_many_buffers_preserves_their_order() {
 fn many_files_share_few_descriptors() {
     const MAX: usize = 20;
     let _limit = OPEN_FILE_LIMIT.lock();
-    chronik_log::disk::limit_open_files(MAX);
     let root = tempfile::tempdir().unwrap();
     let disk = FileDisk::open(root.path()).unwrap();
     disk.create_dir("p").unwrap();
-    let files: Vec<_> = (0..300).map(|number| disk.create("p", &number.to_string()).unwrap()).collect();
+    let create = |number: usize| disk.create("p", &number.to_string()).unwrap();
+    // Begin above the limit, as after concurrent opens. The excess must not be permanent.
+    let mut files: Vec<_> = (0..2 * MAX).map(create).collect();
+    chronik_log::disk::limit_open_files(MAX);
+    files.extend((2 * MAX..300).map(create));
     for round in 0..3_u8 {
         for (number, file) in files.iter().enumerate() {
             file.append(&[Bytes::from(vec![round, number as u8])]).unwrap();

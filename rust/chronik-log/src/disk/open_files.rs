@@ -17,7 +17,7 @@ use super::error::is_out_of_descriptors;
 
 /// The maximum number of files examined to find one to evict.
 const EVICTION_SCAN_MAX: usize = 1024;
-/// The maximum number of files evicted for one operation that keeps failing for lack of descriptors.
+/// The maximum number of files evicted for one operation, to return below the limit or for lack of descriptors.
 const EVICTIONS_PER_OPEN_MAX: usize = 16;
 
 /// The open log files of all nodes in this process, because the descriptor limit applies per process.
@@ -220,8 +220,10 @@ impl DescriptorState {
         if self.unsynced.load(Ordering::Acquire) && self.sync(open).is_err() {
             return false;
         }
-        OPEN_FILES.remove(*slot);
+        // Close the file before freeing its slot, or another thread could use the slot while it is still open.
+        let slot = *slot;
         *file = None;
+        OPEN_FILES.remove(slot);
         true
     }
 }
@@ -236,10 +238,19 @@ impl Drop for DescriptorState {
 
 impl OpenFiles {
     fn open(&self, options: &OpenOptions, path: &Path) -> io::Result<File> {
-        if lock_ignoring_poison(&self.open).files.len() >= self.max.load(Ordering::Relaxed) {
-            self.evict_one();
-        }
+        self.evict_to_below_limit();
         retry_if_out_of_descriptors(|| options.open(path))
+    }
+
+    /// Evicts files until there is capacity for one more. The table can be above the limit, because threads
+    /// open files concurrently and a file in use cannot be evicted.
+    fn evict_to_below_limit(&self) {
+        let is_full = || lock_ignoring_poison(&self.open).files.len() >= self.max.load(Ordering::Relaxed);
+        for _ in 0..EVICTIONS_PER_OPEN_MAX {
+            if !is_full() || !self.evict_one() {
+                break;
+            }
+        }
     }
 
     fn add(&self, file: Weak<DescriptorState>) -> u64 {
