@@ -103,7 +103,7 @@ chaos: install ## inject faults into three server processes, in five two-minute 
 	$(BIN)/python -m tests.tools.chaos $(CHAOS_ARGS)
 
 .PHONY: upgrade-test
-upgrade-test: install ## test a rolling upgrade from release 0.1 and a rollback under load; UPGRADE_ARGS="--old PATH" skips building 0.1
+upgrade-test: install ## test a rolling upgrade from each earlier release and a rollback under load; UPGRADE_ARGS="--old PATH" uses a given binary
 	$(BIN)/python -m tests.tools.upgrade $(UPGRADE_ARGS)
 
 .PHONY: compat

@@ -35,6 +35,7 @@ from tests.tools.stored_data import (
 )
 
 HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
+LATEST_LEVEL = 3
 
 
 def produce_to_each(producer: Producer, partitions: list[PartitionId]) -> dict[str, int]:
@@ -88,15 +89,20 @@ def test_snapshot_file_of_version_2_is_complete_and_writable():
 
 
 @pytest.mark.parametrize(
-    "deployment", ["cluster", pytest.param("servers", marks=pytest.mark.extended(reason="starts six servers"))]
+    ("release", "deployment"),
+    [
+        ("release-0.1", "cluster"),
+        ("release-0.2", "cluster"),
+        pytest.param("release-0.1", "servers", marks=pytest.mark.extended(reason="starts six servers")),
+    ],
 )
-def test_data_of_release_0_1_is_complete_after_raising_the_cluster_level(deployment, tmp_path):
-    expected = unpack(DATA_DIR / "release-0.1" / f"{deployment}-killed.tar.xz", tmp_path)
+def test_data_of_an_earlier_release_is_complete_after_raising_the_cluster_level(release, deployment, tmp_path):
+    expected = unpack(DATA_DIR / release / f"{deployment}-killed.tar.xz", tmp_path)
     with RUN_MODES[deployment](tmp_path, kill=True) as opened:
         raise_level(opened.pinned_addresses[0])
-        assert [cluster_level(address) for address in opened.pinned_addresses] == [2, 2, 2]
+        assert [cluster_level(address) for address in opened.pinned_addresses] == [LATEST_LEVEL] * 3
     with RUN_MODES[deployment](tmp_path) as opened:
-        verify_and_append(opened, expected | {"level": 2})
+        verify_and_append(opened, expected | {"level": LATEST_LEVEL})
 
 
 def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
@@ -112,10 +118,12 @@ def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
     with log.open("wb") as output, subprocess.Popen(server, stdout=output, stderr=output) as process:
         try:
             wait_for(
-                lambda: "all nodes support level 2" in log.read_text(), 3 * TIMEOUT_SECONDS, "the notice in the log"
+                lambda: f"all nodes support level {LATEST_LEVEL}" in log.read_text(),
+                3 * TIMEOUT_SECONDS,
+                "the notice in the log",
             )
             assert run_level_command() == "The cluster is at level 1.\n"
-            assert run_level_command("--raise") == "The cluster is at level 2.\n"
+            assert run_level_command("--raise") == f"The cluster is at level {LATEST_LEVEL}.\n"
         finally:
             process.kill()
     assert identity.read_bytes().startswith(b"CHRIDEN2")
@@ -123,12 +131,12 @@ def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
 
 def raise_level(address: str) -> None:
     def is_raised() -> bool:
-        update = {"feature": "chronik.level", "max_version_level": 2}
+        update = {"feature": "chronik.level", "max_version_level": LATEST_LEVEL}
         with Connection(address, timeout=TIMEOUT_SECONDS) as connection:
             return connection.ask("UpdateFeatures", 1, feature_updates=[update])["error_code"] == 0
 
     # A node that has just started may not have caught up with the metadata.
-    wait_for(is_raised, TIMEOUT_SECONDS, "the cluster to reach level 2")
+    wait_for(is_raised, TIMEOUT_SECONDS, "the cluster to reach the latest level")
 
 
 def verify_and_append(opened, expected):

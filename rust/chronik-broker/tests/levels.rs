@@ -74,17 +74,17 @@ fn level_is_raised_only_on_request_and_with_current_support_from_every_node() {
     let mut cluster = TestCluster::start_at_level_1(3, &Options::default());
     cluster.advance_ms(2_000);
     assert!(is_at_level(&cluster, Level::V1));
-    // The last heartbeat of node 3 announced level 2, and the node still counts as alive.
+    // The last heartbeat of node 3 announced the latest level, and the node still counts as alive.
     cluster.kill(THREE);
     let error = cluster.raise_level_to_latest(ONE).unwrap_err().to_string();
-    assert!(error.contains("level 2: node 3 is not reachable. "), "{error}");
+    assert!(error.contains(&format!("level {}: node 3 is not reachable. ", Level::LATEST)), "{error}");
     cluster.restart_with_max_level(THREE, Level::V1);
     let error = cluster.raise_level_to_latest(ONE).unwrap_err().to_string();
     assert!(error.contains("node 3 runs release 0.1.0, which supports only level 1"), "{error}");
     assert!(is_at_level(&cluster, Level::V1));
     cluster.restart_with_max_level(THREE, Level::LATEST);
     cluster.raise_level_to_latest(TWO).unwrap();
-    cluster.wait_for("all nodes to be at level 2", |cluster| is_at_level(cluster, Level::V2));
+    cluster.wait_for("all nodes to be at the level", |cluster| is_at_level(cluster, Level::LATEST));
     assert_eq!(cluster.raise_level_to_latest(THREE), Ok(()), "a repeated request changes nothing");
 }
 
@@ -120,7 +120,7 @@ fn failure_to_store_the_level_is_logged_once() {
     // the first thread that reaches it, which may be that of another test.
     let _second = Dispatch::new(LevelErrorCounter(Arc::default()));
     tracing::subscriber::with_default(LevelErrorCounter(Arc::clone(&errors)), || {
-        assert_eq!(cluster.raise_level_to_latest(ONE), Err(RaiseError::TimedOut(Level::V2)));
+        assert_eq!(cluster.raise_level_to_latest(ONE), Err(RaiseError::TimedOut(Level::LATEST)));
     });
     assert_eq!(errors.load(Ordering::Relaxed), 1);
 }
@@ -151,17 +151,20 @@ fn node_downgrade_during_a_level_raise_delays_it_until_the_next_upgrade() {
     cluster.advance_ms(500);
     cluster.cut_link(ONE, THREE);
     cluster.cut_link(TWO, THREE);
-    assert_eq!(cluster.raise_level_to_latest(ONE), Err(RaiseError::TimedOut(Level::V2)));
+    assert_eq!(cluster.raise_level_to_latest(ONE), Err(RaiseError::TimedOut(Level::LATEST)));
     cluster.restart_with_max_level(THREE, Level::V1);
     cluster.heal_links();
     cluster.restart_with_max_level(ONE, Level::LATEST);
     cluster.advance_ms(2_000);
     for node in [ONE, TWO] {
-        assert_eq!(stored_levels(&cluster, node), StoredLevels { required: Level::V2, active: Level::V1 });
+        assert_eq!(
+            stored_levels(&cluster, node),
+            StoredLevels { required: Level::LATEST, active: Level::V1 }
+        );
         assert_eq!(cluster.node(node).broker.node().image().level, Level::V1);
     }
     cluster.restart_with_max_level(THREE, Level::LATEST);
-    cluster.wait_for("the raise to complete", |cluster| is_at_level(cluster, Level::V2));
+    cluster.wait_for("the raise to complete", |cluster| is_at_level(cluster, Level::LATEST));
 }
 
 #[test]

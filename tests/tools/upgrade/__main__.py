@@ -15,12 +15,18 @@ from .run import run
 
 def main() -> None:
     parser = argparse.ArgumentParser(
-        prog="python -m tests.tools.upgrade", description="Upgrades a three-node cluster from release 0.1 and back."
+        prog="python -m tests.tools.upgrade",
+        description="Upgrades a three-node cluster from earlier releases and back.",
     )
     parser.add_argument(
-        "--old", type=Path, help=f"an existing chronik-server of release 0.1 (default: build {old_release.COMMIT})"
+        "--old", type=Path, help="an existing chronik-server of an earlier release (default: build each release)"
     )
-    old = parser.parse_args().old or old_release.build()
+    old = parser.parse_args().old
+    for binary in [old] if old else map(old_release.build, old_release.COMMITS):
+        upgrade_from(binary)
+
+
+def upgrade_from(old: Path) -> None:
     folder = Path(tempfile.mkdtemp(prefix="chronik-upgrade-"))
     try:
         run(folder, old=old.absolute(), new=SERVER_BINARY)

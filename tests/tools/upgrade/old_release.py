@@ -1,4 +1,4 @@
-"""Builds the server of release 0.1 from the git history, once."""
+"""Builds the server of an earlier release from the git history, once."""
 
 from __future__ import annotations
 
@@ -8,22 +8,24 @@ from pathlib import Path
 
 from tests.support.paths import ROOT
 
-COMMIT = "ccd64b2"
-CACHE = ROOT / "target" / "upgrade" / COMMIT
+# The last commit of each earlier release.
+COMMITS = {"0.1": "ccd64b2", "0.2": "fb99f0eb"}
+CACHE = ROOT / "target" / "upgrade"
 
 
-def build() -> Path:
+def build(release: str) -> Path:
     """Returns the path of the binary. Only the binary is kept."""
-    binary, source = CACHE / "chronik-server", CACHE / "source"
+    commit = COMMITS[release]
+    binary, source = CACHE / commit / "chronik-server", CACHE / commit / "source"
     if binary.exists():
         return binary
-    archive = subprocess.run(["git", "archive", COMMIT], cwd=ROOT, capture_output=True, check=False)
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
     if archive.returncode != 0:
         raise SystemExit(
-            f"cannot read commit {COMMIT}: {archive.stderr.decode().strip()}; "
-            "run `git fetch --unshallow`, or name a binary of release 0.1 with --old"
+            f"cannot read commit {commit}: {archive.stderr.decode().strip()}; "
+            f"run `git fetch --unshallow`, or name a binary of release {release} with --old"
         )
-    print(f"building commit {COMMIT} in {source}", flush=True)
+    print(f"building commit {commit} in {source}", flush=True)
     source.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "-x"], cwd=source, input=archive.stdout, check=True)
     cargo = ["cargo", "build", "--locked", "--quiet", "--target-dir", "target", "-p", "chronik-server"]

@@ -13,6 +13,8 @@ from .admin import Admin
 from .load import Load
 from .servers import ENVIRONMENT, NODES, TIMEOUT_SECONDS, Servers
 
+LATEST_LEVEL = 3
+
 
 def run(folder: Path, *, old: Path, new: Path) -> None:
     with closing(Servers(folder)) as servers:
@@ -42,6 +44,7 @@ class Upgrade:
 
     def __init__(self, servers: Servers, load: Load, old: Path, new: Path) -> None:
         self._servers, self._load, self._old, self._new = servers, load, old, new
+        self._old_version = subprocess.check_output([old, "-V"], text=True).split()[-1]
         self._admin = Admin(servers)
         self._binaries = dict.fromkeys(NODES, old)
 
@@ -50,8 +53,8 @@ class Upgrade:
         for id in NODES:
             self._check_level_cannot_be_raised()
             self._restart_with(id, self._new)
-        # Every node has announced level 2 by now.
-        wait_for(lambda: "all nodes support level 2" in self._servers.log(1), TIMEOUT_SECONDS, "the notice in the log")
+        notice = f"all nodes support level {LATEST_LEVEL}"
+        wait_for(lambda: notice in self._servers.log(1), TIMEOUT_SECONDS, "the notice in the log")
         for id in reversed(NODES):
             self._restart_with(id, self._old)
             self._check_level_cannot_be_raised()
@@ -60,7 +63,7 @@ class Upgrade:
         status, output = self._servers.run(self._new, 1, "level", "--raise")
         print(output, end="")
         assert status == 0
-        assert "The cluster is at level 2." in output
+        assert f"The cluster is at level {LATEST_LEVEL}." in output
         self._exercise_and_check_cluster()
         self._servers.stop(3)
         self._check_old_binary_rejects_data_dir(3)
@@ -93,20 +96,21 @@ class Upgrade:
         status, output = self._servers.run(self._new, 1, "level", "--raise")
         assert status == 1, output
         if len(outdated) < len(NODES):
-            assert all(f"node {id} runs release 0.1.0" in output for id in outdated), output
+            assert all(f"node {id} runs release {self._old_version}" in output for id in outdated), output
 
     def _check_old_binary_rejects_data_dir(self, id: int) -> None:
         before = checksums(self._servers.data_dir(id))
         status, output = self._servers.run(self._old, id)
         print("old binary on its directory:", output.splitlines()[-1])
         assert status == 1
-        assert "node/identity" in output
+        # Release 0.1 does not know levels, so it reports the file that stores them as corrupt.
+        assert ("node/identity" if self._old_version == "0.1.0" else f"level {LATEST_LEVEL}") in output, output
         assert checksums(self._servers.data_dir(id)) == before
 
     def _check_old_binary_cannot_join(self, id: int) -> None:
         """Starts the old binary with an empty data directory, first as an initial node and then with --join."""
         servers = self._servers
-        reason = f"the cluster requires level 2, but node {id} runs release 0.1.0"
+        reason = f"the cluster requires level {LATEST_LEVEL}, but node {id} runs release {self._old_version}"
         for name, arguments in {"rejoin": [], "join": ["--join", servers.raft_addresses[1]]}.items():
             path, logged = servers.folder / f"{name}.log", servers.log(1).count(reason)
             command = servers.command(self._old, id, "--data-dir", str(servers.folder / name), *arguments)
