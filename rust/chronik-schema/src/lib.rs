@@ -1,1 +1,19 @@
-//! Avro, Protobuf and JSON Schema without I/O.
+//! Avro, Protobuf and JSON Schema without I/O: parsing, compatibility, and the encoding of records.
+//!
+//! [`Schema`] is the entry point. Each format is a module with one type that has the same methods. Schemas and records
+//! come from clients, so every function bounds its depth, its work and its output (`limits.rs`).
+
+mod budget;
+mod error;
+mod format;
+pub mod framing;
+pub mod limits;
+mod schema;
+mod value;
+mod varint;
+
+pub use budget::{Budget, Exhausted};
+pub use error::{Incompatibility, Position, RecordError, SchemaError};
+pub use format::{Dependency, Format};
+pub use schema::Schema;
+pub use value::Value;

@@ -1,0 +1,97 @@
+//! Reads JSON text into a [`Value`].
+
+use std::fmt;
+
+use indexmap::IndexMap;
+use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
+
+use super::Value;
+use crate::error::{Position, SchemaError};
+use crate::limits::MAX_JSON_DEPTH;
+
+pub(super) fn parse(text: &str) -> Result<Value, SchemaError> {
+    let mut deserializer = serde_json::Deserializer::from_str(text);
+    let parsed = Seed { depth: 0 }.deserialize(&mut deserializer);
+    parsed.and_then(|value| deserializer.end().map(|()| value)).map_err(|error| {
+        let message = error.to_string();
+        let cause = message.rsplit_once(" at line ").map_or(&*message, |(cause, _)| cause);
+        // `serde_json` counts columns in bytes.
+        let lines = text.split_inclusive('\n').take(error.line().saturating_sub(1));
+        let offset = lines.map(str::len).sum::<usize>() + error.column().saturating_sub(1);
+        SchemaError::new(format!("invalid JSON: {cause}")).at(Position::of_offset(text, offset))
+    })
+}
+
+#[derive(Clone, Copy)]
+struct Seed {
+    depth: usize,
+}
+
+impl Seed {
+    fn nested<E: de::Error>(self) -> Result<Self, E> {
+        if self.depth == MAX_JSON_DEPTH {
+            return Err(E::custom(format!(
+                "arrays and objects are nested more than {MAX_JSON_DEPTH} levels deep; reduce the nesting"
+            )));
+        }
+        Ok(Self { depth: self.depth + 1 })
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Seed {
+    type Value = Value;
+
+    fn deserialize<D: de::Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+impl<'de> Visitor<'de> for Seed {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a JSON value")
+    }
+
+    fn visit_unit<E>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
+        Ok(Value::Bool(value))
+    }
+
+    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
+        Ok(Value::Int(value))
+    }
+
+    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
+        Ok(i64::try_from(value).map_or(Value::UInt(value), Value::Int))
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
+        Ok(Value::Float(value))
+    }
+
+    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
+        Ok(Value::String(value.to_owned()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
+        let nested = self.nested::<A::Error>()?;
+        let mut items = Vec::new();
+        while let Some(item) = access.next_element_seed(nested)? {
+            items.push(item);
+        }
+        Ok(Value::List(items))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
+        let nested = self.nested::<A::Error>()?;
+        let mut members = IndexMap::new();
+        while let Some(key) = access.next_key::<String>()? {
+            members.insert(key, access.next_value_seed(nested)?);
+        }
+        Ok(Value::Object(members.into_iter().collect()))
+    }
+}

@@ -1,0 +1,123 @@
+//! The content of a record in any format, and JSON documents whose keys keep their order.
+
+mod json;
+pub(crate) mod text;
+
+use serde::{Serialize, Serializer};
+
+use crate::error::{SchemaError, quoted};
+
+/// A decoded record, a record to encode, or a JSON document.
+///
+/// The variants from `Date` on are Avro's logical types. Decoding produces them only within the years 1 to 9999, so
+/// each has an ISO 8601 form and a Python equivalent.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Value {
+    Null,
+    Bool(bool),
+    Int(i64),
+    /// An integer above `i64::MAX`. Encoders also accept smaller ones.
+    UInt(u64),
+    Float(f64),
+    String(String),
+    Bytes(Vec<u8>),
+    List(Vec<Value>),
+    Object(Vec<(String, Value)>),
+    /// Days since 1970-01-01.
+    Date(i32),
+    /// Microseconds since midnight.
+    Time(i64),
+    /// Microseconds since 1970-01-01T00:00:00Z.
+    Timestamp(i64),
+    /// Microseconds since 1970-01-01T00:00:00, without a time zone.
+    LocalTimestamp(i64),
+    /// A decimal number as text, such as `-12.50`.
+    Decimal(String),
+    Uuid([u8; 16]),
+}
+
+impl Value {
+    /// Parses JSON text. Keys keep their order; a repeated key has its first position and its last value.
+    pub fn from_json(text: &str) -> Result<Self, SchemaError> {
+        json::parse(text)
+    }
+
+    /// JSON text without whitespace, in the form that [`Serialize`] gives.
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("all keys are strings")
+    }
+
+    /// The value of a key, if this is an object. Takes linear time.
+    pub fn get(&self, key: &str) -> Option<&Self> {
+        match self {
+            Self::Object(members) => members.iter().find(|(name, _)| name == key).map(|(_, value)| value),
+            _ => None,
+        }
+    }
+
+    pub fn as_str(&self) -> Option<&str> {
+        match self {
+            Self::String(text) => Some(text),
+            _ => None,
+        }
+    }
+
+    /// The text of a logical type: ISO 8601, a decimal number or a UUID. `None` for the other variants.
+    pub fn logical_text(&self) -> Option<String> {
+        match self {
+            Self::Date(days) => Some(text::format_date(i64::from(*days))),
+            Self::Time(micros) => Some(text::format_time(*micros)),
+            Self::Timestamp(micros) => Some(text::format_timestamp(*micros) + "Z"),
+            Self::LocalTimestamp(micros) => Some(text::format_timestamp(*micros)),
+            Self::Decimal(number) => Some(number.clone()),
+            Self::Uuid(bytes) => Some(text::format_uuid(bytes)),
+            _ => None,
+        }
+    }
+
+    /// A short description for an error message, such as `the string "a"`.
+    pub fn describe(&self) -> String {
+        match self {
+            Self::Null => "null".to_owned(),
+            Self::Bool(value) => value.to_string(),
+            Self::Int(value) => format!("the integer {value}"),
+            Self::UInt(value) => format!("the integer {value}"),
+            Self::Float(value) => format!("the number {value:?}"),
+            Self::String(value) => format!("the string {}", quoted(value)),
+            Self::Bytes(value) => format!("{} bytes", value.len()),
+            Self::List(_) => "a list".to_owned(),
+            Self::Object(_) => "an object".to_owned(),
+            Self::Date(_) => format!("the date {}", self.to_json()),
+            Self::Time(_) => format!("the time {}", self.to_json()),
+            Self::Timestamp(_) | Self::LocalTimestamp(_) => format!("the timestamp {}", self.to_json()),
+            Self::Decimal(value) => format!("the decimal {}", quoted(value)),
+            Self::Uuid(_) => format!("the UUID {}", self.to_json()),
+        }
+    }
+}
+
+/// What JSON lacks becomes a string: bytes in base64, `NaN`, `Infinity`, `-Infinity`, and the logical types.
+impl Serialize for Value {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        use base64::Engine as _;
+
+        match self {
+            Self::Null => serializer.serialize_unit(),
+            Self::Bool(value) => serializer.serialize_bool(*value),
+            Self::Int(value) => serializer.serialize_i64(*value),
+            Self::UInt(value) => serializer.serialize_u64(*value),
+            Self::Float(value) if value.is_finite() => serializer.serialize_f64(*value),
+            Self::Float(value) if value.is_nan() => serializer.serialize_str("NaN"),
+            Self::Float(value) => {
+                serializer.serialize_str(if *value > 0.0 { "Infinity" } else { "-Infinity" })
+            }
+            Self::String(value) => serializer.serialize_str(value),
+            Self::Bytes(value) => {
+                serializer.serialize_str(&base64::engine::general_purpose::STANDARD.encode(value))
+            }
+            Self::List(items) => serializer.collect_seq(items),
+            Self::Object(members) => serializer.collect_map(members.iter().map(|(key, value)| (key, value))),
+            logical => logical.logical_text().serialize(serializer),
+        }
+    }
+}
