@@ -3,6 +3,7 @@
 //! [`Schema`] is the entry point. Each format is a module with one type that has the same methods. Schemas and records
 //! come from clients, so every function bounds its depth, its work and its output (`limits.rs`).
 
+mod avro;
 mod budget;
 mod error;
 mod format;

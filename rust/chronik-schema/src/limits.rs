@@ -20,3 +20,22 @@ pub const MAX_RECORD_VALUES: u64 = 2_000_000;
 
 /// The characters of a user's text that an error message quotes.
 pub const MAX_QUOTED_CHARS: usize = 100;
+
+/// A name in an Avro schema, with its namespace. Types inherit the namespace, so its length multiplies.
+pub const MAX_AVRO_NAME_BYTES: usize = 512;
+
+/// The steps to validate the defaults of an Avro schema. A record's default includes those of its fields.
+pub const MAX_AVRO_DEFAULT_STEPS: u64 = 2_000_000;
+
+/// The precision of an Avro decimal that is converted to a number, which takes quadratic time. Others stay bytes.
+pub const MAX_AVRO_DECIMAL_DIGITS: usize = 1_000;
+
+/// The values that an Avro record may contain for each of its bytes. Nulls and records take no bytes of their own, so
+/// without this bound a few bytes could describe an array of billions of them.
+pub const MAX_AVRO_VALUES_PER_BYTE: u64 = 16;
+
+/// The values that an Avro record may contain in addition to those that its size allows.
+pub const MAX_AVRO_EXTRA_VALUES: u64 = 1_000;
+
+/// How many bytes of text that come from an Avro schema, such as field names, count as one value of a record.
+pub const AVRO_TEXT_BYTES_PER_VALUE: usize = 32;

@@ -1,0 +1,346 @@
+//! Writes a [`Value`] in Avro's binary encoding.
+//!
+//! Besides the values that the decoder produces, the encoder accepts their JSON forms: ISO 8601 text for dates and
+//! times, base64 for bytes, and so on. A value does not name its branch of a union, so the encoder tries the branches
+//! in the order of their [`Fit`] and keeps the first that succeeds.
+
+use std::borrow::Cow;
+
+use base64::Engine as _;
+use indexmap::IndexMap;
+
+use super::decimal;
+use super::logical::Logical;
+use super::model::{Body, Field, Model, Primitive, Type, abbreviated};
+use crate::budget::Budget;
+use crate::error::{RecordError, quoted};
+use crate::limits::{AVRO_TEXT_BYTES_PER_VALUE, MAX_RECORD_DEPTH, MAX_RECORD_VALUES};
+use crate::value::Value;
+use crate::varint;
+
+type Result<T> = std::result::Result<T, RecordError>;
+
+pub(super) fn write(model: &Model, root: &Type, value: &Value) -> Result<Vec<u8>> {
+    let mut encoder =
+        Encoder { model, output: Vec::new(), budget: Budget::new(MAX_RECORD_VALUES), in_default: false };
+    match root {
+        // Confluent's serializers write top-level bytes without their length.
+        Type::Primitive(Primitive::Bytes, logical) => encoder
+            .bytes_of(value, *logical, None)
+            .map(Cow::into_owned)
+            .ok_or_else(|| encoder.mismatch(root, value)),
+        _ => encoder.write_value(root, value, 0).map(|()| encoder.output),
+    }
+}
+
+/// How well a branch of a union suits a value, best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    /// The decoder produces this kind of value for the branch.
+    Exact,
+    /// A record or map for an object: the keys that are not fields, then the fields that are not keys.
+    Object { unknown: usize, missing: usize },
+    /// The value can be converted without loss.
+    Converted,
+    /// The value is rounded, or its text is taken as base64.
+    LastResort,
+}
+
+struct Encoder<'a> {
+    model: &'a Model,
+    output: Vec<u8>,
+    /// Bounds the expansion of defaults and the search among the branches of nested unions.
+    budget: Budget,
+    /// Whether the value is a default from the schema, in which bytes are strings of code points up to 255.
+    in_default: bool,
+}
+
+impl Encoder<'_> {
+    fn spend(&mut self, steps: usize) -> Result<()> {
+        (self.budget.spend(steps as u64)).map_err(|_| {
+            RecordError::new(format!("the record is too large to encode: over {MAX_RECORD_VALUES} values"))
+        })
+    }
+
+    fn mismatch(&self, ty: &Type, value: &Value) -> RecordError {
+        let mut expected = self.model.describe(ty);
+        let body = if let Type::Named(index) = ty { Some(&self.model.definition(*index).body) } else { None };
+        match (ty, body) {
+            (_, Some(Body::Enum { symbols, .. })) => {
+                expected += &format!(" ({})", abbreviated(symbols.iter().map(String::as_str)));
+            }
+            (_, Some(Body::Fixed { logical: Some(logical), .. })) => {
+                expected += &format!(" ({})", logical.describe())
+            }
+            (_, Some(Body::Fixed { .. })) | (Type::Primitive(Primitive::Bytes, None), _) => {
+                expected += " (base64 in JSON)";
+            }
+            _ => {}
+        }
+        let origin = if self.in_default { " as the schema's default" } else { "" };
+        RecordError::new(format!("expected {expected}, found {}{origin}", value.describe()))
+    }
+
+    fn write_value(&mut self, ty: &Type, value: &Value, depth: usize) -> Result<()> {
+        self.spend(1 + value.as_str().map_or(0, |text| text.len() / AVRO_TEXT_BYTES_PER_VALUE))?;
+        if depth > MAX_RECORD_DEPTH {
+            return Err(RecordError::new(format!(
+                "the record is nested more than {MAX_RECORD_DEPTH} levels deep"
+            )));
+        }
+        let written = match (ty, value) {
+            (Type::Primitive(primitive, logical), _) => self.write_primitive(*primitive, *logical, value),
+            (Type::Union(branches), _) => return self.write_union(ty, branches, value, depth),
+            (Type::Array(ty), Value::List(items)) => {
+                return self.write_block(items, |encoder, index, item| {
+                    encoder.write_value(ty, item, depth + 1).map_err(|error| error.in_item(index))
+                });
+            }
+            (Type::Map(ty), Value::Object(members)) => {
+                return self.write_block(members, |encoder, _, (key, value)| {
+                    encoder.spend(key.len() / AVRO_TEXT_BYTES_PER_VALUE)?;
+                    encoder.write_with_length(key.as_bytes());
+                    encoder.write_value(ty, value, depth + 1).map_err(|error| error.in_field(key))
+                });
+            }
+            (Type::Named(index), _) => match (&self.model.definition(*index).body, value) {
+                (Body::Record(fields), Value::Object(members)) => {
+                    return self.write_record(self.model.full_name(*index), fields, members, depth + 1);
+                }
+                (Body::Enum { symbols, .. }, Value::String(symbol)) => {
+                    symbols.get_index_of(symbol).map(|index| varint::write(&mut self.output, index as i64))
+                }
+                (Body::Fixed { size, logical }, _) => {
+                    self.spend(size / AVRO_TEXT_BYTES_PER_VALUE)?;
+                    self.bytes_of(value, *logical, Some(*size))
+                        .map(|bytes| self.output.extend_from_slice(&bytes))
+                }
+                _ => None,
+            },
+            _ => None,
+        };
+        written.ok_or_else(|| self.mismatch(ty, value))
+    }
+
+    /// Returns `None` if the value does not have the type.
+    fn write_primitive(
+        &mut self,
+        primitive: Primitive,
+        logical: Option<Logical>,
+        value: &Value,
+    ) -> Option<()> {
+        match (primitive, value) {
+            (Primitive::Null, Value::Null) => {}
+            (Primitive::Boolean, Value::Bool(value)) => self.output.push(u8::from(*value)),
+            (Primitive::Int | Primitive::Long, _) => {
+                let number = match logical.and_then(|logical| logical.encode(value)).as_ref().unwrap_or(value)
+                {
+                    Value::Int(number) => *number,
+                    Value::UInt(number) => i64::try_from(*number).ok()?,
+                    _ => return None,
+                };
+                if primitive == Primitive::Int {
+                    i32::try_from(number).ok()?;
+                }
+                varint::write(&mut self.output, number);
+            }
+            (Primitive::Float, _) => {
+                let number = self.float_of(value).filter(|n| n.is_finite() == (*n as f32).is_finite())?;
+                self.output.extend((number as f32).to_le_bytes());
+            }
+            (Primitive::Double, _) => self.output.extend(self.float_of(value)?.to_le_bytes()),
+            (Primitive::Bytes, _) => self.write_with_length(&self.bytes_of(value, logical, None)?),
+            (Primitive::String, Value::String(text)) => self.write_with_length(text.as_bytes()),
+            (Primitive::String, _) => self.write_with_length(value.logical_text()?.as_bytes()),
+            (Primitive::Null | Primitive::Boolean, _) => return None,
+        }
+        Some(())
+    }
+
+    fn float_of(&self, value: &Value) -> Option<f64> {
+        match value {
+            Value::Float(number) => Some(*number),
+            Value::Int(number) => Some(*number as f64),
+            Value::UInt(number) => Some(*number as f64),
+            Value::Decimal(number) => number.parse().ok(),
+            Value::String(text) if self.in_default || matches!(&**text, "NaN" | "Infinity" | "-Infinity") => {
+                text.parse().ok()
+            }
+            _ => None,
+        }
+    }
+
+    /// The content of a `bytes`, or of a `fixed` with the given size.
+    fn bytes_of<'v>(
+        &self,
+        value: &'v Value,
+        logical: Option<Logical>,
+        size: Option<usize>,
+    ) -> Option<Cow<'v, [u8]>> {
+        let bytes: Cow<'v, [u8]> = match (value, logical) {
+            (Value::Bytes(bytes), _) => bytes.into(),
+            (Value::String(text), _) if self.in_default => {
+                text.chars().map(|c| u8::try_from(c).ok()).collect::<Option<Vec<u8>>>()?.into()
+            }
+            (Value::String(text), None) => {
+                base64::engine::general_purpose::STANDARD.decode(text).ok()?.into()
+            }
+            _ => match logical?.encode(value)? {
+                Value::Uuid(bytes) => bytes.to_vec().into(),
+                Value::Bytes(unscaled) => {
+                    let padding = size.unwrap_or(0).saturating_sub(unscaled.len());
+                    [vec![decimal::sign_byte(unscaled[0]); padding], unscaled].concat().into()
+                }
+                _ => return None,
+            },
+        };
+        size.is_none_or(|size| size == bytes.len()).then_some(bytes)
+    }
+
+    fn write_with_length(&mut self, bytes: &[u8]) {
+        varint::write(&mut self.output, bytes.len() as i64);
+        self.output.extend_from_slice(bytes);
+    }
+
+    fn write_block<T>(
+        &mut self,
+        items: &[T],
+        write_item: impl Fn(&mut Self, usize, &T) -> Result<()>,
+    ) -> Result<()> {
+        if !items.is_empty() {
+            varint::write(&mut self.output, items.len() as i64);
+            items.iter().enumerate().try_for_each(|(index, item)| write_item(self, index, item))?;
+        }
+        self.output.push(0);
+        Ok(())
+    }
+
+    fn write_record(
+        &mut self,
+        record_name: &str,
+        fields: &IndexMap<String, Field>,
+        members: &[(String, Value)],
+        depth: usize,
+    ) -> Result<()> {
+        let mut values = vec![None; fields.len()];
+        for (name, value) in members {
+            match fields.get_index_of(name) {
+                Some(index) => values[index] = Some(value),
+                None if self.in_default => self.spend(1)?,
+                None => {
+                    let known = abbreviated(fields.keys().map(String::as_str));
+                    let message =
+                        format!("record {record_name} has no field {}; it has {known}", quoted(name));
+                    return Err(RecordError::new(message).in_field(name));
+                }
+            }
+        }
+        for ((name, field), value) in fields.iter().zip(values) {
+            let written = match value {
+                Some(value) => self.write_value(&field.ty, value, depth),
+                None => self.write_omitted(field, depth),
+            };
+            written.map_err(|error| error.in_field(name))?;
+        }
+        Ok(())
+    }
+
+    /// Writes the field's default, or else null if its type allows that.
+    fn write_omitted(&mut self, field: &Field, depth: usize) -> Result<()> {
+        let is_nullable = || field.ty.branches().contains(&Type::Primitive(Primitive::Null, None));
+        let Some(default) = field.default.as_ref().or_else(|| is_nullable().then_some(&Value::Null)) else {
+            let expected = self.model.describe(&field.ty);
+            return Err(RecordError::new(format!(
+                "the field is missing and has no default; expected {expected}"
+            )));
+        };
+        let in_default = std::mem::replace(&mut self.in_default, true);
+        let written = self.write_value(&field.ty, default, depth);
+        self.in_default = in_default;
+        written
+    }
+
+    fn write_union(&mut self, union: &Type, branches: &[Type], value: &Value, depth: usize) -> Result<()> {
+        let mut candidates = Vec::new();
+        for (index, branch) in branches.iter().enumerate() {
+            candidates.extend(self.fit(branch, value)?.map(|fit| (fit, index, value)));
+            // Avro's JSON encoding selects a branch by name: `{"string": "a"}`.
+            if let Value::Object(members) = value
+                && let [(name, inner)] = &members[..]
+                && name == self.model.name_of(branch)
+            {
+                candidates.push((Fit::Object { unknown: 0, missing: usize::MAX }, index, inner));
+            }
+        }
+        // A default has the first type that it fits.
+        if !self.in_default {
+            candidates.sort_by_key(|(fit, ..)| *fit);
+        }
+        let start = self.output.len();
+        let mut best_error = None;
+        for (_, index, value) in candidates {
+            varint::write(&mut self.output, index as i64);
+            let Err(error) = self.write_value(&branches[index], value, depth) else { return Ok(()) };
+            self.output.truncate(start);
+            self.spend(1)?;
+            best_error.get_or_insert(error);
+        }
+        Err(best_error.unwrap_or_else(|| self.mismatch(union, value)))
+    }
+
+    /// Rates a branch by the kind of the value, without checking its content. `None` if it cannot succeed.
+    fn fit(&mut self, branch: &Type, value: &Value) -> Result<Option<Fit>> {
+        Ok(match (branch, value) {
+            (Type::Primitive(primitive, logical), _) => scalar_fit(*primitive, *logical, value),
+            (Type::Array(_), Value::List(_)) => Some(Fit::Exact),
+            // After a record that has exactly these keys, and before one that needs defaults.
+            (Type::Map(_), Value::Object(_)) => Some(Fit::Object { unknown: 0, missing: 0 }),
+            (Type::Named(index), _) => match (&self.model.definition(*index).body, value) {
+                (Body::Record(fields), Value::Object(members)) => {
+                    self.spend(1 + members.len())?;
+                    let known = members.iter().filter(|(name, _)| fields.contains_key(name)).count();
+                    Some(match (members.len() - known, fields.len().saturating_sub(known)) {
+                        (0, 0) => Fit::Exact,
+                        (unknown, missing) => Fit::Object { unknown, missing },
+                    })
+                }
+                (Body::Enum { .. }, Value::String(_)) => Some(Fit::Exact),
+                (Body::Fixed { logical, .. }, _) => scalar_fit(Primitive::Bytes, *logical, value),
+                _ => None,
+            },
+            _ => None,
+        })
+    }
+}
+
+fn scalar_fit(primitive: Primitive, logical: Option<Logical>, value: &Value) -> Option<Fit> {
+    use Primitive::{Boolean, Bytes, Double, Float, Int, Long, Null, String};
+
+    Some(match (primitive, logical, value) {
+        (Null, _, Value::Null)
+        | (Boolean, _, Value::Bool(_))
+        | (Int | Long, None, Value::Int(_) | Value::UInt(_))
+        | (Double, _, Value::Float(_))
+        | (Bytes, None, Value::Bytes(_))
+        | (String, _, Value::String(_))
+        | (_, Some(Logical::Date), Value::Date(_))
+        | (_, Some(Logical::Time(_)), Value::Time(_))
+        | (_, Some(Logical::Timestamp(_)), Value::Timestamp(_))
+        | (_, Some(Logical::LocalTimestamp(_)), Value::LocalTimestamp(_))
+        | (_, Some(Logical::Decimal { .. }), Value::Decimal(_))
+        | (_, Some(Logical::Uuid), Value::Uuid(_)) => Fit::Exact,
+        (Double, _, Value::Int(_) | Value::UInt(_) | Value::String(_))
+        | (Int | Long, Some(_), Value::Int(_) | Value::UInt(_) | Value::String(_))
+        | (Int | Long, Some(_), Value::Timestamp(_) | Value::LocalTimestamp(_))
+        | (
+            Bytes,
+            Some(_),
+            Value::Bytes(_) | Value::String(_) | Value::Int(_) | Value::UInt(_) | Value::Float(_),
+        ) => Fit::Converted,
+        (Float, _, Value::Float(_) | Value::Int(_) | Value::UInt(_) | Value::String(_))
+        | (Float | Double, _, Value::Decimal(_))
+        | (Bytes, None, Value::String(_)) => Fit::LastResort,
+        (String, ..) if value.logical_text().is_some() => Fit::Converted,
+        _ => return None,
+    })
+}

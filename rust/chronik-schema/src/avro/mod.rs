@@ -1,0 +1,72 @@
+//! Apache Avro 1.12: schemas, schema resolution, and the binary encoding.
+//!
+//! Where the specification leaves room, validity and compatibility follow Avro's Java library.
+//! `tests/avro_recorded.rs` compares them with its recorded results.
+
+mod compatibility;
+mod decimal;
+mod decode;
+mod defaults;
+mod encode;
+mod logical;
+mod model;
+mod names;
+mod parse;
+mod print;
+
+use self::model::{Model, Type};
+use self::print::{Printer, Style};
+use crate::error::{Incompatibility, RecordError, SchemaError};
+use crate::format::Dependency;
+use crate::value::Value;
+
+#[derive(Debug)]
+pub(crate) struct AvroSchema {
+    model: Model,
+    root: Type,
+    text: String,
+}
+
+impl AvroSchema {
+    pub(crate) fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        let mut model = Model::default();
+        for dependency in dependencies {
+            let added = Value::from_json(dependency.text)
+                .and_then(|document| parse::add_document(&mut model, dependency.text, &document));
+            added.map_err(|error| error.in_dependency(dependency.name))?;
+        }
+        let document = Value::from_json(text)?;
+        let root = parse::add_document(&mut model, text, &document)?;
+        let text = Printer::new(&model, Style::Stored).print(&document);
+        Ok(Self { model, root, text })
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(crate) fn normalized_text(&self) -> String {
+        let document = Value::from_json(&self.text).expect("the stored text is no deeper than its source");
+        Printer::new(&self.model, Style::Normalized).print(&document)
+    }
+
+    pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::check((&self.model, &self.root), (&writer.model, &writer.root))
+    }
+
+    pub(crate) fn record_name(&self) -> Option<String> {
+        matches!(self.root, Type::Named(_)).then(|| self.model.name_of(&self.root).to_owned())
+    }
+
+    pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), RecordError> {
+        decode::read::<false>(&self.model, &self.root, payload).map(drop)
+    }
+
+    pub(crate) fn decode(&self, payload: &[u8]) -> Result<Value, RecordError> {
+        decode::read::<true>(&self.model, &self.root, payload)
+    }
+
+    pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
+        encode::write(&self.model, &self.root, value)
+    }
+}
