@@ -9,6 +9,7 @@ mod error;
 mod format;
 pub mod framing;
 pub mod limits;
+mod protobuf;
 mod schema;
 mod value;
 mod varint;

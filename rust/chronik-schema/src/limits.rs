@@ -39,3 +39,22 @@ pub const MAX_AVRO_EXTRA_VALUES: u64 = 1_000;
 
 /// How many bytes of text that come from an Avro schema, such as field names, count as one value of a record.
 pub const AVRO_TEXT_BYTES_PER_VALUE: usize = 32;
+
+/// The nesting of Protobuf options, imports and messages, and the parts of a package name. For messages, the parser
+/// of `.proto` text stops one level earlier, as protoc does.
+pub const MAX_PROTOBUF_DEPTH: usize = 32;
+
+/// The messages, fields, enum values, options and other declarations of a Protobuf file and its imports.
+pub const MAX_PROTOBUF_DECLARATIONS: usize = 20_000;
+
+/// The files that a Protobuf file imports, directly or not.
+pub const MAX_PROTOBUF_FILES: usize = 256;
+
+/// A full name or the path of an import. Each declaration stores the names of all scopes around it.
+pub const MAX_PROTOBUF_NAME_BYTES: usize = 512;
+
+/// The reserved and extension ranges of one message or enum. Each field is checked against all of them.
+pub const MAX_PROTOBUF_RANGES: usize = 1_000;
+
+/// The extension fields of a Protobuf file and its imports. Each unknown field of a record is checked against them.
+pub const MAX_PROTOBUF_EXTENSIONS: usize = 1_000;

@@ -3,6 +3,7 @@
 use crate::avro::AvroSchema;
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::{Dependency, Format};
+use crate::protobuf::ProtobufSchema;
 use crate::value::Value;
 
 /// A parsed schema together with its dependencies.
@@ -15,12 +16,14 @@ pub struct Schema(Parsed);
 #[derive(Debug)]
 enum Parsed {
     Avro(AvroSchema),
+    Protobuf(ProtobufSchema),
 }
 
 impl Schema {
     pub fn parse(format: Format, text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
         Ok(Self(match format {
             Format::Avro => Parsed::Avro(AvroSchema::parse(text, dependencies)?),
+            Format::Protobuf => Parsed::Protobuf(ProtobufSchema::parse(text, dependencies)?),
             _ => return Err(SchemaError::new(format!("{format} is not supported"))),
         }))
     }
@@ -28,6 +31,7 @@ impl Schema {
     pub fn format(&self) -> Format {
         match &self.0 {
             Parsed::Avro(_) => Format::Avro,
+            Parsed::Protobuf(_) => Format::Protobuf,
         }
     }
 
@@ -35,6 +39,7 @@ impl Schema {
     pub fn text(&self) -> &str {
         match &self.0 {
             Parsed::Avro(schema) => schema.text(),
+            Parsed::Protobuf(schema) => schema.text(),
         }
     }
 
@@ -42,6 +47,7 @@ impl Schema {
     pub fn normalized_text(&self) -> String {
         match &self.0 {
             Parsed::Avro(schema) => schema.normalized_text(),
+            Parsed::Protobuf(schema) => schema.normalized_text(),
         }
     }
 
@@ -49,6 +55,7 @@ impl Schema {
     pub fn serialized(&self) -> Option<String> {
         match &self.0 {
             Parsed::Avro(_) => None,
+            Parsed::Protobuf(schema) => Some(schema.serialized()),
         }
     }
 
@@ -56,36 +63,46 @@ impl Schema {
     pub fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
         match (&self.0, &writer.0) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.incompatibilities(writer),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.incompatibilities(writer),
+            _ => {
+                let (reader, writer) = (self.format(), writer.format());
+                let reason = format!("the reader's schema is {reader} and the writer's is {writer}");
+                vec![Incompatibility::new("SCHEMA_TYPE_CHANGED", "", reason)]
+            }
         }
     }
 
     /// The full name of the record's type, for the subject name strategies.
-    pub fn record_name(&self, _message: &[i32]) -> Option<String> {
+    pub fn record_name(&self, message: &[i32]) -> Option<String> {
         match &self.0 {
             Parsed::Avro(schema) => schema.record_name(),
+            Parsed::Protobuf(schema) => schema.record_name(message),
         }
     }
 
-    pub fn validate(&self, _message: &[i32], payload: &[u8]) -> Result<(), RecordError> {
+    pub fn validate(&self, message: &[i32], payload: &[u8]) -> Result<(), RecordError> {
         match &self.0 {
             Parsed::Avro(schema) => schema.validate(payload),
+            Parsed::Protobuf(schema) => schema.validate(message, payload),
         }
     }
 
-    pub fn decode(&self, _message: &[i32], payload: &[u8]) -> Result<Value, RecordError> {
+    pub fn decode(&self, message: &[i32], payload: &[u8]) -> Result<Value, RecordError> {
         match &self.0 {
             Parsed::Avro(schema) => schema.decode(payload),
+            Parsed::Protobuf(schema) => schema.decode(message, payload),
         }
     }
 
     /// Returns the message indexes and the payload. `message_name` selects a Protobuf message other than the first.
     pub fn encode(
         &self,
-        _message_name: Option<&str>,
+        message_name: Option<&str>,
         value: &Value,
     ) -> Result<(Vec<i32>, Vec<u8>), RecordError> {
         match &self.0 {
             Parsed::Avro(schema) => Ok((Vec::new(), schema.encode(value)?)),
+            Parsed::Protobuf(schema) => schema.encode(message_name, value),
         }
     }
 }

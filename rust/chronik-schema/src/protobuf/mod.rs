@@ -1,0 +1,129 @@
+//! Protocol Buffers: proto2 and proto3 files, as `.proto` text or as a base64 `FileDescriptorProto`.
+//!
+//! `protox-parse` parses text and `prost-reflect` resolves names and options. The stored text is printed from the
+//! result, so the text and the descriptor of one file are the same schema.
+
+mod built_in;
+mod check;
+mod compatibility;
+mod decode;
+mod encode;
+mod link;
+mod literals;
+mod names;
+mod print;
+mod source;
+#[cfg(test)]
+mod tests;
+mod validate;
+mod well_known;
+
+use base64::Engine as _;
+use prost::Message as _;
+use prost_reflect::MessageDescriptor;
+
+use self::link::LinkedFile;
+use self::print::Style;
+use self::validate::Validator;
+use crate::budget::Budget;
+use crate::error::{Incompatibility, RecordError, SchemaError, quoted};
+use crate::format::Dependency;
+use crate::limits::MAX_RECORD_VALUES;
+use crate::value::Value;
+
+/// A Protobuf file together with its imports.
+#[derive(Debug)]
+pub(crate) struct ProtobufSchema {
+    linked: LinkedFile,
+    text: String,
+    validator: Validator,
+}
+
+impl ProtobufSchema {
+    pub(crate) fn parse(input: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        let mut linked = LinkedFile::new(input, dependencies)?;
+        let text = print::print(&linked, Style::Stored);
+        if text != input {
+            // Later readers get only the stored text, so it must be valid, and it defines the schema. A descriptor
+            // can express files that the language forbids.
+            linked = LinkedFile::new(&text, dependencies).map_err(|error| {
+                SchemaError::new(format!("the file cannot be written as .proto text: {}", error.message))
+            })?;
+        }
+        let validator = Validator::new(linked.file.parent_pool());
+        Ok(Self { linked, text, validator })
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(crate) fn normalized_text(&self) -> String {
+        print::print(&self.linked, Style::Normalized)
+    }
+
+    pub(crate) fn serialized(&self) -> String {
+        base64::engine::general_purpose::STANDARD.encode(self.linked.descriptor().encode_to_vec())
+    }
+
+    pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::compare(&self.linked.file, &writer.linked.file)
+    }
+
+    pub(crate) fn record_name(&self, indexes: &[i32]) -> Option<String> {
+        self.message_at(indexes).ok().map(|message| message.full_name().to_owned())
+    }
+
+    pub(crate) fn validate(&self, indexes: &[i32], payload: &[u8]) -> Result<(), RecordError> {
+        // Validation keeps no values, and each step consumes input.
+        self.validator.validate(&self.message_at(indexes)?, payload, Budget::new(u64::MAX))
+    }
+
+    pub(crate) fn decode(&self, indexes: &[i32], payload: &[u8]) -> Result<Value, RecordError> {
+        let message = self.message_at(indexes)?;
+        self.validator.validate(&message, payload, Budget::new(MAX_RECORD_VALUES))?;
+        decode::decode(message, payload)
+    }
+
+    pub(crate) fn encode(
+        &self,
+        name: Option<&str>,
+        value: &Value,
+    ) -> Result<(Vec<i32>, Vec<u8>), RecordError> {
+        let message = name.map_or_else(|| self.message_at(&[0]), |name| self.message_named(name))?;
+        let payload = encode::encode(&message, value)?;
+        self.validator.validate(&message, &payload, Budget::new(MAX_RECORD_VALUES))?;
+        // A descriptor's path alternates between field numbers of `descriptor.proto` and indexes.
+        Ok((message.path().iter().copied().skip(1).step_by(2).collect(), payload))
+    }
+
+    /// Indexes count as in the descriptor, where the entry type of a map is a nested message. `[]` means `[0]`.
+    fn message_at(&self, indexes: &[i32]) -> Result<MessageDescriptor, RecordError> {
+        let (first, nested) = indexes.split_first().unwrap_or((&0, &[]));
+        let find = || {
+            let outer = self.linked.file.messages().nth(usize::try_from(*first).ok()?)?;
+            nested
+                .iter()
+                .try_fold(outer, |outer, index| outer.child_messages().nth(usize::try_from(*index).ok()?))
+        };
+        find()
+            .ok_or_else(|| RecordError::new(format!("the schema has no message at the indexes {indexes:?}")))
+    }
+
+    /// Finds a message of the file by its full name, or by its name within the package.
+    fn message_named(&self, name: &str) -> Result<MessageDescriptor, RecordError> {
+        let file = &self.linked.file;
+        [name.to_owned(), names::join(file.package_name(), name)]
+            .iter()
+            .filter_map(|name| file.parent_pool().get_message_by_name(name))
+            .find(|message| message.parent_file() == *file)
+            .ok_or_else(|| {
+                let names: Vec<String> =
+                    file.messages().map(|message| message.full_name().to_owned()).collect();
+                let (name, names) = (quoted(name), quoted(&names.join(", ")));
+                RecordError::new(format!(
+                    "the schema has no message {name}; its top-level messages are {names}"
+                ))
+            })
+    }
+}
