@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import base64
+import http.client
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from urllib.parse import urlsplit
 
 import pytest
@@ -71,8 +72,30 @@ def test_oldest_idle_connection_is_closed_at_the_connection_limit(web):
         first, *_, last = [stack.enter_context(socket.create_connection(address, timeout=30)) for _ in range(64)]
         assert web.status("/healthz") == 200
         assert first.recv(1) == b""
-        last.sendall(b"GET /healthz HTTP/1.0\r\n\r\n")
+        last.sendall(b"GET /healthz HTTP/1.1\r\n\r\n")
         assert last.recv(12) == b"HTTP/1.1 200"
+
+
+def test_connection_is_kept_alive_and_every_response_has_the_security_headers(web):
+    with closing(http.client.HTTPConnection(urlsplit(web.url).netloc, timeout=60)) as connection:
+        connection.connect()
+        first_socket = connection.sock
+        for method, path, body in [("GET", "/readyz", b"ready\n"), ("HEAD", "/", b""), ("GET", "/healthz", b"alive\n")]:
+            connection.request(method, path)
+            response = connection.getresponse()
+            assert (response.status, response.read(), connection.sock) == (200, body, first_socket)
+            assert int(response.headers["Content-Length"]) > 0
+            assert response.headers["X-Content-Type-Options"] == "nosniff"
+            assert "frame-ancestors 'none'" in response.headers["Content-Security-Policy"]
+
+
+def test_http_1_0_client_that_closes_its_side_gets_the_response(web):
+    with socket.create_connection(("127.0.0.1", urlsplit(web.url).port), timeout=30) as client:
+        client.sendall(b"GET /healthz HTTP/1.0\r\n\r\n")
+        client.shutdown(socket.SHUT_WR)
+        response = b"".join(iter(lambda: client.recv(65536), b""))
+    assert response.startswith(b"HTTP/1.0 200")
+    assert response.endswith(b"\r\n\r\nalive\n")
 
 
 def test_address_blocked_for_kafka_clients_is_also_blocked_for_http():
@@ -164,7 +187,7 @@ def test_api_rejects_cross_site_requests_and_is_read_only(web):
         (b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\0\0", 400),
         (b"GET / HTTP/1.1\r\nCookie: " + b"x" * 100_000, 431),
         (b"GET /../Cargo.toml HTTP/1.1\r\n\r\n", 404),
-        (b"GET /api/topics?start=-1&search=%ff%zz HTTP/1.0\r\n\r\n", 400),
+        (b"GET /api/topics?start=-1&search=%ff%zz HTTP/1.1\r\n\r\n", 400),
         (b"GET /api/records?topic=orders&partition=4294967296 HTTP/1.1\r\n\r\n", 404),
         (b"GET /api/topic HTTP/1.1\r\n\r\n", 400),
     ],

@@ -1,6 +1,6 @@
 //! A node's HTTP endpoints: the web UI and its JSON API, metrics and health checks.
 //!
-//! A [`Site`] serves one request per connection. `origin` rejects cross-origin requests, `authentication`
+//! A [`Site`] routes the requests that `connection` reads. `origin` rejects cross-origin requests, `authentication`
 //! determines the client's principal, and `assets`, `api` or `metrics` produces the response. The health
 //! checks in `health` skip the first two steps. For data that is not in the metadata image, the handlers send
 //! Kafka requests on the client's behalf (see `context`), so the broker applies the same ACLs as for a Kafka
@@ -12,6 +12,7 @@
 mod api;
 mod assets;
 mod authentication;
+mod connection;
 mod context;
 mod groups;
 mod health;
@@ -25,5 +26,6 @@ mod request;
 mod response;
 mod site;
 
+pub use connection::{Activity, Stream};
 pub use node::{BrokerTask, LocalNode, LocalNodes};
-pub use site::{Endpoints, Site, Stream};
+pub use site::{Endpoints, Site};

@@ -5,14 +5,14 @@ use std::time::Duration;
 /// The maximum size of the request line and headers. It leaves space for a bearer token and for the cookies
 /// of other applications on the same host.
 pub(crate) const HEAD_BYTES_MAX: usize = 64 << 10;
-/// The maximum number of headers in a request.
-pub(crate) const HEADERS_MAX: usize = 100;
-/// How long a client may take to send its request.
+/// How long a client may take to send the headers of its first request.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// The timeout for producing a response. Sending it has a separate timeout of the same length.
+/// How long a client may take to read a response and to send the headers of its next request.
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The timeout for producing a response.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long the server discards further input after the response, before it closes the connection.
-pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the server discards further input after the last response, before it closes the connection.
+pub(crate) const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of a Kafka request that a handler sends.
 pub(crate) const KAFKA_TIMEOUT_MS: u64 = 3_000;
 /// How long a scrape waits for the lag of a node's groups. Prometheus times out after 10 s by default.

@@ -24,7 +24,7 @@ pub(crate) fn check_same_origin(request: &Request, hosts: &[String]) -> Result<(
         None => request.header("origin").is_some_and(|origin| origin.split("://").nth(1) != Some(authority)),
     };
     // Other sites may link to the index page, because it contains no data.
-    if is_cross_origin && request.path != "/" {
+    if is_cross_origin && request.path() != "/" {
         return Err(
             Status::FORBIDDEN.with_message("cross-origin requests are not allowed; open the URL directly")
         );

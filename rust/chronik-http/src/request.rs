@@ -1,57 +1,42 @@
-//! Parses the request line, headers and query parameters of an HTTP request. The API is read-only, so request
-//! bodies are ignored.
+//! The request line, headers and query parameters of an HTTP request.
 
+use hyper::http::request::Parts;
 use percent_encoding::percent_decode_str;
 
 use crate::limits;
 use crate::response::{HttpError, Status};
 
-pub(crate) struct Request {
-    pub(crate) method: String,
-    pub(crate) path: String,
-    query: String,
-    headers: Vec<(String, String)>,
+pub(crate) struct Request(Parts);
+
+impl From<Parts> for Request {
+    fn from(head: Parts) -> Request {
+        Request(head)
+    }
 }
 
 impl Request {
-    /// Parses the request at the beginning of `bytes`. Returns `None` if its headers are not complete yet.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Option<Request>, HttpError> {
-        let mut headers = [httparse::EMPTY_HEADER; limits::HEADERS_MAX];
-        let mut parsed = httparse::Request::new(&mut headers);
-        let not_http = |error| {
-            Status::BAD_REQUEST.with_message(format!(
-                "invalid HTTP request ({error}); Kafka clients must use the Kafka port"
-            ))
-        };
-        if parsed.parse(bytes).map_err(not_http)?.is_partial() {
-            if bytes.len() < limits::HEAD_BYTES_MAX {
-                return Ok(None);
-            }
-            let text =
-                format!("request headers exceed {} bytes; send smaller headers", limits::HEAD_BYTES_MAX);
-            return Err(Status::HEADERS_TOO_LARGE.with_message(text));
-        }
-        let target = parsed.path.unwrap_or_default();
-        let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let header = |header: &httparse::Header<'_>| {
-            (header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into_owned())
-        };
-        Ok(Some(Request {
-            method: parsed.method.unwrap_or_default().to_owned(),
-            path: path.to_owned(),
-            query: query.to_owned(),
-            headers: parsed.headers.iter().map(header).collect(),
-        }))
+    pub(crate) fn method(&self) -> &str {
+        self.0.method.as_str()
     }
 
-    /// Returns the value of a header. `name` must be in lower case.
+    /// Returns the path, which is still percent-encoded.
+    pub(crate) fn path(&self) -> &str {
+        self.0.uri.path()
+    }
+
+    /// Returns the query without its question mark.
+    pub(crate) fn query(&self) -> &str {
+        self.0.uri.query().unwrap_or_default()
+    }
+
+    /// Returns the value of a header, or a replacement character if the value is not UTF-8.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
-        self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
+        Some(str::from_utf8(self.0.headers.get(name)?.as_bytes()).unwrap_or("\u{fffd}"))
     }
 
     /// Returns the percent-decoded value of a query parameter.
     pub(crate) fn query_param(&self, name: &str) -> Option<String> {
-        let mut pairs = self.query.split('&').filter_map(|pair| pair.split_once('='));
+        let mut pairs = self.query().split('&').filter_map(|pair| pair.split_once('='));
         let (_, value) = pairs.find(|(known, _)| *known == name)?;
         Some(percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned())
     }

@@ -1,21 +1,25 @@
 //! HTTP responses and errors. Every response has security headers that restrict caching, framing and
 //! cross-origin use.
 
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::StatusCode;
+use hyper::header::{self, HeaderName, HeaderValue};
 use serde_json::{Value, json};
 
-/// The status code and reason phrase of a response.
+/// The status of a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Status(&'static str);
+pub(crate) struct Status(StatusCode);
 
 impl Status {
-    pub(crate) const OK: Status = Status("200 OK");
-    pub(crate) const BAD_REQUEST: Status = Status("400 Bad Request");
-    pub(crate) const UNAUTHORIZED: Status = Status("401 Unauthorized");
-    pub(crate) const FORBIDDEN: Status = Status("403 Forbidden");
-    pub(crate) const NOT_FOUND: Status = Status("404 Not Found");
-    pub(crate) const METHOD_NOT_ALLOWED: Status = Status("405 Method Not Allowed");
-    pub(crate) const HEADERS_TOO_LARGE: Status = Status("431 Request Header Fields Too Large");
-    pub(crate) const UNAVAILABLE: Status = Status("503 Service Unavailable");
+    pub(crate) const OK: Status = Status(StatusCode::OK);
+    pub(crate) const BAD_REQUEST: Status = Status(StatusCode::BAD_REQUEST);
+    pub(crate) const UNAUTHORIZED: Status = Status(StatusCode::UNAUTHORIZED);
+    pub(crate) const FORBIDDEN: Status = Status(StatusCode::FORBIDDEN);
+    pub(crate) const NOT_FOUND: Status = Status(StatusCode::NOT_FOUND);
+    pub(crate) const METHOD_NOT_ALLOWED: Status = Status(StatusCode::METHOD_NOT_ALLOWED);
+    pub(crate) const HEADERS_TOO_LARGE: Status = Status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE);
+    pub(crate) const UNAVAILABLE: Status = Status(StatusCode::SERVICE_UNAVAILABLE);
 
     /// Creates an error with this status. The message should state the cause and then the remedy.
     pub(crate) fn with_message(self, message: impl Into<String>) -> HttpError {
@@ -30,23 +34,39 @@ pub(crate) struct HttpError {
     pub(crate) message: String,
 }
 
-const COMMON_HEADERS: &str = "Connection: close\r\n\
-    Cache-Control: no-store\r\n\
-    Content-Security-Policy: default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; \
-    frame-ancestors 'none'\r\n\
-    Cross-Origin-Resource-Policy: same-origin\r\n\
-    Referrer-Policy: same-origin\r\n\
-    X-Content-Type-Options: nosniff\r\n";
+const CONTENT_SECURITY_POLICY: &str =
+    "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 
-pub(crate) struct Response {
-    status: Status,
-    content_type: &'static str,
-    pub(crate) body: String,
-}
+static COMMON_HEADERS: [(HeaderName, HeaderValue); 5] = [
+    (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
+    (header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(CONTENT_SECURITY_POLICY)),
+    (HeaderName::from_static("cross-origin-resource-policy"), HeaderValue::from_static("same-origin")),
+    (header::REFERRER_POLICY, HeaderValue::from_static("same-origin")),
+    (header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff")),
+];
+
+pub(crate) struct Response(hyper::Response<Bytes>);
 
 impl Response {
-    pub(crate) fn ok(content_type: &'static str, body: String) -> Response {
-        Response { status: Status::OK, content_type, body }
+    fn new(Status(status): Status, content_type: &str, body: Bytes) -> Response {
+        let mut response = hyper::Response::new(body);
+        *response.status_mut() = status;
+        let headers = response.headers_mut();
+        headers.extend(COMMON_HEADERS.iter().cloned());
+        headers.extend(HeaderValue::from_str(content_type).ok().map(|value| (header::CONTENT_TYPE, value)));
+        if status == StatusCode::UNAUTHORIZED {
+            let challenge = HeaderValue::from_static("Basic realm=\"chronik\", charset=\"UTF-8\"");
+            headers.insert(header::WWW_AUTHENTICATE, challenge);
+        }
+        Response(response)
+    }
+
+    fn text(status: Status, media_type: &str, body: String) -> Response {
+        Response::new(status, &format!("{media_type}; charset=utf-8"), body.into())
+    }
+
+    pub(crate) fn ok(media_type: &str, body: String) -> Response {
+        Response::text(Status::OK, media_type, body)
     }
 
     pub(crate) fn json(value: &Value) -> Response {
@@ -54,28 +74,43 @@ impl Response {
     }
 
     pub(crate) fn plain_text(status: Status, text: &str) -> Response {
-        Response { status, content_type: "text/plain", body: format!("{text}\n") }
+        Response::text(status, "text/plain", format!("{text}\n"))
     }
 
-    /// Returns the status line and the headers, including the blank line that precedes the body.
-    pub(crate) fn format_head(&self) -> String {
-        let Response { status, content_type, body } = self;
-        let extra_headers = match *status {
-            Status::UNAUTHORIZED => "WWW-Authenticate: Basic realm=\"chronik\", charset=\"UTF-8\"\r\n",
-            Status::METHOD_NOT_ALLOWED => "Allow: GET, HEAD\r\n",
-            _ => "",
-        };
-        format!(
-            "HTTP/1.1 {}\r\nContent-Type: {content_type}; charset=utf-8\r\nContent-Length: {}\r\n\
-             {COMMON_HEADERS}{extra_headers}\r\n",
-            status.0,
-            body.len()
-        )
+    fn with_header(mut self, name: HeaderName, value: &'static str) -> Response {
+        self.0.headers_mut().insert(name, HeaderValue::from_static(value));
+        self
+    }
+
+    /// Makes this the last response on its connection.
+    pub(crate) fn closing(self) -> Response {
+        self.with_header(header::CONNECTION, "close")
+    }
+
+    pub(crate) fn into_hyper(self) -> hyper::Response<Full<Bytes>> {
+        self.0.map(Full::new)
+    }
+
+    /// Encodes the response for a connection that hyper has given up on.
+    pub(crate) fn into_final_message(self) -> Vec<u8> {
+        let (head, body) = self.closing().0.into_parts();
+        let mut message = format!("HTTP/1.1 {}\r\ncontent-length: {}\r\n", head.status, body.len());
+        for (name, value) in &head.headers {
+            message.extend([name.as_str(), ": ", value.to_str().unwrap_or_default(), "\r\n"]);
+        }
+        [message.as_bytes(), b"\r\n", &body].concat()
     }
 }
 
 impl From<HttpError> for Response {
+    /// The response closes the connection, so that a rejected client does not occupy one of the listener's few
+    /// connections.
     fn from(HttpError { status, message }: HttpError) -> Response {
-        Response { status, ..Response::json(&json!({ "error": message })) }
+        let body = format!("{}\n", json!({ "error": message }));
+        let response = Response::text(status, "application/json", body).closing();
+        match status {
+            Status::METHOD_NOT_ALLOWED => response.with_header(header::ALLOW, "GET, HEAD"),
+            _ => response,
+        }
     }
 }

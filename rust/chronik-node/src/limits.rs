@@ -265,8 +265,8 @@ pub const LOG_TASK_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// How often the progress of background tasks is logged.
 pub const PROGRESS_LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// The maximum number of connections that one HTTP listener serves concurrently. A new connection evicts the
-/// oldest one.
+/// The maximum number of connections that one HTTP listener serves concurrently. A new connection evicts
+/// another one, preferably an idle one.
 pub const HTTP_CONNECTIONS_MAX: usize = 64;
 /// The minimum time for which an HTTP connection is served before it can be evicted.
 pub const HTTP_CONNECTION_TIME_MIN: Duration = Duration::from_millis(500);

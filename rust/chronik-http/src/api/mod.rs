@@ -20,7 +20,7 @@ pub(crate) async fn handle_request(
     request: &Request,
     record_read_lock: &Mutex<()>,
 ) -> Result<Value, HttpError> {
-    match request.path.as_str() {
+    match request.path() {
         "/api/cluster" => Ok(cluster::describe(context)),
         "/api/progress" => cluster::list_background_tasks(context, request).await,
         "/api/topics" => topics::list(context, request).await,

@@ -3,7 +3,7 @@
 //! Each listener runs on its own thread, so that web UI requests and metrics scrapes do not block a shard's
 //! event loop, and so that the listener responds while the shards are still opening their logs.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -11,12 +11,12 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use chronik_broker::{Histogram, NodeState};
-use chronik_http::{BrokerTask, Endpoints, LocalNode, LocalNodes, Site};
+use chronik_http::{Activity, BrokerTask, Endpoints, LocalNode, LocalNodes, Site};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::task::{self, LocalSet};
-use tokio::time::{Instant, timeout_at};
 
+use super::http_connections::{ConnectionSlot, HttpConnections};
 use crate::client_security::{ClientSecurity, ListenerSecurity, TlsError};
 use crate::limits;
 use crate::network::address::HostPort;
@@ -143,25 +143,19 @@ fn warn_if_insecure(url: &str, endpoints: Endpoints, security: &ListenerSecurity
 }
 
 async fn run_accept_loop(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
-    let mut open: VecDeque<(Instant, task::JoinHandle<()>)> = VecDeque::new();
+    let connections = HttpConnections::new(limits::HTTP_CONNECTIONS_MAX);
     loop {
         let Ok((stream, client)) = listener.accept().await else {
             tokio::time::sleep(limits::ACCEPT_PAUSE).await;
             continue;
         };
-        open.retain(|(_, handle)| !handle.is_finished());
-        // At the connection limit, evict the oldest connection once it has had its minimum time. Otherwise
-        // idle clients could delay a health check until the node is considered dead.
-        if open.len() >= limits::HTTP_CONNECTIONS_MAX
-            && let Some((accepted_at, mut oldest)) = open.pop_front()
-            && timeout_at(accepted_at + limits::HTTP_CONNECTION_TIME_MIN, &mut oldest).await.is_err()
-        {
-            oldest.abort();
-        }
         let (site, security) = (Rc::clone(&site), Arc::clone(&security));
-        let handle =
-            task::spawn_local(async move { serve_connection(stream, client, &site, &security).await });
-        open.push_back((Instant::now(), handle));
+        let spawn = |slot: ConnectionSlot| {
+            let serve =
+                async move { serve_connection(stream, client, &site, &security, slot.activity()).await };
+            task::spawn_local(serve).abort_handle()
+        };
+        connections.admit(spawn).await;
     }
 }
 
@@ -170,13 +164,14 @@ async fn serve_connection(
     client: SocketAddr,
     site: &Site,
     security: &ListenerSecurity,
+    activity: &Activity,
 ) {
     // A failure to set TCP_NODELAY only delays the response.
     let _ = stream.set_nodelay(true);
-    let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None).await };
+    let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None, activity).await };
     match tls.accept(stream).await {
         Ok((mut stream, certificate_principal)) => {
-            site.serve(&mut stream, client.ip(), certificate_principal).await
+            site.serve(&mut stream, client.ip(), certificate_principal.as_deref(), activity).await
         }
         Err(error @ (TlsError::Disconnected | TlsError::TimedOut)) => {
             tracing::debug!(%client, %error, "HTTP connection closed")

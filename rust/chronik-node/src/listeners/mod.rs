@@ -1,4 +1,5 @@
 //! The accept loops of a node: one for Kafka clients and one for HTTP.
 
 pub(crate) mod http;
+mod http_connections;
 pub(crate) mod kafka;

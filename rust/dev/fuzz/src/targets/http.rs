@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use chronik_broker::security::{Mechanism, SaslSettings, Secret};
 use chronik_broker::{Histogram, NodeState};
-use chronik_http::{BrokerTask, Endpoints, LocalNode, Site};
+use chronik_http::{Activity, BrokerTask, Endpoints, LocalNode, Site};
 
 use super::broker::node::Node;
 use crate::FuzzOutcome;
@@ -35,22 +35,37 @@ pub fn run(data: &[u8]) -> FuzzOutcome {
     let mut response = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let mut stream = tokio::io::join(data, &mut response);
-    runtime.expect("a runtime").block_on(site.serve(&mut stream, [127, 0, 0, 1].into(), None));
+    let serve = async { site.serve(&mut stream, [127, 0, 0, 1].into(), None, &Activity::default()).await };
+    runtime.expect("a runtime").block_on(serve);
     if response.is_empty() {
         return FuzzOutcome::Rejected;
     }
     let (request, response) = (String::from_utf8_lossy(data), String::from_utf8_lossy(&response));
-    let (head, body) = response.split_once("\r\n\r\n").expect("a complete head");
-    assert!(head.starts_with("HTTP/1.1 "), "{head}");
-    let length = format!("content-length: {}", body.len());
-    assert!(body.is_empty() || head.lines().any(|line| line.eq_ignore_ascii_case(&length)), "{head}");
-    let is_served = head.starts_with("HTTP/1.1 200");
-    let is_public = request.contains(" /healthz") || request.contains(" /readyz");
+    let is_served = response_statuses(&response).contains(&"200");
+    let is_public = request.contains("/healthz") || request.contains("/readyz");
     assert!(
         !is_served || is_public || request.contains(CREDENTIALS),
         "served without the password: {request}"
     );
     FuzzOutcome::accepted_if(is_served)
+}
+
+/// Checks that `output` is a sequence of well-formed responses, and returns their statuses.
+fn response_statuses(mut output: &str) -> Vec<&str> {
+    let mut statuses = Vec::new();
+    while !output.is_empty() {
+        let (head, rest) = output.split_once("\r\n\r\n").expect("a complete head");
+        assert!(head.starts_with("HTTP/1.1 ") || head.starts_with("HTTP/1.0 "), "{head}");
+        statuses.extend(head.split(' ').nth(1));
+        let length = head
+            .to_ascii_lowercase()
+            .lines()
+            .find_map(|line| line.strip_prefix("content-length: ")?.parse::<usize>().ok());
+        // The response to HEAD has no body.
+        let has_body = !rest.is_empty() && !rest.starts_with("HTTP/1.");
+        output = if has_body { rest.get(length.expect("a length")..).expect("a whole body") } else { rest };
+    }
+    statuses
 }
 
 /// Returns requests for the web UI, its data, the readiness check and the metrics.
