@@ -115,6 +115,11 @@ parity: install ## compare the responses of Apache Kafka and chronik to the same
 	$(BIN)/python -m tests.tools.parity $(PARITY_ARGS)
 	$(CARGO) test --locked --quiet -p chronik-security --test parity
 
+.PHONY: avro-reference
+avro-reference: venv ## record the results of Java's Avro library and fastavro again, and compare; AVRO_ARGS="--seed 7"
+	$(BIN)/python -m tests.tools.avro_reference $(AVRO_ARGS)
+	$(CARGO) test --locked --quiet -p chronik-schema --test avro_recorded
+
 .PHONY: scale
 scale: install ## compare with Apache Kafka on large logs and thousands of partitions; SCALE_ARGS="--only starts --gigabytes 2"
 	$(BIN)/python -m tests.tools.scale $(SCALE_ARGS)

@@ -144,9 +144,13 @@ impl<'a> Checker<'a> {
         let written = self.writer.full_name(writer);
         let (reader_namespace, reader_name) = names::split(self.reader.full_name(reader));
         let (writer_namespace, writer_name) = names::split(written);
-        reader_name == writer_name
-            || (reader_namespace == writer_namespace && aliases.contains(writer_name))
+        if reader_name == writer_name || aliases.is_empty() {
+            return reader_name == writer_name;
+        }
+        (reader_namespace == writer_namespace && aliases.contains(writer_name))
             || (!writer_namespace.is_empty() && aliases.contains(written))
+ // A leading dot denotes the null namespace. Java honors it only in a type of that namespace.
+ || (reader_namespace.is_empty() && writer_namespace.is_empty() && aliases.contains(&format!(".{written}")))
     }
 
     /// Compares what is inside two types that [match](Self::matches).

@@ -40,9 +40,9 @@ enum Fit {
     Exact,
     /// A record or map for an object: the keys that are not fields, then the fields that are not keys.
     Object { unknown: usize, missing: usize },
-    /// The value can be converted without loss.
+    /// The value has another type of the same kind, or is the text of a logical type.
     Converted,
-    /// The value is rounded, or its text is taken as base64.
+    /// The value becomes another kind of number, or its text is taken as base64.
     LastResort,
 }
 
@@ -327,17 +327,20 @@ fn scalar_fit(primitive: Primitive, logical: Option<Logical>, value: &Value) -> 
         | (_, Some(Logical::Time(_)), Value::Time(_))
         | (_, Some(Logical::Timestamp(_)), Value::Timestamp(_))
         | (_, Some(Logical::LocalTimestamp(_)), Value::LocalTimestamp(_))
-        | (_, Some(Logical::Decimal { .. }), Value::Decimal(_))
         | (_, Some(Logical::Uuid), Value::Uuid(_)) => Fit::Exact,
+        (_, Some(Logical::Decimal { scale, .. }), Value::Decimal(number)) => {
+            let places = number.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+            if places == scale { Fit::Exact } else { Fit::Converted }
+        }
         (Double, _, Value::Int(_) | Value::UInt(_) | Value::String(_))
         | (Int | Long, Some(_), Value::Int(_) | Value::UInt(_) | Value::String(_))
+        | (Float, _, Value::Float(_))
         | (Int | Long, Some(_), Value::Timestamp(_) | Value::LocalTimestamp(_))
-        | (
-            Bytes,
-            Some(_),
-            Value::Bytes(_) | Value::String(_) | Value::Int(_) | Value::UInt(_) | Value::Float(_),
-        ) => Fit::Converted,
-        (Float, _, Value::Float(_) | Value::Int(_) | Value::UInt(_) | Value::String(_))
+        | (Bytes, Some(_), Value::Bytes(_) | Value::String(_) | Value::Int(_) | Value::UInt(_)) => {
+            Fit::Converted
+        }
+        (Float, _, Value::Int(_) | Value::UInt(_) | Value::String(_))
+        | (Bytes, Some(_), Value::Float(_))
         | (Float | Double, _, Value::Decimal(_))
         | (Bytes, None, Value::String(_)) => Fit::LastResort,
         (String, ..) if value.logical_text().is_some() => Fit::Converted,

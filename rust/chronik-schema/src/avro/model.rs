@@ -134,9 +134,14 @@ impl Model {
         true
     }
 
-    /// The type that `name` refers to inside `namespace`, or else in the null namespace.
+    /// The type that `name` refers to inside `namespace`. As in Java, a type in the null namespace is also found, once
+    /// its definition is complete.
     pub(super) fn resolve(&self, name: &str, namespace: &str) -> Option<usize> {
-        self.types.get_index_of(&names::qualify(name, namespace)).or_else(|| self.types.get_index_of(name))
+        if name.contains('.') {
+            return self.types.get_index_of(name);
+        }
+        let defined = || self.types.get_index_of(name).filter(|index| self.types[*index].is_some());
+        self.types.get_index_of(&names::qualify(name, namespace)).or_else(defined)
     }
 
     pub(super) fn full_name(&self, index: usize) -> &str {

@@ -198,7 +198,7 @@ impl Parser<'_> {
                 self.parse_record(schema, names::split(&name).0)?
             }
         };
-        let aliases = self.parse_aliases(schema)?;
+        let aliases = self.parse_aliases(schema, true)?;
         if !self.model.define(index, Definition { body, aliases }) {
             return Err(self.error(format!(
                 "type \"{name}\" is already defined differently; refer to it by name, or rename one of the two"
@@ -207,15 +207,15 @@ impl Parser<'_> {
         Ok(Type::Named(index))
     }
 
-    /// Aliases need not be valid names: they exist to read data whose names were not.
-    fn parse_aliases(&mut self, object: &Value) -> Result<BTreeSet<String>> {
+    /// Like Java, this accepts any alias for a field, and any namespace in the alias of a type.
+    fn parse_aliases(&mut self, object: &Value, is_type: bool) -> Result<BTreeSet<String>> {
         let mut aliases = BTreeSet::new();
         if let Some(list) = object.get("aliases") {
             self.within("aliases", |parser| {
                 parser.each_item(list, |parser, alias| {
                     let alias = parser.string(alias)?;
                     aliases.insert(alias.to_owned());
-                    parser.check_name(alias, std::iter::empty())
+                    parser.check_name(alias, is_type.then(|| names::split(alias).1).into_iter())
                 })
             })?;
         }
@@ -247,7 +247,7 @@ impl Parser<'_> {
                     .error(format!("expected ascending, descending or ignore, found {}", order.describe()))),
             })?;
         }
-        Ok(Field { ty, default: field.get("default").cloned(), aliases: self.parse_aliases(field)? })
+        Ok(Field { ty, default: field.get("default").cloned(), aliases: self.parse_aliases(field, false)? })
     }
 
     fn parse_enum(&mut self, schema: &Value) -> Result<Body> {

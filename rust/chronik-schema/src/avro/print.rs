@@ -62,20 +62,11 @@ impl<'a> Printer<'a> {
     fn type_name(&self, name: &str, namespace: &str) -> Value {
         let index = self.model.resolve(name, namespace).filter(|_| Primitive::from_name(name).is_none());
         let Some(full_name) = index.map(|index| self.model.full_name(index)) else { return string(name) };
-        let simple = names::split(full_name).1;
-        // The shortest spelling that still denotes this type. A leading dot selects the null namespace.
-        let is_unambiguous = |name: &str| {
-            Primitive::from_name(name).is_none()
-                && !matches!(name, "record" | "error" | "enum" | "fixed" | "array" | "map")
-                && self.model.resolve(name, namespace) == index
-        };
-        if self.style == Style::Stored && is_unambiguous(simple) {
-            string(simple)
-        } else if simple != full_name || is_unambiguous(full_name) {
-            string(full_name)
-        } else {
-            Value::String(format!(".{simple}"))
-        }
+        let (own_namespace, simple) = names::split(full_name);
+        let is_keyword = Primitive::from_name(simple).is_some()
+            || matches!(simple, "record" | "error" | "enum" | "fixed" | "array" | "map");
+        let is_relative = self.style == Style::Stored && own_namespace == namespace && !is_keyword;
+        string(if is_relative { simple } else { full_name })
     }
 
     fn definition(&self, kind: &str, schema: &Value, enclosing: &str) -> Value {
@@ -105,7 +96,7 @@ impl<'a> Printer<'a> {
         }
         let standard = [&["type", "name", "namespace", "doc", "aliases"], content].concat();
         members.extend(self.custom_attributes(schema, &standard));
-        members.extend(self.aliases(schema, namespace));
+        members.extend(self.aliases(schema, Some(namespace)));
         Value::Object(members)
     }
 
@@ -117,18 +108,18 @@ impl<'a> Printer<'a> {
             doc(field),
             field.get("default").map(|default| member("default", self.json(default))),
             order.filter(|order| order != "ascending").map(|order| member("order", Value::String(order))),
-            self.aliases(field, ""),
+            self.aliases(field, None),
         ];
         let custom = self.custom_attributes(field, &["name", "type", "doc", "default", "order", "aliases"]);
         Value::Object(standard.into_iter().flatten().chain(custom).collect())
     }
 
-    /// The aliases of a type or a field, relative to `namespace` and without duplicates.
-    fn aliases(&self, object: &Value, namespace: &str) -> Option<(String, Value)> {
+    /// The aliases of a field, or those of a type relative to its `namespace`, without duplicates.
+    fn aliases(&self, object: &Value, namespace: Option<&str>) -> Option<(String, Value)> {
         let Some(Value::List(written)) = object.get("aliases") else { return None };
         let mut aliases: IndexSet<&str> = (written.iter().filter_map(Value::as_str))
             .map(|alias| match names::split(alias) {
-                (own, simple) if own == namespace && !own.is_empty() => simple,
+                (own, simple) if Some(own) == namespace => simple,
                 _ => alias,
             })
             .collect();
