@@ -136,6 +136,8 @@ macro_rules! tests {
 // The case counts keep each test within a few seconds in an unoptimized build. To search further, set
 // `PROPTEST_CASES` or another `PROPTEST_RNG_SEED`.
 tests! {
+    avro_records: 2_000,
+    avro_schemas: 1_000,
     batches: 1_000,
     bodies: 2_000,
     broker: 400,
@@ -157,6 +159,7 @@ tests! {
     peers: 4_000,
     requests: 2_000,
     samples: 500,
+    schema_frames: 1_000,
     shares: 1_000,
     snapshot_files: 200,
     snapshots: 1_000,

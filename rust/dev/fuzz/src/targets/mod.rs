@@ -1,5 +1,7 @@
 //! The fuzz targets, one module each, and the table that lists them.
 
+pub mod avro_records;
+pub mod avro_schemas;
 pub mod batches;
 pub mod bodies;
 pub mod broker;
@@ -21,6 +23,7 @@ pub mod partition;
 pub mod peers;
 pub mod requests;
 pub mod samples;
+pub mod schema_frames;
 pub mod shares;
 pub mod snapshot_files;
 pub mod snapshots;
@@ -37,6 +40,8 @@ macro_rules! targets {
 }
 
 targets! {
+    avro_records
+    avro_schemas
     batches
     bodies
     broker
@@ -58,6 +63,7 @@ targets! {
     peers
     requests
     samples
+    schema_frames
     shares
     snapshot_files
     snapshots

@@ -1,0 +1,53 @@
+//! Fuzzes the Avro record decoder. Validation must agree with decoding and allocate almost nothing, and a decoded record
+//! must survive being encoded again.
+
+use std::sync::LazyLock;
+
+use chronik_schema::{Format, Schema, Value};
+
+use crate::FuzzOutcome;
+use crate::memory::with_memory_limit;
+
+/// A recursive record with every type.
+pub(super) const SCHEMA: &str = r#"{"type":"record","name":"Node","fields":[
+    {"name":"scalars","default":[],"type":{"type":"array","items":["boolean","int","long","float","double","bytes","string"]}},
+    {"name":"nulls","default":[],"type":{"type":"array","items":"null"}},
+    {"name":"color","default":"RED","type":{"type":"enum","name":"Color","symbols":["RED","GREEN"]}},
+    {"name":"logical","default":{},"type":{"type":"map","values":["null",
+        {"type":"int","logicalType":"date"},
+        {"type":"long","logicalType":"timestamp-millis"},
+        {"type":"string","logicalType":"uuid"},
+        {"type":"fixed","name":"Price","size":4,"logicalType":"decimal","precision":10,"scale":2}]}},
+    {"name":"next","type":["null","Node"]}]}"#;
+
+/// Enough for an error with the longest path.
+const VALIDATION_BYTES: usize = 64 * 1024;
+
+static PARSED: LazyLock<Schema> =
+    LazyLock::new(|| Schema::parse(Format::Avro, SCHEMA, &[]).expect("the schema is valid"));
+
+/// Reads the input as a payload of [`SCHEMA`].
+pub fn run(data: &[u8]) -> FuzzOutcome {
+    let schema = &*PARSED;
+    let validated = with_memory_limit("validation", VALIDATION_BYTES, || schema.validate(&[], data));
+    let decoded = schema.decode(&[], data);
+    assert_eq!(validated.as_ref().err(), decoded.as_ref().err());
+    let Ok(value) = decoded else { return FuzzOutcome::Rejected };
+    let (_, encoded) = schema.encode(None, &value).expect("a decoded record can be encoded");
+    match schema.decode(&[], &encoded) {
+        // As JSON, because NaN differs from itself.
+        Ok(again) => assert_eq!(again.to_json(), value.to_json()),
+        // The new payload can be shorter, and then allows fewer nulls.
+        Err(error) => assert!(error.message.contains("values per byte"), "{error}"),
+    }
+    FuzzOutcome::Accepted
+}
+
+/// Returns an empty record, and one with a value of every type.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let full = r#"{"scalars":[true,1,4294967296,{"float":0.5},0.1,{"bytes":"AAE="},"é"],"nulls":[null,null],"next":{"next":{}},
+        "logical":{"a":{"int":"2026-03-01"},"b":{"long":1},"c":"123e4567-e89b-12d3-a456-426614174000","d":{"Price":-1.5}}}"#;
+    let encode =
+        |json| PARSED.encode(None, &Value::from_json(json).expect("valid JSON")).expect("a valid record").1;
+    ["{}", full].map(encode).into()
+}
