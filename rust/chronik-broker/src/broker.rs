@@ -32,6 +32,7 @@ use crate::node_state::NodeState;
 use crate::parts::BrokerParts;
 use crate::request::DispatchResult;
 use crate::runtime::{Runtime, random_u128};
+use crate::schemas::client::RegistryClient;
 use crate::shard_context::ShardContext;
 
 /// The broker of one node on one of its shards.
@@ -79,6 +80,11 @@ impl Broker {
     /// Returns the handle that gives access to this node's replicas on all shards.
     pub fn hosts(&self) -> &Hosts {
         &self.parts.hosts
+    }
+
+    /// Returns this shard's client for the Schema Registry.
+    pub fn schemas(&self) -> &Rc<RegistryClient> {
+        &self.parts.schemas
     }
 
     /// Starts the background tasks: reconciling this shard's replicas with the metadata and, on shard 0, the

@@ -5,7 +5,7 @@
 //! handler of its API (`handlers/`). A handler looks up the partition in the `metadata`, runs closures on the
 //! partition's shard (`hosts`), and awaits their results or a timeout.
 //!
-//! Code that handlers share is grouped by subject: `fetch`, `produce`, `admin`, `coordinators` and
+//! Code that handlers share is grouped by subject: `fetch`, `produce`, `admin`, `coordinators`, `schemas` and
 //! `share_groups`. In addition to serving requests, a node takes part in the `cluster`, reconciles its
 //! `partitions` with the metadata, and exchanges messages with other nodes (`internal_rpc`).
 //!
@@ -44,6 +44,7 @@ mod produce;
 mod release;
 mod request;
 mod runtime;
+pub mod schemas;
 mod shard_context;
 mod share_groups;
 mod single_task;

@@ -109,6 +109,13 @@ pub const COORDINATOR_PENDING_BEFORE_EXPIRY_MAX: usize = 1_000;
 /// Backoff before a coordinator that failed, or could not confirm its leadership, is started again. Also the
 /// backoff between attempts to reach a share coordinator.
 pub const COORDINATOR_RETRY_MS: u64 = 50;
+/// Time after which a read or a registration that another node has not responded to is sent again. It allows for the
+/// transfer of the whole Schema Registry to a node without a replica.
+pub const REGISTRY_RESEND_MS: u64 = 2_000;
+/// Maximum bytes of schema text whose parsed form one node caches; the oldest schemas are evicted.
+pub const PARSED_SCHEMA_BYTES_MAX: usize = 2 << 20;
+/// Bytes that each schema counts in addition to its text toward [`PARSED_SCHEMA_BYTES_MAX`].
+pub const PARSED_SCHEMA_OVERHEAD_BYTES: usize = 2 << 10;
 /// Timeout for all share coordinator calls that one share group request needs.
 pub const SHARE_STATE_MS: u64 = 5_000;
 /// Maximum concurrent calls to share coordinators or partition leaders for one share group request.

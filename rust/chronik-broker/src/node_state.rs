@@ -23,6 +23,7 @@ use crate::internal_rpc::node_rpc::NodeRpc;
 use crate::metadata::state::MetadataState;
 use crate::partitions::local_replicas::LocalReplicas;
 use crate::release::Release;
+use crate::schemas::node::NodeSchemas;
 use crate::share_groups::ShareTable;
 use crate::undecodable::Undecodable;
 
@@ -43,6 +44,8 @@ pub struct NodeState {
     pub rpc: Arc<NodeRpc>,
     /// The authorizer and the audit log.
     pub access: Arc<AccessControl>,
+    /// The Schema Registry's state and the cache of parsed schemas.
+    pub schemas: Arc<NodeSchemas>,
     pub(crate) metadata: Arc<MetadataState>,
     pub(crate) view: Arc<SharedView>,
     pub(crate) replicas: Arc<LocalReplicas>,
@@ -72,6 +75,7 @@ impl NodeState {
             access: Arc::new(AccessControl::new(&config, Arc::clone(&metadata), Arc::clone(&membership))),
             replicas: Arc::new(LocalReplicas::new(config.shards, Arc::clone(&view), wake)),
             coordinators: Arc::default(),
+            schemas: Arc::default(),
             share: Arc::default(),
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),
             quotas: ClientQuotas::default(),

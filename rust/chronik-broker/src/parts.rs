@@ -24,6 +24,7 @@ use crate::partitions::reassignment_reports::ReassignmentReports;
 use crate::produce::producer_ids::ProducerIdAllocator;
 use crate::produce::verification::TransactionVerifier;
 use crate::runtime::Runtime;
+use crate::schemas::client::RegistryClient;
 use crate::shard_context::ShardContext;
 use crate::share_groups::{ShareCoordinatorClient, ShareLeaders};
 
@@ -63,6 +64,8 @@ pub(crate) struct BrokerParts {
     pub(crate) share_states: Rc<ShareCoordinatorClient>,
     /// Runs the share-partition leaders, which deliver records to the members of share groups.
     pub(crate) share_leaders: Rc<ShareLeaders>,
+    /// Reads and writes the Schema Registry.
+    pub(crate) schemas: Rc<RegistryClient>,
     /// Runs the coordinators on this shard.
     pub(crate) own_coordinators: Rc<Coordinators>,
     /// Reconciles this shard's replicas with the metadata.
@@ -149,6 +152,7 @@ impl BrokerParts {
                 Rc::clone(&own_coordinators),
                 Rc::clone(&corrupt_replicas),
             ),
+            schemas: RegistryClient::new(context.clone(), Rc::clone(&controller), Rc::clone(&coordinators)),
             removal: Removal::new(context.clone(), Rc::clone(&controller)),
             reassignment_reports: ReassignmentReports::new(context, Rc::clone(&controller)),
             node,

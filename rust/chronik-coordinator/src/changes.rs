@@ -1,14 +1,15 @@
 //! Turns coordinator records into the changes that a test cluster's timeline (its event history) shows:
-//! members that join or leave, new group epochs, and transaction state changes.
+//! members that join or leave, new group epochs, transaction state changes, and changes to the Schema Registry.
 
 use std::sync::Arc;
 
 use crate::coordinator::CoordinatorRecord;
 use crate::groups::record::GroupRecord;
 use crate::groups::{ShareGroupRecord as Share, StreamsGroupRecord as Streams};
+use crate::registry::{Key, Record};
 use crate::transactions::{self, TransactionStatus};
 
-/// A change to a group or a transaction.
+/// A change to a group, a transaction or the Schema Registry.
 #[derive(Debug, Clone)]
 pub enum CoordinatorChange {
     /// A classic group has completed a rebalance. Holds the group id, the generation, and each member's
@@ -22,6 +23,15 @@ pub enum CoordinatorChange {
     /// A transaction has changed. Holds the transactional id, the status, the producer id and the producer
     /// epoch.
     Transaction(Arc<str>, TransactionStatus, i64, i16),
+    /// The Schema Registry has changed.
+    Schema {
+        /// The subject or context; empty for the default context.
+        subject: Arc<str>,
+        /// `registered`, `deleted`, `deleted permanently`, `config` or `mode`.
+        change: &'static str,
+        version: Option<i32>,
+        id: Option<i32>,
+    },
 }
 
 impl CoordinatorChange {
@@ -56,6 +66,22 @@ impl CoordinatorChange {
             }
             _ => return None,
         })
+    }
+
+    /// Returns the change that a `__schemas` record describes; `None` for contexts and associations.
+    pub fn from_registry_record(record: &CoordinatorRecord) -> Option<CoordinatorChange> {
+        let record = Record::decode(record).ok()?;
+        let (subject, change, version, id) = match (record.key(), record) {
+            (Key::Version(subject, number), Record::Version(version)) => {
+                let change = if version.is_deleted { "deleted" } else { "registered" };
+                (subject, change, Some(number), Some(version.id))
+            }
+            (Key::Version(subject, number), _) => (subject, "deleted permanently", Some(number), None),
+            (Key::Config(scope), _) => (scope.into(), "config", None, None),
+            (Key::Mode(scope), _) => (scope.into(), "mode", None, None),
+            (Key::Context(_) | Key::Association(_), _) => return None,
+        };
+        Some(CoordinatorChange::Schema { subject, change, version, id })
     }
 
     /// Returns the change that a `__transaction_state` record describes; `None` for a tombstone or a record

@@ -2,9 +2,10 @@
 
 use crate::coordinator::CoordinatorRecord;
 use crate::groups::record::GroupRecord;
+use crate::registry;
 use crate::share::record::ShareRecord;
 use crate::transactions::record as transaction_record;
-use chronik_metadata::INTERNAL_TOPICS;
+use chronik_metadata::{INTERNAL_TOPICS, SCHEMAS_TOPIC};
 use chronik_wire::codec::DecodeError;
 
 /// Returns a readable description of a coordinator record; `None` if the topic is not a coordinator's or the
@@ -23,6 +24,9 @@ pub fn describe_record(topic: &str, record: &CoordinatorRecord) -> Result<Option
     }
     if topic == share_groups {
         return Ok(Some(format!("{:?}", ShareRecord::decode(record)?)));
+    }
+    if topic == SCHEMAS_TOPIC {
+        return Ok(Some(format!("{:?}", registry::Record::decode(record)?)));
     }
     Ok(None)
 }

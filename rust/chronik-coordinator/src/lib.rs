@@ -1,4 +1,5 @@
-//! The coordinators of [`groups`], [`transactions`] and [`share`] group state, as pure state machines.
+//! The coordinators of [`groups`], [`transactions`], [`share`] group state and the schema [`registry`], as pure state
+//! machines.
 //!
 //! Each coordinator is replicated through one partition of an internal topic; [`coordinator`] describes the model that
 //! they have in common. They read topics and configuration from the image of `chronik-metadata` and never change it.
@@ -12,6 +13,7 @@ mod describe;
 pub mod groups;
 pub mod limits;
 mod pattern;
+pub mod registry;
 pub mod share;
 pub mod transactions;
 

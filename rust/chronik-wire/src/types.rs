@@ -62,6 +62,9 @@ impl TopicId {
     pub const ZERO: TopicId = TopicId(0);
     /// The id of the metadata topic `__meta`, the same in every cluster.
     pub const META: TopicId = TopicId(1);
+    /// The id of the Schema Registry's topic, the same in every cluster. It distinguishes that topic from one that an
+    /// application named `__schemas` before release 0.3.
+    pub const SCHEMAS: TopicId = TopicId(u128::from_be_bytes(*b"chronik__schemas"));
 
     /// Formats the id as Kafka does: 22 characters of URL-safe base64.
     pub fn to_base64(self) -> String {
@@ -130,6 +133,8 @@ pub struct PartitionKey {
 impl PartitionKey {
     /// The only partition of the metadata topic.
     pub const META: PartitionKey = PartitionKey { topic: TopicId::META, partition: PartitionIndex(0) };
+    /// The only partition of the Schema Registry's topic.
+    pub const SCHEMAS: PartitionKey = PartitionKey { topic: TopicId::SCHEMAS, partition: PartitionIndex(0) };
 
     pub const fn new(topic: TopicId, partition: PartitionIndex) -> Self {
         PartitionKey { topic, partition }

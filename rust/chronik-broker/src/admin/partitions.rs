@@ -3,7 +3,7 @@
 //! As with a new topic, success is reported only after every live node knows the leader of each partition of
 //! the topic.
 
-use chronik_metadata::{Action, CreatePartitions, ItemError, MorePartitions, ReplyBody};
+use chronik_metadata::{Action, CreatePartitions, ItemError, MetaImage, MorePartitions, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::TopicId;
 
@@ -24,7 +24,9 @@ impl TopicAdmin {
         validate_only: bool,
         deadline_ms: u64,
     ) -> Vec<Result<(), ItemError>> {
-        let precheck: Vec<Option<ItemError>> = requests.iter().map(reject_internal_topic).collect();
+        let image = self.metadata.image();
+        let precheck: Vec<Option<ItemError>> =
+            requests.iter().map(|request| reject_internal_topic(&image, request)).collect();
         let valid: Vec<MorePartitions> = requests
             .into_iter()
             .zip(&precheck)
@@ -78,9 +80,9 @@ impl TopicAdmin {
 
 /// Returns an error for an internal topic. Its partition count must not change, because the count determines
 /// the coordinator of each group and transactional id.
-fn reject_internal_topic(request: &MorePartitions) -> Option<ItemError> {
+fn reject_internal_topic(image: &MetaImage, request: &MorePartitions) -> Option<ItemError> {
     let message = || format!("Cannot change the number of partitions of internal topic {}.", request.name);
-    is_internal(&request.name)
+    is_internal(image, &request.name)
         .then(|| ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message: message() })
 }
 

@@ -56,7 +56,7 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
         let message = format!("Creation of internal topic {METADATA_LOG} is prohibited.");
         return Err(ItemError { code: ErrorCode::INVALID_REQUEST, message });
     }
-    if is_internal(&topic.name) {
+    if is_internal(image, &topic.name) {
         let message = format!(
             "Creation of internal topic {} is prohibited. The brokers create it on first use.",
             topic.name
@@ -71,7 +71,7 @@ pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(),
 /// Creates topics, adds partitions and deletes topics through the controller.
 pub(crate) struct TopicAdmin {
     config: Arc<BrokerConfig>,
-    metadata: Arc<MetadataState>,
+    pub(super) metadata: Arc<MetadataState>,
     pub(super) view: Arc<SharedView>,
     pub(super) controller: Rc<ControllerClient>,
     runtime: Rc<dyn Runtime>,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use chronik_coordinator::coordinator::Coordinator;
 use chronik_coordinator::groups::Groups;
+use chronik_coordinator::registry::RegistryCoordinator;
 use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_replica::VerificationGuard;
@@ -80,4 +81,5 @@ pub(crate) struct NodeCoordinators {
     pub(super) groups: ActiveCoordinators<Groups>,
     pub(super) transactions: ActiveCoordinators<TransactionCoordinator>,
     pub(super) share_states: ActiveCoordinators<ShareCoordinator>,
+    pub(super) registry: ActiveCoordinators<RegistryCoordinator>,
 }

@@ -221,6 +221,11 @@ impl CoordinatorFinder {
         self.internal_topics.find_partition_or_create_topic(topic, name, deadline_ms).await
     }
 
+    /// Creates an internal topic and logs a failure. Concurrent callers all wait until it exists.
+    pub(crate) async fn create_internal_topic(&self, topic: InternalTopic, deadline_ms: u64) {
+        self.internal_topics.create_topic(topic, deadline_ms).await;
+    }
+
     /// Returns the node that coordinates `name`. Creates the internal topic if needed and waits for the
     /// partition's first leader.
     pub(crate) async fn find(

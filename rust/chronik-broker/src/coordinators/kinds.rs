@@ -1,11 +1,12 @@
-//! Adapts the group, transaction and share coordinators to one trait, so that the broker finds and runs all
-//! three with the same code.
+//! Adapts the group, transaction, share and registry coordinators to one trait, so that the broker finds and runs all
+//! four with the same code.
 
 use std::sync::Arc;
 
 use chronik_coordinator::CoordinatorChange;
 use chronik_coordinator::coordinator::{Coordinator, CoordinatorRecord, MarkerRequest};
 use chronik_coordinator::groups::{GroupReply, GroupRequest, Groups, GroupsConfig};
+use chronik_coordinator::registry::{self, Command, RegistryCoordinator, RegistryError};
 use chronik_coordinator::share::{ShareConfig, ShareCoordinator, ShareReply, ShareRequest};
 use chronik_coordinator::transactions::{
     TransactionCoordinator, TransactionReply, TransactionRequest, TransactionsConfig,
@@ -139,6 +140,32 @@ impl CoordinatorKind for ShareCoordinator {
         _: &MarkerRequest,
         _: Vec<(String, PartitionIndex)>,
     ) -> Option<ShareRequest> {
+        None
+    }
+}
+
+impl CoordinatorKind for RegistryCoordinator {
+    const TOPIC: InternalTopic = InternalTopic::Schemas;
+    const TIMELINE_CHANGE: fn(&CoordinatorRecord) -> Option<CoordinatorChange> =
+        CoordinatorChange::from_registry_record;
+
+    fn partitions(shard: &Coordinators) -> &CoordinatorPartitions<Self::State> {
+        &shard.registry
+    }
+
+    fn active(coordinators: &NodeCoordinators) -> &ActiveCoordinators<Self> {
+        &coordinators.registry
+    }
+
+    fn build_config(_: &BrokerConfig, _: &Arc<MetaImage>) -> usize {
+        registry::limits::STATE_BYTES_MAX
+    }
+
+    fn error_reply(_: &Command, error_code: ErrorCode) -> Self::Reply {
+        Err(RegistryError::new(registry::code::STORE_FAILED, error_code.to_string()))
+    }
+
+    fn build_markers_written_request(_: &MarkerRequest, _: Vec<(String, PartitionIndex)>) -> Option<Command> {
         None
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the group, transaction and share coordinators. Each coordinator belongs to one partition of an
+//! Runs the group, transaction, share and registry coordinators. Each coordinator belongs to one partition of an
 //! internal topic and runs on that partition's leader. The coordinators' logic is in `chronik-coordinator`.
 //!
 //! Every replica of such a partition applies the committed records to its hard state, the part of a
@@ -31,6 +31,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_coordinator::groups::GroupsState;
+use chronik_coordinator::registry::RegistryState;
 use chronik_coordinator::share::ShareStates;
 use chronik_coordinator::transactions::TransactionsState;
 use chronik_metadata::Topic;
@@ -45,6 +46,7 @@ use crate::internal_rpc::controller::ControllerClient;
 use crate::internal_rpc::peer_requests::PeerRequests;
 use crate::metadata::state::MetadataState;
 use crate::runtime::Runtime;
+use crate::schemas::node::NodeSchemas;
 use crate::shard_context::ShardContext;
 
 use partition::CoordinatorPartitions;
@@ -52,7 +54,7 @@ use partition::CoordinatorPartitions;
 pub(crate) use active::{NodeCoordinators, VerifiedTransaction};
 pub(crate) use finder::{CoordinatorFinder, NoCoordinator};
 pub use local::{AbortingTransaction, LocalCoordinator};
-pub(crate) use topics::{InternalTopic, accepts_client_produce};
+pub(crate) use topics::InternalTopic;
 
 /// The coordinator partitions of one shard, and the coordinators that are active there.
 pub(crate) struct Coordinators {
@@ -61,6 +63,7 @@ pub(crate) struct Coordinators {
     metadata: Arc<MetadataState>,
     view: Arc<SharedView>,
     active: Arc<NodeCoordinators>,
+    schemas: Arc<NodeSchemas>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
@@ -68,6 +71,7 @@ pub(crate) struct Coordinators {
     groups: CoordinatorPartitions<GroupsState>,
     transactions: CoordinatorPartitions<TransactionsState>,
     share_states: CoordinatorPartitions<ShareStates>,
+    registry: CoordinatorPartitions<RegistryState>,
 }
 
 impl Coordinators {
@@ -78,13 +82,14 @@ impl Coordinators {
         peers: Rc<PeerRequests>,
     ) -> Coordinators {
         let ShardContext { node, hosts, runtime } = context;
-        let (groups, transactions, share_states) = Default::default();
+        let (groups, transactions, share_states, registry) = Default::default();
         Coordinators {
             config: Arc::clone(&node.config),
             counters: Arc::clone(&node.counters),
             metadata: Arc::clone(&node.metadata),
             view: Arc::clone(&node.view),
             active: Arc::clone(&node.coordinators),
+            schemas: Arc::clone(&node.schemas),
             hosts,
             runtime,
             controller,
@@ -92,6 +97,7 @@ impl Coordinators {
             groups,
             transactions,
             share_states,
+            registry,
         }
     }
 
@@ -102,10 +108,15 @@ impl Coordinators {
         topic: &Topic,
         key: PartitionKey,
     ) -> Option<Box<dyn StateMachine>> {
-        Some(match InternalTopic::by_name(&topic.name)? {
+        Some(match InternalTopic::of(topic)? {
             InternalTopic::ConsumerOffsets => self.groups.create_state_machine(key),
             InternalTopic::TransactionState => self.transactions.create_state_machine(key),
             InternalTopic::ShareGroupState => self.share_states.create_state_machine(key),
+            InternalTopic::Schemas => {
+                let state_machine = self.registry.create_state_machine(key);
+                self.schemas.set_replica(self.registry.get(key).map(|partition| partition.shared_state()));
+                state_machine
+            }
         })
     }
 
@@ -114,5 +125,9 @@ impl Coordinators {
         self.groups.remove(key);
         self.transactions.remove(key);
         self.share_states.remove(key);
+        self.registry.remove(key);
+        if key == PartitionKey::SCHEMAS {
+            self.schemas.set_replica(None);
+        }
     }
 }

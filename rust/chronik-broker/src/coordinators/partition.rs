@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_coordinator::coordinator::{CoordinatorRecord, CoordinatorState, OpenTransaction};
@@ -12,6 +13,7 @@ use chronik_replica::{StateMachine, StateMachineError};
 use chronik_wire::batch::{BatchView, ControlMarker};
 use chronik_wire::codec::DecodeErrorKind;
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
+use parking_lot::RwLock;
 use tokio::sync::mpsc;
 
 /// A transaction marker that the replica has applied. The active coordinator must be notified of markers,
@@ -25,7 +27,8 @@ pub(super) struct MarkerApplied {
 /// The hard state of one partition on one node.
 #[derive(Debug, Default)]
 pub(crate) struct CoordinatorPartition<S> {
-    state: RefCell<S>,
+    /// Only this shard writes it, a whole batch at a time. Other threads read the Schema Registry's state.
+    state: Arc<RwLock<S>>,
     /// Sends applied markers to the active coordinator, if there is one.
     marker_sender: RefCell<Option<mpsc::UnboundedSender<MarkerApplied>>>,
     /// The epoch in which this node leads the partition; `None` if it is not the leader.
@@ -64,13 +67,17 @@ impl<S: CoordinatorState + 'static> CoordinatorPartitions<S> {
 }
 
 impl<S: CoordinatorState> CoordinatorPartition<S> {
+    pub(super) fn shared_state(&self) -> Arc<RwLock<S>> {
+        Arc::clone(&self.state)
+    }
+
     /// Returns a copy of the current state, and a receiver for every marker that is applied from now on.
     pub(super) fn clone_state_and_subscribe_to_markers(&self) -> (S, mpsc::UnboundedReceiver<MarkerApplied>) {
         // The channel holds at most the markers of one turn, because the coordinator drains it before doing
         // anything else.
         let (marker_sender, markers) = mpsc::unbounded_channel();
         self.marker_sender.replace(Some(marker_sender));
-        (self.state.borrow().clone(), markers)
+        (self.state.read().clone(), markers)
     }
 
     fn notify_marker(&self, marker: MarkerApplied) {
@@ -98,7 +105,7 @@ impl<S: CoordinatorState> PartitionStateMachine<S> {
         let transaction = attributes
             .is_transactional()
             .then_some(OpenTransaction { producer: header.producer_id, epoch: header.producer_epoch });
-        let mut state = self.partition.state.borrow_mut();
+        let mut state = self.partition.state.write();
         for record in view.records().map_err(|error| error.to_string())? {
             let record = record.map_err(|error| error.to_string())?;
             let key = record.key.unwrap_or_default();
@@ -133,13 +140,13 @@ impl<S: CoordinatorState> StateMachine for PartitionStateMachine<S> {
     }
 
     fn snapshot(&self) -> Bytes {
-        self.partition.state.borrow().snapshot()
+        self.partition.state.read().snapshot()
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {
         let restored = S::restore(snapshot)
             .map_err(|error| StateMachineError(format!("cannot decode the coordinator snapshot: {error}")))?;
-        self.partition.state.replace(restored);
+        *self.partition.state.write() = restored;
         Ok(())
     }
 }

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use chronik_coordinator::coordinator::{CoordinatorBatch, Inputs, MarkerRequest, Output, RequestId};
 use chronik_coordinator::groups::Groups;
+use chronik_coordinator::registry::RegistryCoordinator;
 use chronik_coordinator::share::ShareCoordinator;
 use chronik_coordinator::transactions::TransactionCoordinator;
 use chronik_metadata::MetaImage;
@@ -32,6 +33,7 @@ use super::Coordinators;
 use super::active::{QueuedRequest, VerifiedTransaction};
 use super::kinds::CoordinatorKind;
 use super::partition::{CoordinatorPartition, MarkerApplied};
+use super::topics::InternalTopic;
 use crate::counters::increment;
 use crate::limits;
 use crate::runtime::{random_u128, run_in_task, sleep_until_clock};
@@ -46,6 +48,7 @@ impl Coordinators {
         self.on_leadership_of::<Groups>(change);
         self.on_leadership_of::<TransactionCoordinator>(change);
         self.on_leadership_of::<ShareCoordinator>(change);
+        self.on_leadership_of::<RegistryCoordinator>(change);
     }
 
     fn on_leadership_of<K: CoordinatorKind>(self: &Rc<Self>, change: &LeaderChange) {
@@ -324,8 +327,11 @@ impl<K: CoordinatorKind> CoordinatorRunner<K> {
                 bytes = rejection.bytes,
                 added = rejection.added,
                 limit = rejection.limit,
-                "rejecting a request: the coordinator's state would exceed its size limit; delete unused groups \
-                 and offsets, or shorten their retention"
+                "rejecting a request: the coordinator's state would exceed its size limit; {}",
+                match K::TOPIC {
+                    InternalTopic::Schemas => "delete unused subjects permanently",
+                    _ => "delete unused groups and offsets, or shorten their retention",
+                }
             );
         }
     }

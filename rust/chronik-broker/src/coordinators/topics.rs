@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_metadata::{MetaImage, NewTopic};
+use chronik_metadata::{MetaImage, NewTopic, SCHEMAS_TOPIC, Topic};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 
@@ -25,31 +25,36 @@ pub(crate) enum InternalTopic {
     TransactionState,
     /// The delivery state of share-partitions.
     ShareGroupState,
+    /// The Schema Registry.
+    Schemas,
 }
 
 impl InternalTopic {
-    const ALL: [InternalTopic; 3] =
+    const IDENTIFIED_BY_NAME: [InternalTopic; 3] =
         [InternalTopic::ConsumerOffsets, InternalTopic::TransactionState, InternalTopic::ShareGroupState];
 
-    /// Returns the topic's name, which is the same as in Kafka.
+    /// Returns the topic's name, which is the same as in Kafka if Kafka has the topic.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             InternalTopic::ConsumerOffsets => "__consumer_offsets",
             InternalTopic::TransactionState => "__transaction_state",
             InternalTopic::ShareGroupState => "__share_group_state",
+            InternalTopic::Schemas => SCHEMAS_TOPIC,
         }
     }
 
-    /// Returns the internal topic with this name, if there is one.
-    pub(crate) fn by_name(name: &str) -> Option<InternalTopic> {
-        InternalTopic::ALL.into_iter().find(|topic| topic.name() == name)
+    /// Returns the internal topic that `topic` is, if any.
+    pub(crate) fn of(topic: &Topic) -> Option<InternalTopic> {
+        let by_name =
+            InternalTopic::IDENTIFIED_BY_NAME.into_iter().find(|found| found.name() == &*topic.name);
+        by_name.or((topic.id == TopicId::SCHEMAS).then_some(InternalTopic::Schemas))
     }
 
     /// Returns the broker configuration keys for the topic's partition count, replication factor and segment
-    /// size.
+    /// size. `__schemas` is configured like `__consumer_offsets`, except that it always has one partition.
     const fn broker_config_keys(self) -> [&'static str; 3] {
         match self {
-            InternalTopic::ConsumerOffsets => [
+            InternalTopic::ConsumerOffsets | InternalTopic::Schemas => [
                 "offsets.topic.num.partitions",
                 "offsets.topic.replication.factor",
                 "offsets.topic.segment.bytes",
@@ -66,11 +71,6 @@ impl InternalTopic {
             ],
         }
     }
-}
-
-/// Whether clients may produce to a topic. Only coordinators write to the internal topics.
-pub(crate) fn accepts_client_produce(topic: &str) -> bool {
-    InternalTopic::by_name(topic).is_none()
 }
 
 /// Returns the partition of an internal topic that `name` hashes to; `None` if the topic does not exist yet.
@@ -138,7 +138,7 @@ impl InternalTopics {
 
     /// Creates an internal topic. Of several concurrent callers one succeeds; the others get
     /// TOPIC_ALREADY_EXISTS and wait until the topic appears in the local image.
-    async fn create_topic(&self, topic: InternalTopic, deadline_ms: u64) {
+    pub(super) async fn create_topic(&self, topic: InternalTopic, deadline_ms: u64) {
         let new_topic = self.build_new_topic(topic);
         for (name, outcome) in self.topics.create(vec![new_topic], false, deadline_ms).await {
             match outcome {
@@ -148,6 +148,10 @@ impl InternalTopics {
                 Err(error) if error.code == ErrorCode::TOPIC_ALREADY_EXISTS => {
                     let exists = |image: &MetaImage| image.topic(topic.name()).is_some();
                     self.controller.await_image(deadline_ms, exists).await;
+                }
+                Err(error) if topic == InternalTopic::Schemas => {
+                    tracing::warn!(node = self.config.node.0, topic = %name, error = error.message,
+                        "cannot be created; no schema can be registered until it is");
                 }
                 Err(error) => {
                     tracing::warn!(node = self.config.node.0, topic = %name, error = error.message,
@@ -174,9 +178,13 @@ impl InternalTopics {
             ("min.insync.replicas", Some("1".to_owned())),
             (segment_bytes_key(segment_bytes), segment_bytes.map(|bytes| bytes.to_string())),
         ];
+        let (id, partitions) = match topic {
+            InternalTopic::Schemas => (TopicId::SCHEMAS, Some(1)),
+            _ => (TopicId::ZERO, partitions),
+        };
         NewTopic {
             name: topic.name().to_owned(),
-            id: TopicId::ZERO,
+            id,
             partitions: partitions.and_then(|count| i32::try_from(count).ok()).unwrap_or(1),
             replication_factor: i16::try_from(replicas.unwrap_or(1).min(brokers)).unwrap_or(1),
             assignments: Vec::new(),

@@ -38,7 +38,6 @@ use crate::hosts::HostReply;
 use crate::internal_rpc::peer_requests::PeerRequest;
 use crate::limits;
 use crate::metadata::lookup::{PartitionLookupError, ResolvedPartition};
-use crate::metadata::topics::is_internal;
 use crate::runtime::timeout_at;
 
 /// The requested offset that means "delete up to the high watermark".
@@ -133,7 +132,7 @@ fn start_deletion(
     deadline_ms: u64,
 ) -> StartedDeletion {
     let (broker, key) = (&context.broker, target.key);
-    if is_internal(&target.topic.name) {
+    if target.topic.is_internal() {
         return StartedDeletion::Rejected(ErrorCode::INVALID_TOPIC_EXCEPTION);
     }
     let cleanup = broker.topic_configs.get(image, &target.topic, &broker.node.config).cleanup;

@@ -25,7 +25,7 @@ use super::{Context, HandlerResult};
 use crate::authorization::authorized_topic_operations;
 use crate::connection::CloseReason;
 use crate::limits;
-use crate::metadata::topics::{is_internal, missing_topic_error};
+use crate::metadata::topics::missing_topic_error;
 use crate::metadata::view::{ListedPartition, MetadataView};
 
 pub(crate) async fn handle(
@@ -109,7 +109,7 @@ impl ResponsePage<'_> {
                 error_code: ErrorCode::NONE,
                 name: Some(topic.name.to_string()),
                 topic_id: topic.id,
-                is_internal: is_internal(&topic.name),
+                is_internal: topic.is_internal(),
                 partitions: partitions.into_iter().map(Into::into).collect(),
                 topic_authorized_operations: authorized_topic_operations(
                     &self.context.permissions,

@@ -208,7 +208,10 @@ async fn auto_create_topics(
     let (mut creation_errors, mut missing) = (CreationErrors::new(), Vec::new());
     for requested in requested {
         let RequestedTopic::Name(name) = requested else { continue };
-        if metadata.image.topic(name).is_some() || is_internal(name) || faults.rejects(name, None) {
+        if metadata.image.topic(name).is_some()
+            || is_internal(&metadata.image, name)
+            || faults.rejects(name, None)
+        {
             continue;
         }
         // A client that may not describe a topic must not create it.
@@ -295,7 +298,7 @@ fn describe_topic(
         error_code: ErrorCode::NONE,
         name: Some(topic.name.to_string()),
         topic_id: topic.id,
-        is_internal: is_internal(&topic.name),
+        is_internal: topic.is_internal(),
         partitions: partitions.into_iter().map(MetadataResponsePartition::from).collect(),
         topic_authorized_operations: authorized_topic_operations(
             &context.permissions,

@@ -49,7 +49,6 @@ use super::{Context, HandlerResult};
 use crate::admin::quotas::QuotaType;
 use crate::admin::throttling::{charge_and_throttle, find_quota};
 use crate::connection::CloseReason;
-use crate::coordinators::accepts_client_produce;
 use crate::counters::{add, increment};
 use crate::errors;
 use crate::fetch::leader_hint::{current_leader_hint, leader_endpoints};
@@ -209,7 +208,7 @@ fn start_append(
     {
         return PendingBatch::Rejected(code.into());
     }
-    if !accepts_client_produce(&target.topic.name) {
+    if target.topic.is_internal() {
         let message = format!("Cannot append to internal topic {}", target.topic.name);
         return PendingBatch::Rejected(BatchRejection {
             message: Some(message),

@@ -50,6 +50,15 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         NodeMessage::ForwardRequest { call_id, client, frame } => {
             peers.on_forwarded_request(from, call_id, client, frame)
         }
+        NodeMessage::RegistryRead { call_id, from: offset } => {
+            runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_read(from, call_id, offset)));
+        }
+        NodeMessage::RegistryWrite { call_id, command } => {
+            // A duplicate deletion could delete a version that was registered after the original.
+            if peers.is_first_delivery(from, call_id) {
+                runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_write(from, call_id, command)));
+            }
+        }
         NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),
         NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {
             node.rpc.calls.complete(
@@ -58,6 +67,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             );
         }
         NodeMessage::ControllerReply { call_id, reply: bytes }
+        | NodeMessage::RegistryReply { call_id, reply: bytes }
         | NodeMessage::ForwardReply { call_id, frame: bytes } => {
             node.rpc.calls.complete(call_id, bytes.map_or(CallResponse::Rejected, CallResponse::Bytes));
         }

@@ -109,6 +109,27 @@ pub enum NodeMessage {
         /// The request frame, without its length prefix.
         frame: Bytes,
     },
+    /// Requests the Schema Registry's state from a replica, which passes the read gate first.
+    RegistryRead {
+        /// The id that the reply echoes.
+        call_id: u64,
+        /// The end offset of the sender's copy of the state.
+        from: Offset,
+    },
+    /// A command for the Schema Registry's coordinator.
+    RegistryWrite {
+        /// The id that the reply echoes.
+        call_id: u64,
+        /// The command, as JSON.
+        command: Bytes,
+    },
+    /// The response to `RegistryRead` or `RegistryWrite`.
+    RegistryReply {
+        /// The id from the request.
+        call_id: u64,
+        /// The changes to the copy, or the command's result as JSON. `None` if the sender did not serve the call.
+        reply: Option<Bytes>,
+    },
     /// Requests the receiver's disk id and its list of initial members (see `cluster::bootstrap`).
     VoterStatusRequest {
         /// The sender's incarnation, which the reply echoes.
@@ -206,6 +227,9 @@ const KIND_QUORUM_STATUS_REPLY: u8 = 13;
 const KIND_FORWARD_REQUEST_WITH_CLIENT: u8 = 14;
 const KIND_DISK_HISTORY: u8 = 17;
 const KIND_DISK_HISTORY_REPLY: u8 = 18;
+const KIND_REGISTRY_READ: u8 = 19;
+const KIND_REGISTRY_WRITE: u8 = 20;
+const KIND_REGISTRY_REPLY: u8 = 21;
 
 /// The initial capacity of the buffer for everything in a message except its payloads.
 const HEAD_CAPACITY: usize = 64;
@@ -238,11 +262,12 @@ impl PeerMessage {
     }
 
     /// Whether the message may overtake records that are queued for sending, because delaying it could cause
-    /// elections. All node messages are urgent, except forwarded requests and their responses.
+    /// elections. All node messages are urgent, except forwarded requests, registry writes and their responses.
     pub fn is_urgent(&self) -> bool {
         match self {
             PeerMessage::Replica(_, message) => message.is_urgent(),
             PeerMessage::Node(NodeMessage::ForwardRequest { .. } | NodeMessage::ForwardReply { .. }) => false,
+            PeerMessage::Node(NodeMessage::RegistryWrite { .. } | NodeMessage::RegistryReply { .. }) => false,
             PeerMessage::Node(_) => true,
         }
     }
@@ -294,6 +319,9 @@ impl NodeMessage {
             | NodeMessage::VoterStatusRequest { .. }
             | NodeMessage::VoterStatusReply { .. }
             | NodeMessage::ForwardReply { .. } => Level::V1,
+            NodeMessage::RegistryRead { .. }
+            | NodeMessage::RegistryWrite { .. }
+            | NodeMessage::RegistryReply { .. } => Level::V3,
             NodeMessage::DiskHistory { .. } => Level::V2,
             // The receiver sent a `DiskHistory`, so it supports level 2. It may be the only node that can
             // bring the sender to that level, so the reply must not be dropped.
@@ -366,6 +394,20 @@ impl NodeMessage {
             NodeMessage::ForwardReply { call_id, frame } => {
                 out.put_u8(KIND_FORWARD_REPLY);
                 put_reply_header(&mut out, *call_id, frame, &mut payload);
+            }
+            NodeMessage::RegistryRead { call_id, from } => {
+                out.put_u8(KIND_REGISTRY_READ);
+                out.put_u64(*call_id);
+                out.put_i64(from.0);
+            }
+            NodeMessage::RegistryWrite { call_id, command } => {
+                out.put_u8(KIND_REGISTRY_WRITE);
+                out.put_u64(*call_id);
+                payload = Some(command.clone());
+            }
+            NodeMessage::RegistryReply { call_id, reply } => {
+                out.put_u8(KIND_REGISTRY_REPLY);
+                put_reply_header(&mut out, *call_id, reply, &mut payload);
             }
             NodeMessage::DiskHistory { incarnation, directory, lineage } => {
                 out.put_u8(KIND_DISK_HISTORY);
@@ -450,6 +492,16 @@ impl NodeMessage {
                 let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
                 let frame = read_remaining(reader)?;
                 NodeMessage::ForwardReply { call_id, frame: is_present.then_some(frame) }
+            }
+            KIND_REGISTRY_READ => {
+                NodeMessage::RegistryRead { call_id: reader.read_u64()?, from: Offset(reader.read_i64()?) }
+            }
+            KIND_REGISTRY_WRITE => {
+                NodeMessage::RegistryWrite { call_id: reader.read_u64()?, command: read_remaining(reader)? }
+            }
+            KIND_REGISTRY_REPLY => {
+                let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
+                NodeMessage::RegistryReply { call_id, reply: is_present.then_some(read_remaining(reader)?) }
             }
             KIND_VOTER_STATUS_REQUEST => NodeMessage::VoterStatusRequest { incarnation: reader.read_u64()? },
             KIND_VOTER_STATUS_REPLY => NodeMessage::VoterStatusReply {
@@ -624,6 +676,12 @@ mod tests {
                     topics
                 }),
             any::<u64>().prop_map(|call_id| NodeMessage::AwaitTopicsReply { call_id }),
+            (any::<u64>(), any::<i64>().prop_map(Offset))
+                .prop_map(|(call_id, from)| NodeMessage::RegistryRead { call_id, from }),
+            (any::<u64>(), any_payload())
+                .prop_map(|(call_id, command)| NodeMessage::RegistryWrite { call_id, command }),
+            (any::<u64>(), prop::option::of(any_payload()))
+                .prop_map(|(call_id, reply)| NodeMessage::RegistryReply { call_id, reply }),
             (any::<u64>(), any::<u128>(), any::<bool>(), any::<bool>()).prop_map(
                 |(incarnation, directory, is_reply, is_missing)| {
                     let mut lineage = Lineage::default();

@@ -183,6 +183,11 @@ impl PeerRequests {
         Some(frame)
     }
 
+    /// Records the arrival of a call from another node. Returns false for a duplicate.
+    pub(crate) fn is_first_delivery(&self, from: NodeId, call_id: u64) -> bool {
+        self.seen.borrow_mut().insert(from, call_id)
+    }
+
     /// Serves a request that another node has forwarded. A duplicate is ignored, because a batch from a
     /// non-idempotent producer has no sequence number and would be appended twice.
     pub(crate) fn on_forwarded_request(
@@ -192,7 +197,7 @@ impl PeerRequests {
         client: Option<ForwardedClient>,
         frame: Bytes,
     ) {
-        if !self.seen.borrow_mut().insert(from, call_id) {
+        if !self.is_first_delivery(from, call_id) {
             return;
         }
         let (rpc, served) = (Arc::clone(&self.rpc), (self.local_handler)(client, frame));

@@ -6,9 +6,12 @@ use chronik_metadata::{MetaImage, Topic};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 
-/// Whether `name` is an internal topic, such as `__consumer_offsets`.
-pub(crate) fn is_internal(name: &str) -> bool {
-    chronik_metadata::INTERNAL_TOPICS.contains(&name)
+/// Whether `name` is an internal topic, such as `__consumer_offsets`, or is reserved for one that does not exist yet.
+pub(crate) fn is_internal(image: &MetaImage, name: &str) -> bool {
+    match image.topic(name) {
+        Some(topic) => topic.is_internal(),
+        None => chronik_metadata::INTERNAL_TOPICS.contains(&name) || name == chronik_metadata::SCHEMAS_TOPIC,
+    }
 }
 
 /// Returns the error code for a topic that does not exist: INVALID_TOPIC_EXCEPTION if the name is illegal,

@@ -131,6 +131,12 @@ fn with_coordinator_change(object: Object, change: &CoordinatorChange) -> Object
             .with("state", status.name())
             .with("producer_id", *producer_id)
             .with("producer_epoch", i32::from(*producer_epoch)),
+        CoordinatorChange::Schema { subject, change, version, id } => object
+            .with("kind", "schema")
+            .with("subject", &**subject)
+            .with("change", *change)
+            .with("version", *version)
+            .with("id", *id),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `/api/topics` and `/api/topic`: the list of topics, and the partitions of one topic.
 
-use chronik_metadata::{INTERNAL_TOPICS, Topic};
+use chronik_metadata::Topic;
 use chronik_wire::messages::describe_log_dirs::DescribeLogDirsPartition;
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use crate::response::HttpError;
 use crate::{limits, partitions};
 
 pub(super) fn is_internal(topic: &Topic) -> bool {
-    INTERNAL_TOPICS.contains(&&*topic.name)
+    topic.is_internal()
 }
 
 pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {

@@ -65,6 +65,16 @@ fn create_topic(
 /// The topics that brokers create for their own use. As in Kafka, other topics may also begin with `__`;
 /// client test suites rely on that.
 pub const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+/// The name of the Schema Registry's topic. A topic with this name is internal only if it has [`TopicId::SCHEMAS`].
+pub const SCHEMAS_TOPIC: &str = "__schemas";
+
+impl Topic {
+    /// Whether the brokers created the topic for their own use.
+    pub fn is_internal(&self) -> bool {
+        INTERNAL_TOPICS.contains(&&*self.name) || self.id == TopicId::SCHEMAS
+    }
+}
+
 /// The names of the metadata log in chronik and in Kafka. No topic may have either name.
 const METADATA_LOG_NAMES: [&str; 2] = ["__meta", "__cluster_metadata"];
 
@@ -337,6 +347,17 @@ fn delete_topic(state: &mut ControllerState, topic: &TopicRef) -> Result<Deleted
         TopicRef::Name(name) => Some(name.clone()),
         TopicRef::Id(id) => state.image.topic_by_id(*id).map(|topic| topic.name.to_string()),
     };
+    // A recreated topic would have the same topic id, and would assign the ids in existing records to other schemas.
+    if name
+        .as_ref()
+        .and_then(|name| state.image.topic(name))
+        .is_some_and(|found| found.id == TopicId::SCHEMAS)
+    {
+        let message = format!(
+            "Deletion of internal topic {SCHEMAS_TOPIC} is prohibited. Delete subjects through the Schema Registry."
+        );
+        return Err(ItemError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
+    }
     match name.and_then(|name| state.image.remove_topic(&name)) {
         Some(removed) => Ok(DeletedTopic { name: removed.name.to_string(), id: removed.id }),
         None => Err(unknown_topic_error(topic)),

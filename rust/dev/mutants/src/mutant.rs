@@ -291,6 +291,14 @@ mutants! {
     /// A compacted log opens without its manifest, and deletes the compacted files. Caught by: `lost-write`.
     MissingManifestIgnored = "missing-manifest-ignored",
 
+    // The Schema Registry.
+    /// A replica of `__schemas` serves reads without passing the read gate. Caught by: an acknowledged schema that is
+    /// not found.
+    RegistryUngated = "registry-ungated",
+    /// The registry's coordinator accepts a registration although the subject has changed since it was checked. Caught
+    /// by: consecutive versions that are incompatible.
+    RegistrationBasisIgnored = "registration-basis-ignored",
+
     // Topic ids.
     /// A recreated topic gets the id of the deleted one, and so inherits its files, read gate and fetch
     /// sessions. Caught by: `garbage`, `inconsistent-offset`.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use chronik_metadata::{INTERNAL_TOPICS, MetaImage};
+use chronik_metadata::MetaImage;
 use chronik_wire::types::TopicId;
 
 use crate::groups::context::Context;
@@ -92,7 +92,7 @@ fn resolve_pattern(ctx: &Context<'_>, text: &str, filter: &TopicFilter) -> Resol
         |name: &str| pattern.as_ref().is_some_and(|pattern| pattern.matches(name)) && filter.allows(name);
     let topics = image
         .topics()
-        .filter(|topic| !INTERNAL_TOPICS.contains(&&*topic.name) && matches(&topic.name))
+        .filter(|topic| !topic.is_internal() && matches(&topic.name))
         .map(|topic| topic.name.to_string())
         .collect();
     ResolvedPattern { topics, version: image.offset.0, timestamp_ms: ctx.inputs.wall_ms }

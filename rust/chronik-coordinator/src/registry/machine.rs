@@ -1,0 +1,212 @@
+//! The state machine on the leader of `__schemas`. It has no timers and parks no requests.
+
+use super::association::{Association, AssociationKey};
+use super::command::{Command, Outcome};
+use super::error::{RegistryError, code};
+use super::record::{Key, Record};
+use super::settings::{Config, Mode};
+use super::state::RegistryState;
+use super::{limits, names};
+use crate::capacity::{Growth, StateFull};
+use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction, Output, RequestId};
+
+type Planned = Result<(Vec<Record>, Outcome), RegistryError>;
+
+/// Validates commands and turns each into at most one batch of records.
+#[derive(Debug)]
+pub struct RegistryCoordinator {
+    state: RegistryState,
+    state_bytes_max: usize,
+    state_full: Option<StateFull>,
+}
+
+impl RegistryCoordinator {
+    /// Returns the result that a command has on an empty registry if it changes nothing there, so that such a command
+    /// does not have to create the registry's topic.
+    pub fn result_without_state(command: &Command) -> Option<Result<Outcome, RegistryError>> {
+        match RegistryState::default().plan(command) {
+            Ok((records, outcome)) => records.is_empty().then_some(Ok(outcome)),
+            Err(error) => Some(Err(error)),
+        }
+    }
+
+    fn check_size(&mut self, command: &Command, records: &[Record]) -> Result<(), RegistryError> {
+        let mut added = 0;
+        for record in records {
+            let bytes = record.stored_bytes();
+            if bytes > limits::RECORD_BYTES_MAX {
+                let message = format!(
+                    "Register schema operation failed because schema is too large: it takes {bytes} bytes, and the \
+                     limit is {}. Split it into schemas that refer to each other.",
+                    limits::RECORD_BYTES_MAX
+                );
+                return Err(RegistryError::new(code::TOO_LARGE, message));
+            }
+            added += bytes.saturating_sub(self.state.record(&record.key()).stored_bytes());
+        }
+        // A full registry must still be able to leave a read-only mode, so that schemas can be deleted.
+        let is_replacement =
+            matches!(command, Command::SetMode { scope, .. } if self.state.own_mode(scope).is_some());
+        let growth = if is_replacement { Growth::Existing } else { Growth::New };
+        growth.check_fits(self.state.size_bytes(), added, self.state_bytes_max).map_err(|full| {
+            self.state_full = Some(full);
+            let message = format!(
+                "The registry is full: it holds {} bytes, the request adds {}, and the limit is {}. Delete unused \
+                 subjects permanently.",
+                full.bytes, full.added, full.limit
+            );
+            RegistryError::new(code::TOO_LARGE, message)
+        })
+    }
+}
+
+impl Coordinator for RegistryCoordinator {
+    type State = RegistryState;
+    /// The maximum size of the state, in bytes.
+    type Config = usize;
+    type Request = Command;
+    type Reply = Result<Outcome, RegistryError>;
+
+    fn activate(state: RegistryState, state_bytes_max: usize, _: Inputs) -> RegistryCoordinator {
+        RegistryCoordinator { state, state_bytes_max, state_full: None }
+    }
+
+    fn handle(&mut self, request_id: RequestId, command: Command, _: Inputs) -> Output<Self::Reply> {
+        let planned = self.state.plan(&command);
+        match planned.and_then(|planned| self.check_size(&command, &planned.0).map(|()| planned)) {
+            Ok((records, outcome)) => {
+                let mut output = Output::from_reply(request_id, Ok(outcome));
+                if !records.is_empty() {
+                    let encoded = records.iter().map(Record::encode).collect();
+                    output.batches.push(CoordinatorBatch { records: encoded, transaction: None });
+                }
+                records.into_iter().for_each(|record| self.state.put(record));
+                output
+            }
+            Err(error) => Output::from_reply(request_id, Err(error)),
+        }
+    }
+
+    fn on_time(&mut self, _: Inputs) -> Output<Self::Reply> {
+        Output::default()
+    }
+
+    fn next_deadline_ms(&self) -> Option<i64> {
+        None
+    }
+
+    fn on_marker(&mut self, _: OpenTransaction, _: bool, _: Inputs) -> Output<Self::Reply> {
+        Output::default()
+    }
+
+    fn take_state_full_rejection(&mut self) -> Option<StateFull> {
+        self.state_full.take()
+    }
+
+    fn configure(&mut self, state_bytes_max: usize) {
+        self.state_bytes_max = state_bytes_max;
+    }
+}
+
+impl RegistryState {
+    /// Returns the records that carry out a command, without those that would change nothing, and its outcome.
+    fn plan(&self, command: &Command) -> Planned {
+        let (mut records, outcome) = match command {
+            Command::Register(registration) => self.plan_registration(registration),
+            Command::DeleteSubject { subject, permanent } => self.plan_subject_deletion(subject, *permanent),
+            Command::DeleteVersion { subject, version, permanent } => {
+                self.plan_version_deletion(subject, *version, *permanent)
+            }
+            Command::UpdateConfig { scope, config } => self.plan_config_update(scope, config),
+            Command::DeleteConfig { scope } => self.plan_config_deletion(scope),
+            Command::SetMode { scope, mode, force } => self.plan_mode(scope, *mode, *force),
+            Command::DeleteMode { scope } => self.plan_mode_deletion(scope),
+            Command::DeleteContext { context } => self.plan_context_deletion(context),
+            Command::Associate { associations, replace } => self.plan_associations(associations, *replace),
+            Command::Dissociate { resource_id, keys } => Ok(self.plan_dissociation(resource_id, keys)),
+        }?;
+        records.retain(|record| self.record(&record.key()) != *record);
+        Ok((records, outcome))
+    }
+
+    fn plan_config_update(&self, scope: &str, update: &Config) -> Planned {
+        names::check_scope(scope)?;
+        let mut config = update.clone().or(self.own_config(scope).unwrap_or(&Config::default()));
+        config.alias.take_if(|alias| alias.is_empty());
+        config.compatibility_group.take_if(|group| group.is_empty());
+        if let Some(alias) = &config.alias {
+            names::check_subject(scope)?;
+            names::check_subject(&names::qualify(names::context_of(scope), alias))?;
+        }
+        let record = if config == Config::default() {
+            Record::Tombstone(Key::Config(scope.to_owned()))
+        } else {
+            Record::Config(scope.to_owned(), Box::new(config))
+        };
+        Ok((vec![record], Outcome::Done))
+    }
+
+    fn plan_config_deletion(&self, scope: &str) -> Planned {
+        if self.own_config(scope).is_none() && !names::is_context(scope) {
+            return Err(RegistryError::config_not_found(scope));
+        }
+        let previous = Box::new(self.effective_config(scope));
+        Ok((vec![Record::Tombstone(Key::Config(scope.to_owned()))], Outcome::ConfigDeleted(previous)))
+    }
+
+    fn plan_mode(&self, scope: &str, mode: Mode, force: bool) -> Planned {
+        names::check_scope(scope)?;
+        let is_in_scope = |subject: &str| {
+            scope == subject
+                || scope == names::GLOBAL_SCOPE
+                || (names::is_context(scope) && names::context_of(scope) == names::context_of(subject))
+        };
+        let enters_import = mode == Mode::Import && self.effective_mode(scope) != Mode::Import;
+        if enters_import
+            && !force
+            && self.subjects().any(|(name, found)| found.is_live() && is_in_scope(name))
+        {
+            let message = "Cannot import since found existing subjects. Delete them, or pass force=true.";
+            return Err(RegistryError::new(code::NOT_PERMITTED, message));
+        }
+        Ok((vec![Record::Mode(scope.to_owned(), mode)], Outcome::Done))
+    }
+
+    fn plan_mode_deletion(&self, scope: &str) -> Planned {
+        let previous = match self.own_mode(scope) {
+            Some(mode) => mode,
+            None if names::is_context(scope) => self.effective_mode(scope),
+            None => return Err(RegistryError::mode_not_found(scope)),
+        };
+        Ok((vec![Record::Tombstone(Key::Mode(scope.to_owned()))], Outcome::ModeDeleted(previous)))
+    }
+
+    fn plan_associations(&self, associations: &[(AssociationKey, Association)], replace: bool) -> Planned {
+        let mut records = Vec::new();
+        for (key, association) in associations {
+            self.find_subject(&association.subject, false)?;
+            // Another resource id means that the topic was recreated, and the old association is obsolete.
+            if let Record::Association(_, old) = self.record(&Key::Association(key.clone()))
+                && old.resource_id == association.resource_id
+                && old.subject != association.subject
+                && !replace
+            {
+                let message = format!(
+                    "An association of this type already exists for resource '{}', with subject '{}'. Replace it \
+                     with PUT, or delete it first.",
+                    key.resource_name, old.subject
+                );
+                return Err(RegistryError::new(code::ASSOCIATION_EXISTS, message));
+            }
+            records.push(Record::Association(key.clone(), association.clone()));
+        }
+        Ok((records, Outcome::Done))
+    }
+
+    fn plan_dissociation(&self, resource_id: &str, keys: &[AssociationKey]) -> (Vec<Record>, Outcome) {
+        let keys = keys.iter().cloned().map(Key::Association).filter(
+            |key| matches!(self.record(key), Record::Association(_, found) if found.resource_id == resource_id),
+        );
+        (keys.map(Record::Tombstone).collect(), Outcome::Done)
+    }
+}

@@ -1,0 +1,114 @@
+//! The state of one request, and its calls to the node's broker.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chronik_broker::schemas::{RegistryView, SchemaSource, SubjectAccess};
+use chronik_broker::{Broker, ForwardedClient, LocalFuture, NodeState};
+use chronik_coordinator::registry::{Command, Outcome, RegistryError, Version, code};
+use chronik_schema::Schema;
+use tokio::sync::oneshot;
+
+use crate::request::Parameters;
+
+/// The node that serves a request.
+pub trait Node {
+    /// Returns the state that the node's shards share.
+    fn state(&self) -> &Arc<NodeState>;
+    /// Submits a task to the node's first shard. The shard drops the task if the node is not running.
+    fn submit_task(&self, task: Box<dyn FnOnce(Rc<Broker>) -> LocalFuture<()> + Send>);
+}
+
+/// A request that has passed the read gate.
+pub(crate) struct Session<'a> {
+    node: &'a dyn Node,
+    /// The deadline on the shard's clock.
+    deadline_ms: u64,
+    pub(crate) view: RegistryView,
+    pub(crate) access: SubjectAccess,
+    /// The context that the path names.
+    pub(crate) context: String,
+    pub(crate) parameters: Parameters,
+}
+
+impl<'a> Session<'a> {
+    pub(crate) async fn open(
+        node: &'a dyn Node,
+        client: &ForwardedClient,
+        (context, parameters): (String, Parameters),
+        timeout_ms: u64,
+    ) -> Result<Session<'a>, RegistryError> {
+        let (view, deadline_ms) = run_on_shard(node, async move |broker| {
+            let deadline_ms = broker.schemas().deadline_in(timeout_ms);
+            Ok((broker.schemas().read(deadline_ms).await?, deadline_ms))
+        })
+        .await?;
+        let access = SubjectAccess::for_client(node.state(), client).ok_or_else(|| {
+            let id = node.state().config.node;
+            RegistryError::new(
+                code::TIMED_OUT,
+                format!("Node {id} is starting and has not loaded the ACLs. Retry."),
+            )
+        })?;
+        Ok(Session { node, deadline_ms, view, access, context, parameters })
+    }
+
+    /// Passes the read gate again, after the coordinator has reported that the view was stale.
+    pub(crate) async fn read_again(&mut self) -> Result<(), RegistryError> {
+        let deadline_ms = self.deadline_ms;
+        self.view =
+            run_on_shard(self.node, async move |broker| broker.schemas().read(deadline_ms).await).await?;
+        Ok(())
+    }
+
+    /// Executes a command, and returns once it is committed.
+    pub(crate) async fn write(&self, command: Command) -> Result<Outcome, RegistryError> {
+        let deadline_ms = self.deadline_ms;
+        run_on_shard(self.node, async move |broker| broker.schemas().write(command, deadline_ms).await).await
+    }
+
+    /// Parses a registered version, or returns it from the node's cache.
+    pub(crate) fn parse_version(&self, version: &Version) -> Result<Arc<Schema>, RegistryError> {
+        let source =
+            self.view.with(|state| SchemaSource::resolve(state, version.context(), &version.definition))?;
+        self.parse_source(version, &source)
+    }
+
+    /// Like [`Session::parse_version`], for a version whose references are already resolved.
+    pub(crate) fn parse_source(
+        &self,
+        version: &Version,
+        source: &SchemaSource,
+    ) -> Result<Arc<Schema>, RegistryError> {
+        self.node.state().schemas.parse(source).map_err(|error| {
+            RegistryError::invalid_schema(format_args!(
+                "the registered version {} of subject '{}' cannot be parsed: {error}. Delete that version.",
+                version.number, version.subject
+            ))
+        })
+    }
+}
+
+/// Returns the error for an outcome that the command cannot have.
+pub(crate) fn unexpected_outcome(outcome: &Outcome) -> RegistryError {
+    RegistryError::new(code::STORE_FAILED, format!("Unexpected reply from the coordinator: {outcome:?}."))
+}
+
+async fn run_on_shard<T: Send + 'static>(
+    node: &dyn Node,
+    task: impl AsyncFnOnce(Rc<Broker>) -> Result<T, RegistryError> + Send + 'static,
+) -> Result<T, RegistryError> {
+    let (sender, result) = oneshot::channel();
+    node.submit_task(Box::new(|broker| {
+        Box::pin(async move {
+            // The client may have given up while the shard was paused.
+            if !sender.is_closed() {
+                let _ = sender.send(task(broker).await);
+            }
+        })
+    }));
+    result.await.unwrap_or_else(|_| {
+        let message = format!("Node {} is not running. Use another node.", node.state().config.node);
+        Err(RegistryError::new(code::LEADER_UNREACHABLE, message))
+    })
+}
