@@ -206,3 +206,16 @@ pub(crate) fn quoted(text: &str) -> String {
         None => format!("{text:?}"),
     }
 }
+
+/// A user's text for a message that needs no quotes: with control characters escaped, and cut after `chars`.
+pub(crate) fn truncated(text: &str, chars: usize) -> String {
+    let mut result = String::new();
+    for (index, character) in text.chars().enumerate() {
+        match character {
+            _ if index == chars => return result + "...",
+            _ if character.is_control() => result.extend(character.escape_debug()),
+            _ => result.push(character),
+        }
+    }
+    result
+}

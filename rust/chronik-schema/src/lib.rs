@@ -8,6 +8,7 @@ mod budget;
 mod error;
 mod format;
 pub mod framing;
+mod json;
 pub mod limits;
 mod protobuf;
 mod schema;

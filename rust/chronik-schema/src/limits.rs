@@ -58,3 +58,33 @@ pub const MAX_PROTOBUF_RANGES: usize = 1_000;
 
 /// The extension fields of a Protobuf file and its imports. Each unknown field of a record is checked against them.
 pub const MAX_PROTOBUF_EXTENSIONS: usize = 1_000;
+
+/// The subschemas of a JSON Schema and its references.
+pub const MAX_JSON_SUBSCHEMAS: usize = 20_000;
+
+/// The URI of a JSON Schema or of an embedded one. A relative `$id` inherits its base, so the length multiplies.
+pub const MAX_JSON_URI_BYTES: usize = 1024;
+
+/// The text of one regular expression in a JSON Schema.
+pub const MAX_PATTERN_BYTES: usize = 4 * 1024;
+
+/// The nesting of groups in a regular expression. Compiling it is recursive, with large stack frames.
+pub const MAX_PATTERN_DEPTH: usize = 16;
+
+/// The compiled regular expressions of a JSON Schema and its references. Each counts as at least 32 KiB.
+pub const MAX_COMPILED_PATTERNS_BYTES: usize = 32 * 1024 * 1024;
+
+/// The backtracking of one match of a pattern that has lookaround or backreferences. Other patterns never backtrack.
+pub const MAX_PATTERN_BACKTRACKS: usize = 20_000;
+
+/// A JSON record that is validated or decoded. The parsed record is up to 32 times as large.
+pub const MAX_JSON_RECORD_BYTES: usize = 16 * 1024 * 1024;
+
+/// The steps to validate a JSON record, in addition to those that its size allows. A step applies about one subschema.
+pub const JSON_VALIDATION_STEPS_PER_RECORD: u64 = 20_000;
+
+/// The steps that each byte of a JSON record allows, so that the time to validate it is linear in its size.
+pub const JSON_VALIDATION_STEPS_PER_BYTE: u64 = 16;
+
+/// The subschemas that the validation of a JSON record may be inside of, which bounds its stack.
+pub const MAX_JSON_VALIDATION_DEPTH: usize = 500;

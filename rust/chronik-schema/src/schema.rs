@@ -3,6 +3,7 @@
 use crate::avro::AvroSchema;
 use crate::error::{Incompatibility, RecordError, SchemaError};
 use crate::format::{Dependency, Format};
+use crate::json::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::value::Value;
 
@@ -17,6 +18,7 @@ pub struct Schema(Parsed);
 enum Parsed {
     Avro(AvroSchema),
     Protobuf(ProtobufSchema),
+    Json(JsonSchema),
 }
 
 impl Schema {
@@ -24,7 +26,7 @@ impl Schema {
         Ok(Self(match format {
             Format::Avro => Parsed::Avro(AvroSchema::parse(text, dependencies)?),
             Format::Protobuf => Parsed::Protobuf(ProtobufSchema::parse(text, dependencies)?),
-            _ => return Err(SchemaError::new(format!("{format} is not supported"))),
+            Format::Json => Parsed::Json(JsonSchema::parse(text, dependencies)?),
         }))
     }
 
@@ -32,6 +34,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(_) => Format::Avro,
             Parsed::Protobuf(_) => Format::Protobuf,
+            Parsed::Json(_) => Format::Json,
         }
     }
 
@@ -40,6 +43,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.text(),
             Parsed::Protobuf(schema) => schema.text(),
+            Parsed::Json(schema) => schema.text(),
         }
     }
 
@@ -48,6 +52,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.normalized_text(),
             Parsed::Protobuf(schema) => schema.normalized_text(),
+            Parsed::Json(schema) => schema.normalized_text(),
         }
     }
 
@@ -56,6 +61,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(_) => None,
             Parsed::Protobuf(schema) => Some(schema.serialized()),
+            Parsed::Json(_) => None,
         }
     }
 
@@ -64,6 +70,7 @@ impl Schema {
         match (&self.0, &writer.0) {
             (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.incompatibilities(writer),
             (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.incompatibilities(writer),
+            (Parsed::Json(reader), Parsed::Json(writer)) => reader.incompatibilities(writer),
             _ => {
                 let (reader, writer) = (self.format(), writer.format());
                 let reason = format!("the reader's schema is {reader} and the writer's is {writer}");
@@ -77,6 +84,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.record_name(),
             Parsed::Protobuf(schema) => schema.record_name(message),
+            Parsed::Json(schema) => schema.record_name(),
         }
     }
 
@@ -84,6 +92,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.validate(payload),
             Parsed::Protobuf(schema) => schema.validate(message, payload),
+            Parsed::Json(schema) => schema.validate(payload),
         }
     }
 
@@ -91,6 +100,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => schema.decode(payload),
             Parsed::Protobuf(schema) => schema.decode(message, payload),
+            Parsed::Json(schema) => schema.decode(payload),
         }
     }
 
@@ -103,6 +113,7 @@ impl Schema {
         match &self.0 {
             Parsed::Avro(schema) => Ok((Vec::new(), schema.encode(value)?)),
             Parsed::Protobuf(schema) => schema.encode(message_name, value),
+            Parsed::Json(schema) => Ok((Vec::new(), schema.encode(value)?)),
         }
     }
 }

@@ -1,0 +1,84 @@
+//! JSON Schema, drafts 4, 6, 7, 2019-09 and 2020-12.
+//!
+//! `parse` turns a schema and its references into one graph of subschemas, in which every `$ref` is resolved and the
+//! differences between the drafts are gone. `compare` and `validate` walk that graph within a budget. The `jsonschema`
+//! crate checks single values and patterns. It never receives a `$ref`, so it cannot fetch one, and it never recurses
+//! into subschemas, where its work and its stack would have no bound.
+
+mod assertions;
+mod compare;
+mod graph;
+mod parse;
+mod pattern;
+#[cfg(test)]
+mod tests;
+mod types;
+mod validate;
+
+use self::assertions::to_json;
+use self::graph::Graph;
+use crate::error::{Incompatibility, RecordError, SchemaError};
+use crate::format::Dependency;
+use crate::limits::MAX_JSON_RECORD_BYTES;
+use crate::value::Value;
+
+#[derive(Debug)]
+pub(crate) struct JsonSchema {
+    text: String,
+    title: Option<String>,
+    graph: Graph,
+}
+
+impl JsonSchema {
+    pub(crate) fn parse(text: &str, dependencies: &[Dependency<'_>]) -> Result<Self, SchemaError> {
+        let root = Value::from_json(text)?;
+        Ok(Self {
+            graph: parse::parse(text, &root, dependencies)?,
+            title: root.get("title").and_then(Value::as_str).map(str::to_owned),
+            text: root.to_json(),
+        })
+    }
+
+    pub(crate) fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// The stored text with the keys of all objects sorted.
+    pub(crate) fn normalized_text(&self) -> String {
+        to_json(&Value::from_json(&self.text).expect("the stored text is JSON")).to_string()
+    }
+
+    pub(crate) fn incompatibilities(&self, writer: &Self) -> Vec<Incompatibility> {
+        compare::incompatibilities(&self.graph, &writer.graph)
+    }
+
+    pub(crate) fn record_name(&self) -> Option<String> {
+        self.title.clone()
+    }
+
+    pub(crate) fn validate(&self, payload: &[u8]) -> Result<(), RecordError> {
+        self.decode(payload).map(drop)
+    }
+
+    pub(crate) fn decode(&self, payload: &[u8]) -> Result<Value, RecordError> {
+        if payload.len() > MAX_JSON_RECORD_BYTES {
+            return Err(RecordError::new(format!(
+                "the JSON record has {} bytes, but at most {MAX_JSON_RECORD_BYTES} can be decoded; split the record",
+                payload.len()
+            )));
+        }
+        let text = str::from_utf8(payload).map_err(|error| {
+            RecordError::new(format!("invalid JSON: {error}; encode the record as UTF-8"))
+        })?;
+        let value = Value::from_json(text).map_err(|error| RecordError::new(error.to_string()))?;
+        validate::validate(&self.graph, &value, payload.len())?;
+        Ok(value)
+    }
+
+    /// Validates the text instead of `value`, because values that JSON lacks are written as strings.
+    pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
+        let payload = value.to_json().into_bytes();
+        self.validate(&payload)?;
+        Ok(payload)
+    }
+}
