@@ -90,6 +90,13 @@ ROWS = {
     "Data of all nodes in a [snapshot file](snapshots.md#snapshot-files)": "node SNAPSHOT_FILE_BYTES_MAX",
     "Log lines kept per node": "node LOG_LINES_PER_NODE",
     "Active interceptions": "broker INTERCEPTIONS_MAX",
+    "Declarations of a Protobuf schema with its imports": "schema MAX_PROTOBUF_DECLARATIONS",
+    "Extension fields of a Protobuf schema with its imports": "schema MAX_PROTOBUF_EXTENSIONS",
+    "Files that a Protobuf schema imports": "schema MAX_PROTOBUF_FILES",
+    "Nesting of Protobuf imports, options and package names": "schema MAX_PROTOBUF_DEPTH",
+    "Nesting of Protobuf messages": "schema MAX_PROTOBUF_DEPTH - 1",
+    "Full Protobuf name, or path of an import": "schema MAX_PROTOBUF_NAME_BYTES",
+    "Reserved and extension ranges of a Protobuf message or enum": "schema MAX_PROTOBUF_RANGES",
 }
 
 

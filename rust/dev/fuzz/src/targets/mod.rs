@@ -21,6 +21,9 @@ pub mod log_recovery;
 pub mod logins;
 pub mod partition;
 pub mod peers;
+pub mod protobuf_descriptors;
+pub mod protobuf_records;
+pub mod protobuf_text;
 pub mod requests;
 pub mod samples;
 pub mod schema_frames;
@@ -61,6 +64,9 @@ targets! {
     logins
     partition
     peers
+    protobuf_descriptors
+    protobuf_records
+    protobuf_text
     requests
     samples
     schema_frames
