@@ -152,6 +152,8 @@ tests! {
     history: 1_000,
     http: 500,
     jaas: 2_000,
+    json_records: 1_000,
+    json_schemas: 1_000,
     key_sets: 300,
     log_recovery: 1_000,
     logins: 2_000,

@@ -16,6 +16,8 @@ pub mod groups;
 pub mod history;
 pub mod http;
 pub mod jaas;
+pub mod json_records;
+pub mod json_schemas;
 pub mod key_sets;
 pub mod log_recovery;
 pub mod logins;
@@ -59,6 +61,8 @@ targets! {
     history
     http
     jaas
+    json_records
+    json_schemas
     key_sets
     log_recovery
     logins
