@@ -86,6 +86,13 @@ ROWS = {
     "Values in the defaults of an Avro schema, expanded": "schema MAX_AVRO_DEFAULT_STEPS",
     "Precision of an Avro decimal": "schema MAX_AVRO_DECIMAL_DIGITS",
     "Values in an Avro record per byte, after the first 1,000": "schema MAX_AVRO_VALUES_PER_BYTE",
+    "Declarations of a Protobuf schema with its imports": "schema MAX_PROTOBUF_DECLARATIONS",
+    "Extension fields of a Protobuf schema with its imports": "schema MAX_PROTOBUF_EXTENSIONS",
+    "Files that a Protobuf schema imports": "schema MAX_PROTOBUF_FILES",
+    "Nesting of Protobuf imports, options and package names": "schema MAX_PROTOBUF_DEPTH",
+    "Nesting of Protobuf messages": "schema MAX_PROTOBUF_DEPTH - 1",
+    "Full Protobuf name, or path of an import": "schema MAX_PROTOBUF_NAME_BYTES",
+    "Reserved and extension ranges of a Protobuf message or enum": "schema MAX_PROTOBUF_RANGES",
     "Subschemas of a JSON Schema and its references": "schema MAX_JSON_SUBSCHEMAS",
     "URI in `$id` or in the name of a reference": "schema MAX_JSON_URI_BYTES",
     "Text of a pattern": "schema MAX_PATTERN_BYTES",
@@ -100,13 +107,6 @@ ROWS = {
     "Data of all nodes in a [snapshot file](snapshots.md#snapshot-files)": "node SNAPSHOT_FILE_BYTES_MAX",
     "Log lines kept per node": "node LOG_LINES_PER_NODE",
     "Active interceptions": "broker INTERCEPTIONS_MAX",
-    "Declarations of a Protobuf schema with its imports": "schema MAX_PROTOBUF_DECLARATIONS",
-    "Extension fields of a Protobuf schema with its imports": "schema MAX_PROTOBUF_EXTENSIONS",
-    "Files that a Protobuf schema imports": "schema MAX_PROTOBUF_FILES",
-    "Nesting of Protobuf imports, options and package names": "schema MAX_PROTOBUF_DEPTH",
-    "Nesting of Protobuf messages": "schema MAX_PROTOBUF_DEPTH - 1",
-    "Full Protobuf name, or path of an import": "schema MAX_PROTOBUF_NAME_BYTES",
-    "Reserved and extension ranges of a Protobuf message or enum": "schema MAX_PROTOBUF_RANGES",
 }
 
 
