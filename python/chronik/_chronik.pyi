@@ -151,6 +151,8 @@ class NodeInfo:
     @property
     def pinned_port(self) -> int: ...
     @property
+    def schema_registry_url(self) -> str | None: ...
+    @property
     def is_running(self) -> bool: ...
     @property
     def has_vote(self) -> bool: ...
@@ -234,6 +236,7 @@ class Cluster:
         acls: list[tuple[int, str, bool, str, str, int, bool]] | None,
         timeline: bool,
         http: int | None,
+        schema_registry: int | None,
         snapshot: Snapshot | None,
     ) -> Cluster:
         """Starts the nodes, and returns when the metadata of every node lists all nodes."""
@@ -255,6 +258,9 @@ class Cluster:
 
     def http_url(self) -> str | None:
         """Returns the URL of the web UI, if it is enabled."""
+
+    def schema_registry_url(self) -> str | None:
+        """Returns the URL of the Schema Registry, if it is enabled."""
 
     def node_ids(self) -> list[int]:
         """Returns the IDs of all nodes."""

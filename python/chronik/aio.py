@@ -73,6 +73,11 @@ class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
         return self._blocking.pinned_bootstrap_servers
 
     @property
+    def schema_registry_url(self) -> str:
+        """As :attr:`chronik.Node.schema_registry_url`."""
+        return self._blocking.schema_registry_url
+
+    @property
     def is_running(self) -> bool:
         """Whether the node is running. A frozen node counts as running."""
         return self._blocking.is_running
@@ -261,6 +266,11 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         return self._blocking.http_url
 
     @property
+    def schema_registry_url(self) -> str:
+        """As :attr:`chronik.Cluster.schema_registry_url`."""
+        return self._blocking.schema_registry_url
+
+    @property
     def nodes(self) -> list[AsyncNode]:
         """All nodes in the order of their IDs, including stopped nodes."""
         return [AsyncNode(node) for node in self._blocking.nodes]
@@ -357,6 +367,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
     disconnect = as_coroutine(Cluster.disconnect)
 
     client_config = as_coroutine(Cluster.client_config)
+    schema_registry_config = as_coroutine(Cluster.schema_registry_config)
     set_password = as_coroutine(Cluster.set_password)
     add_acls = as_coroutine(Cluster.add_acls)
     remove_acls = as_coroutine(Cluster.remove_acls)

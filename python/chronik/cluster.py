@@ -74,6 +74,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             list allows nothing.
         timeline: Whether to record events for :meth:`timeline`.
         http: ``True`` or a port number to serve the web UI, metrics and health checks at :attr:`http_url`.
+        schema_registry: ``True`` or a port number to serve the Schema Registry at :attr:`schema_registry_url`.
 
     Raises:
         InvalidValueError: An option has an invalid value.
@@ -113,6 +114,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         acls: Sequence[Acl] | None = None,
         timeline: bool = True,
         http: bool | int = False,
+        schema_registry: bool | int = False,
     ) -> None:
         """Validates the options without starting the cluster."""
         __tracebackhide__ = True  # pytest would show the passwords
@@ -140,6 +142,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             acls=None if acls is None else auth.validate_acls("acls", acls),
             timeline=timeline,
             http=http,
+            schema_registry=schema_registry,
         )
         self._runtime = Runtime(checked)
         self._initial_topics = initial_topics.validate(topics)
@@ -290,6 +293,15 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         if url is None:
             raise ClusterStateError("the cluster has no HTTP listener; create it with http=True")
         return url
+
+    @property
+    def schema_registry_url(self) -> str:
+        """The URL of the Schema Registry. Any node that is ready serves it, so it survives the loss of a node.
+
+        Raises:
+            ClusterStateError: The cluster was created without ``schema_registry=``.
+        """
+        return self._runtime.schema_registry_url()
 
     @property
     def nodes(self) -> list[Node]:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple, get_args
 from ._cluster import options
 from ._cluster.base import RuntimeHandle, runtime_of
 from ._cluster.option_types import Unsynced
+from ._cluster.runtime import require_schema_registry
 from .errors import ChronikWarning
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ class Node(RuntimeHandle):
         self._host = info.host
         self._port = info.port
         self._pinned_port = info.pinned_port
+        self._schema_registry_url = info.schema_registry_url
 
     @property
     def id(self) -> int:
@@ -83,6 +85,15 @@ class Node(RuntimeHandle):
     def pinned_bootstrap_servers(self) -> str:
         """A second address. This node serves all reads of a client that bootstraps from it, even as a follower."""
         return f"{self._host}:{self._pinned_port}"
+
+    @property
+    def schema_registry_url(self) -> str:
+        """The URL at which only this node serves the Schema Registry. It stays the same across restarts.
+
+        Raises:
+            ClusterStateError: The cluster was created without ``schema_registry=``.
+        """
+        return require_schema_registry(self._schema_registry_url)
 
     @property
     def is_running(self) -> bool:

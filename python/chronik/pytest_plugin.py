@@ -59,7 +59,7 @@ _LIST_OPTIONS = (
         "--chronik-env",
         "NAME[=TEMPLATE]",
         "set an environment variable to the session cluster's address before conftest.py is imported; "
-        "a template may contain {bootstrap_servers}, {address}, {host} and {port}",
+        "a template may contain {bootstrap_servers}, {address}, {host}, {port} and {schema_registry_url}",
     ),
     ("chronik_config", "--chronik-config", "NAME=VALUE", "broker setting for all clusters, also in KAFKA_* spelling"),
     ("chronik_topics", "--chronik-topic", "NAME[:PARTITIONS]", "topic to create in all clusters"),
@@ -80,6 +80,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     )
     group.addoption("--chronik-listen", metavar="PORTS", help=text)
     parser.addini("chronik_listen", help=text)
+    text = "serve the Schema Registry in all clusters: auto for free ports, the session cluster's port, or off"
+    group.addoption("--chronik-schema-registry", metavar="PORT", help=text)
+    parser.addini("chronik_schema_registry", help=text)
     for name, flag, metavar, text in _LIST_OPTIONS:
         group.addoption(flag, dest=name, action="append", metavar=metavar, help=f"{text}; repeatable")
         parser.addini(name, type="linelist", help=f"{text}; one {metavar} per entry")
@@ -170,6 +173,10 @@ def chronik_cluster(request: pytest.FixtureRequest) -> Generator[Cluster | Exter
     if address is not None:
         yield from _use_external_cluster(request.config, address, options)
         return
+    from ._cluster.launch import needs_schema_registry
+
+    if needs_schema_registry(_read_marker_variables(request.node) or {}):
+        options.setdefault("schema_registry", True)
     pool = _get_pool(request.config)
     options = _with_default_options(options, request.node)
     cluster = pool.acquire(options)
@@ -186,24 +193,22 @@ def _chronik_marker(request: pytest.FixtureRequest) -> Generator[None]:
 
     It runs before the test's other function-scoped fixtures are set up.
     """
-    # The closest marker with `env=` applies, so a module can set it once for tests that have markers of their own.
-    markers = list(request.node.iter_markers("chronik"))
-    variables = next((marker.kwargs["env"] for marker in markers if "env" in marker.kwargs), None)
-    topics = markers[0].kwargs.get("topics") if markers else None
+    marker = request.node.get_closest_marker("chronik")
+    topics = marker.kwargs.get("topics") if marker else None
     uses_session = "chronik_cluster" not in request.fixturenames and _uses_session_cluster(request.node)
     if uses_session and topics is not None:
         from ._plugin.pool import create_missing_topics
 
         create_missing_topics(request.getfixturevalue("chronik_session_cluster"), topics)
-    if variables is None:
+    templates = _read_marker_variables(request.node)
+    if templates is None:
         yield
         return
-    from ._cluster.launch import parse_variables, render_variables
+    from ._cluster.launch import render_variables
 
-    templates = parse_variables("@pytest.mark.chronik(env=...)", variables)
     cluster = request.getfixturevalue("chronik_session_cluster" if uses_session else "chronik_cluster")
     with pytest.MonkeyPatch.context() as patch:
-        for name, value in render_variables(templates, cluster.bootstrap_servers).items():
+        for name, value in render_variables(templates, cluster).items():
             patch.setenv(name, value)
         yield
 
@@ -448,6 +453,17 @@ def _read_marker(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
         options.update(marker.kwargs)
         options.pop("env", None)
     return options, _pop_allowed_errors(options, item.config, item.nodeid)
+
+
+def _read_marker_variables(item: pytest.Item) -> dict[str, str] | None:
+    """Returns the templates of the marker's ``env=``, or None if there is none."""
+    # The closest marker with `env=` applies, so a module can set it once for tests that have markers of their own.
+    variables = next((marker.kwargs["env"] for marker in item.iter_markers("chronik") if "env" in marker.kwargs), None)
+    if variables is None:
+        return None
+    from ._cluster.launch import parse_variables
+
+    return parse_variables("@pytest.mark.chronik(env=...)", variables)
 
 
 def _pop_allowed_errors(options: dict[str, Any], config: pytest.Config, origin: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""A replacement for the ``KafkaContainer`` of testcontainers-python that needs no Docker.
+"""Replacements for the ``KafkaContainer`` and ``RedpandaContainer`` of testcontainers-python that need no Docker.
 
 Example:
     Replace ``from testcontainers.kafka import KafkaContainer`` with::
@@ -19,6 +19,7 @@ from datetime import timedelta
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
+from urllib.parse import urlsplit
 
 from ._cluster import options
 from ._cluster.settings import LISTENER_SETTINGS, setting_name
@@ -29,7 +30,7 @@ from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValu
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-__all__ = ["KafkaContainer"]
+__all__ = ["KafkaContainer", "RedpandaContainer"]
 
 # pytest shows the arguments of frames that are not hidden, and variables may contain passwords.
 __tracebackhide__ = True
@@ -125,7 +126,7 @@ class KafkaContainer:
         return self
 
     def with_exposed_ports(self, *ports: int | str) -> Self:
-        """Changes nothing: the Kafka port is always exposed, and there is no other port."""
+        """Changes nothing: every port that the broker has is always exposed."""
         return self
 
     def with_kwargs(self, **kwargs: Any) -> Self:
@@ -177,11 +178,11 @@ class KafkaContainer:
         security = None if self.security_protocol == "PLAINTEXT" else self.security_protocol
         given: dict[str, Any] = {"ports": [port], "config": self._config(), "name": self._name, "security": security}
         try:
-            self._cluster = Cluster(1, **given).start()
+            self._cluster = Cluster(1, **given, schema_registry=self._schema_registry_option()).start()
         except AddressError as error:
-            if not port:
+            if not (bound := " or ".join(str(host_port) for host_port in self.ports.values() if host_port)):
                 raise
-            raise AddressError(f"cannot listen on port {port}; pass a free port to with_bind_ports()") from error
+            raise AddressError(f"cannot listen on port {bound}; pass a free port to with_bind_ports()") from error
         _running.difference_update([cluster for cluster in list(_running) if not cluster.is_running])
         _running.add(self._cluster)
         return self
@@ -257,6 +258,9 @@ class KafkaContainer:
             "call freeze(), thaw(), kill() or restart() on container.cluster.nodes[0]"
         )
 
+    def _schema_registry_option(self) -> bool | int:
+        return False
+
     def _config(self) -> dict[str, options.ConfigValue]:
         config = {}
         # chronik names its default listener after the security protocol.
@@ -277,8 +281,54 @@ class KafkaContainer:
         return config
 
     def _warn(self, method: str, reason: str) -> Self:
-        warnings.warn(f"KafkaContainer.{method}() has no effect in chronik: {reason}", ChronikWarning, stacklevel=3)
+        text = f"{type(self).__name__}.{method}() has no effect in chronik: {reason}"
+        warnings.warn(text, ChronikWarning, stacklevel=3)
         return self
+
+
+class RedpandaContainer(KafkaContainer):
+    """A one-node chronik cluster with the interface of ``testcontainers.kafka.RedpandaContainer``.
+
+    It is a :class:`KafkaContainer` that also serves the Schema Registry. As in the original, the container ports are
+    9092 and 8081. Redpanda's admin API and HTTP proxy are not available.
+
+    Args:
+        image: Ignored.
+        **kwargs: As for :class:`KafkaContainer`.
+
+    Example:
+        with RedpandaContainer() as redpanda:
+            registry = SchemaRegistryClient({"url": redpanda.get_schema_registry_address()})
+    """
+
+    def __init__(self, image: str = "docker.redpanda.com/redpandadata/redpanda:v23.1.13", **kwargs: Any) -> None:
+        """Validates the arguments. The broker does not run until :meth:`start` is called."""
+        self.redpanda_port = 9092
+        self.schema_registry_port = 8081
+        super().__init__(image, self.redpanda_port, **kwargs)
+        self.ports[self.schema_registry_port] = None
+
+    def get_schema_registry_address(self) -> str:
+        """Returns the URL of the Schema Registry."""
+        return self.cluster.schema_registry_url
+
+    def get_exposed_port(self, port: int | str) -> int:
+        """Returns the port on which the broker or the Schema Registry listens, given its container port.
+
+        Raises:
+            NotFoundError: ``port`` is neither of the two.
+        """
+        registry_port = urlsplit(self.get_schema_registry_address()).port
+        exposed = {self.port: self.cluster.nodes[0].port, self.schema_registry_port: registry_port}
+        if (host_port := exposed.get(_port_number(port))) is None:
+            raise NotFoundError(
+                f"port {port} is not exposed; the ports are {self.port} for Kafka "
+                f"and {self.schema_registry_port} for the Schema Registry"
+            )
+        return host_port
+
+    def _schema_registry_option(self) -> bool | int:
+        return self.ports.get(self.schema_registry_port) or True
 
 
 def _port_number(port: int | str) -> int:

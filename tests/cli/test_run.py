@@ -146,3 +146,12 @@ def test_an_error_is_one_line(words, status, message):
 def test_the_default_port_is_fixed_unless_the_command_reads_a_variable(words, ports):
     options = arguments.parse(arguments.build_parser(), ["run", *words.split(), "--", "true"])
     assert cluster_options(options)["ports"] == ports
+
+
+@pytest.mark.parametrize(
+    ("words", "port"),
+    [("", False), ("--schema-registry", 8081), ("--schema-registry --env A", True), ("--schema-registry 7", 7)],
+)
+def test_the_registry_port_is_fixed_if_the_kafka_port_is(words, port):
+    options = arguments.parse(arguments.build_parser(), ["run", *words.split(), "--", "true"])
+    assert cluster_options(options)["schema_registry"] == port

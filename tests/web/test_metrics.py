@@ -42,7 +42,9 @@ def commit(cluster, group, topic, offsets):
 def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
     batch = encode_batch([b"v"] * 10)
     tls = {"listeners": "SSL://127.0.0.1:0"}
-    with chronik.Cluster(3, http=True, data_dir=tmp_path, security="PLAINTEXT", config=tls) as cluster:
+    ports = {"http": True, "schema_registry": True}
+    with chronik.Cluster(3, **ports, data_dir=tmp_path, security="PLAINTEXT", config=tls) as cluster:
+        assert WebClient(cluster.node(2).schema_registry_url).status("/schemas/ids/1") == 404
         cluster.create_topic("orders")
         follower = cluster.followers("orders")[0]
         with Connection(follower.pinned_bootstrap_servers) as connection:
@@ -62,6 +64,8 @@ def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
     assert found.values("chronik_request_duration_seconds_bucket", request="Fetch", le="+Inf") == [2]
     assert found.values("chronik_request_errors_total", error="OFFSET_OUT_OF_RANGE", node_id=follower.id) == [1]
     assert found.values("kafka_consumergroup_lag", consumergroup=GROUP, topic="orders", partition=0) == [6]
+    assert found.values("chronik_schema_registry_request_duration_seconds_count", method="GET", node_id=2) == [1]
+    assert found.values("chronik_schema_registry_errors_total", error_code=40403) == [1]
     assert found.values("kafka_topic_partition_current_offset", topic="orders") == [10]
     assert found.sum("kafka_controller_kafkacontroller_activecontrollercount") == 1
     for name in ("read_gate_wait_seconds_sum", "disk_sync_seconds_sum", "disk_free_bytes", "raft_elections_won_total"):

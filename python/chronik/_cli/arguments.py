@@ -19,7 +19,7 @@ from .kafka_flags import explain_unknown_option
 from .parsing import Parser, int_in_range, parse_name_value, show_value_errors
 from .produce import produce
 from .properties import FILE_VARIABLE, SERVER_VARIABLE
-from .run_command import DEFAULT_PORT, DEFAULT_VARIABLE
+from .run_command import DEFAULT_PORT, DEFAULT_REGISTRY_PORT, DEFAULT_VARIABLE, REGISTRY_VARIABLE
 
 _POSITION_HELP = """A POSITION is beginning, end, an offset, -N (N offsets before the end), or a time:
 yesterday, today, 14:30, 2h, '3 days ago', 2026-03-01T14:30:00Z, @MILLISECONDS"""
@@ -315,6 +315,14 @@ def _add_cluster_options(command: Parser) -> None:
         metavar="PORT",
         help="serve the web UI and metrics",
     )
+    add(
+        "--schema-registry",
+        nargs="?",
+        const=True,
+        type=int_in_range(1, 65_535),
+        metavar="PORT",
+        help="serve the Schema Registry (default port: a free one)",
+    )
 
     description = "show nodes, unhealthy partitions and background tasks"
     add = _add_client_command(command, "describe", cluster.describe, description).add_argument
@@ -324,9 +332,9 @@ def _add_cluster_options(command: Parser) -> None:
 
 def _add_run_options(command: Parser) -> None:
     command.usage = "chronik run [options] -- COMMAND [ARGUMENT ...]"
-    command.epilog = """A TEMPLATE may contain {bootstrap_servers} (all nodes, the default), and {address},
-{host} and {port} (the first node). Signals are forwarded to COMMAND, and the exit
-status is that of COMMAND.
+    command.epilog = """A TEMPLATE may contain {bootstrap_servers} (all nodes, the default), {address},
+{host} and {port} (the first node), and {schema_registry_url}, which starts the Schema
+Registry. Signals are forwarded to COMMAND, and the exit status is that of COMMAND.
 
 examples:
   chronik run -- python -m unittest
@@ -371,5 +379,14 @@ examples:
         type=int_in_range(1, 65_535),
         metavar="PORT",
         help="serve the web UI and metrics",
+    )
+    add(
+        "--schema-registry",
+        nargs="?",
+        const=True,
+        type=int_in_range(1, 65_535),
+        metavar="PORT",
+        help=f"serve the Schema Registry and set {REGISTRY_VARIABLE} "
+        f"(default port: {DEFAULT_REGISTRY_PORT}, or a free one if the Kafka port is auto)",
     )
     add("-q", "--quiet", action="store_true", help="do not print the cluster's address")

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ..cluster import Cluster
 
 # The options that are passed to Cluster. Each is None unless it is given.
-_CLUSTER_OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http")
+_CLUSTER_OPTIONS = ("nodes", "host", "ports", "data_dir", "durability", "config", "http", "schema_registry")
 
 
 def run_cluster(options: Namespace) -> None:
@@ -46,6 +46,8 @@ def run_cluster(options: Namespace) -> None:
             )
         if options.http:
             print_lines(f"web UI: {cluster.http_url}")
+        if options.schema_registry:
+            print_lines(f"Schema Registry: {cluster.schema_registry_url}")
         with contextlib.suppress(KeyboardInterrupt):
             print_lines("Press Ctrl-C to stop the cluster.")
             sys.stdout.flush()
@@ -64,7 +66,9 @@ def running_cluster(cluster: Cluster, port_option: str) -> Iterator[None]:
             try:
                 stack.enter_context(cluster)
             except AddressError as error:
-                option = port_option if runtime_of(cluster).options.http in (None, 0) else f"{port_option} or --http"
+                given = runtime_of(cluster).options
+                fixed_ports = {port_option: True, "--http": given.http, "--schema-registry": given.schema_registry}
+                option = " or ".join(name for name, port in fixed_ports.items() if port)
                 remedy = f"stop the process that uses the port, or choose another address with {option}"
                 raise AddressError(f"{launch.without_remedy(error)}; {remedy}") from None
         for warning in caught:

@@ -20,6 +20,8 @@ from .terminal import print_notice
 
 DEFAULT_PORT = "9092"
 DEFAULT_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
+DEFAULT_REGISTRY_PORT = 8081
+REGISTRY_VARIABLE = "SCHEMA_REGISTRY_URL"
 # The exit statuses that POSIX shells use for the same failures.
 _EXIT_NOT_EXECUTABLE = 126
 _EXIT_NOT_FOUND = 127
@@ -39,6 +41,9 @@ def run_command(options: Namespace) -> int:
         raise UsageError("no command to run; put it after --, as in `chronik run -- python -m unittest`")
     try:
         templates = launch.parse_variables("--env", options.env or [DEFAULT_VARIABLE])
+        if options.schema_registry or launch.needs_schema_registry(templates):
+            options.schema_registry = options.schema_registry or True
+            templates.setdefault(REGISTRY_VARIABLE, "{schema_registry_url}")
         cluster = Cluster(**cluster_options(options))
     except InvalidValueError as error:
         raise UsageError(str(error)) from None
@@ -46,8 +51,9 @@ def run_command(options: Namespace) -> int:
     with _blocked_signals() as original_mask, running_cluster(cluster, "--port"):
         if not options.quiet:
             web_ui = f", web UI at {cluster.http_url}" if options.http else ""
-            print_notice(f"chronik: listening on {cluster.bootstrap_servers}{web_ui}")
-        variables = launch.render_variables(templates, cluster.bootstrap_servers)
+            registry = f", Schema Registry at {cluster.schema_registry_url}" if options.schema_registry else ""
+            print_notice(f"chronik: listening on {cluster.bootstrap_servers}{registry}{web_ui}")
+        variables = launch.render_variables(templates, cluster)
         return _spawn_and_wait(
             options.words, {**os.environ, SERVER_VARIABLE: cluster.bootstrap_servers, **variables}, original_mask
         )
@@ -56,8 +62,12 @@ def run_command(options: Namespace) -> int:
 def cluster_options(options: Namespace) -> dict[str, Any]:
     """Returns the options of the cluster. With ``--env``, which passes the address on, the port defaults to auto."""
     port = options.port or ("auto" if options.env else DEFAULT_PORT)
+    listen = launch.parse_listen("--port", port, options.nodes)
+    # A suite that expects Kafka on a fixed port expects the registry on its customary one.
+    uses_default_registry_port = options.schema_registry is True and any(listen["ports"])
     return {
-        **launch.parse_listen("--port", port, options.nodes),
+        **listen,
+        "schema_registry": DEFAULT_REGISTRY_PORT if uses_default_registry_port else options.schema_registry or False,
         "config": launch.parse_settings("--set", options.settings),
         "topics": launch.parse_topics("--topic", options.topics),
         "http": options.http or False,

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from .kafka_names import ApiName, ErrorName
 
 DELAY_SECONDS_MAX = 600
+_REGISTRY_API = "SchemaRegistry"
 _SEED_MAX = 2**64 - 1
 _PARTITION_MAX = 2**31 - 1
 
@@ -73,9 +74,11 @@ class ClientFaults(ClusterBase):
         intercepted. An interception survives restarts of nodes; :meth:`reset` ends it.
 
         Args:
-            api: Only this API, by Kafka's name (``"Produce"``, in any case) or number. The default is every API.
+            api: Only this API, by Kafka's name (``"Produce"``, in any case) or number. The default is every Kafka API.
+                ``"SchemaRegistry"`` selects the HTTP requests to the Schema Registry.
             topic: Only requests for this topic. In Produce, Fetch and Metadata, only this topic gets the error; any
-                other request fails as a whole.
+                other request fails as a whole. In the Schema Registry, it selects the subjects ``TOPIC-key`` and
+                ``TOPIC-value``.
             partition: Only requests for this partition, of ``topic`` or of any topic. In Produce and Fetch, only this
                 partition gets the error.
             group: Only requests for this group. Fetch requests name no group; select them by ``client_id``.
@@ -83,6 +86,7 @@ class ClientFaults(ClusterBase):
             client_id: Only requests from clients with this ``client.id``.
             node: Only requests to this node.
             error: The error in the response, by Kafka's name or number. The request is not served, unless ``after``.
+                For the Schema Registry, it is an error code such as 50001, or an HTTP status.
             after: Serve the request first, so that it takes effect although the client receives ``error``.
             drop_response: Serve the request, then close the connection without a response.
             delay: How long each request waits first, in seconds or as a ``timedelta``; at most 600 seconds. Later
@@ -123,6 +127,8 @@ class ClientFaults(ClusterBase):
             after=options.flag("after", after),
             drop_response=options.flag("drop_response", drop_response),
         )
+        if (checked.api or "").lower() == _REGISTRY_API.lower():
+            self._runtime.schema_registry_url()  # without a registry, the interception could never match
         handle = engine.intercept(checked)
         filters = Filters(handle.api(), topic, partition, group, transactional_id, client_id, checked.node)
         seed_line = None
@@ -142,7 +148,8 @@ class ClientFaults(ClusterBase):
         is closed at its first request. Replication and the cluster's own methods continue to work.
 
         Args:
-            client_id: The ``client.id`` of the client, which need not have connected yet. The default is all clients.
+            client_id: The ``client.id`` of the client, which need not have connected yet. The default is all clients,
+                including those of the Schema Registry.
 
         Returns:
             An interception that counts the client's failed attempts. It ends with its ``with`` block, with
@@ -227,8 +234,8 @@ def _describe_fault(checked: InterceptOptions, filters: Filters) -> str | None:
     """Describes an interception for the timeline. Returns None if it only counts requests and injects no fault."""
     effects = [f"{checked.delay_ms} ms delay"] if checked.delay_ms else []
     if checked.error is not None:
-        is_number = checked.error.lstrip("+-").isdigit()
-        name = _chronik.error_name(int(checked.error)) if is_number else checked.error.upper()
+        is_kafka_code = filters.api != _REGISTRY_API and checked.error.lstrip("+-").isdigit()
+        name = _chronik.error_name(int(checked.error)) if is_kafka_code else checked.error.upper()
         effects.append(f"{name} after serving" if checked.after else name)
     if checked.drop_response:
         effects.append("dropped response")

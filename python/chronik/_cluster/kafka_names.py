@@ -76,6 +76,7 @@ ApiName: TypeAlias = Literal[
     "DescribeShareGroupOffsets",
     "AlterShareGroupOffsets",
     "DeleteShareGroupOffsets",
+    "SchemaRegistry",
 ]
 """The name of a Kafka API, for ``Cluster.intercept(api=...)``."""
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
@@ -16,10 +16,22 @@ from ..errors import InvalidTypeError, InvalidValueError
 __tracebackhide__ = True
 
 PORT_MAX: Final = 65_535
-_PLACEHOLDERS: Final = ("address", "bootstrap_servers", "host", "port")
+_PLACEHOLDERS: Final = ("address", "bootstrap_servers", "host", "port", "schema_registry_url")
 # Other braces, as in JSON or in a shell's ${NAME}, are literal text.
 _PLACEHOLDER: Final = re.compile(r"(?<!\$)\{(\w+)\}")
 _ALL_NODES: Final = "{bootstrap_servers}"
+
+
+class Addresses(Protocol):
+    """A cluster, as far as templates refer to it."""
+
+    @property
+    def bootstrap_servers(self) -> str:
+        """The addresses of all nodes."""
+
+    @property
+    def schema_registry_url(self) -> str:
+        """The URL of the Schema Registry."""
 
 
 def parse_listen(origin: str, text: str, nodes: int | None = None) -> dict[str, Any]:
@@ -47,6 +59,15 @@ def parse_listen(origin: str, text: str, nodes: int | None = None) -> dict[str, 
             f"{origin}: {text!r} has {len(ports)} ports for {nodes} nodes; give one port per node, or only the first"
         )
     return {"nodes": len(ports), "ports": ports, **({"host": hosts.pop()} if hosts else {})}
+
+
+def parse_schema_registry(origin: str, text: str) -> bool | int:
+    """Returns the cluster option ``schema_registry``, given a port, ``auto`` or ``true``, or ``off`` or ``false``."""
+    if (word := text.strip().lower()) in ("auto", "true", "off", "false"):
+        return word in ("auto", "true")
+    if not (word.isdecimal() and 0 < int(word) <= PORT_MAX):
+        raise InvalidValueError(f'{origin}: {text!r} is not a port; use "auto" for a free port, "8081" or "off"')
+    return int(word)
 
 
 def parse_variables(origin: str, variables: object) -> dict[str, str]:
@@ -81,11 +102,19 @@ def _split_variable(entry: object) -> tuple[object, str]:
     return name.strip(), template.strip() if equals else _ALL_NODES
 
 
-def render_variables(templates: Mapping[str, str], bootstrap_servers: str) -> dict[str, str]:
+def needs_schema_registry(templates: Mapping[str, str]) -> bool:
+    """Whether a template contains ``{schema_registry_url}``."""
+    return any("schema_registry_url" in _PLACEHOLDER.findall(text) for text in templates.values())
+
+
+def render_variables(templates: Mapping[str, str], cluster: Addresses) -> dict[str, str]:
     """Fills in the templates. ``{address}``, ``{host}`` and ``{port}`` refer to the first node."""
+    bootstrap_servers = cluster.bootstrap_servers
     address = bootstrap_servers.partition(",")[0].strip()
     host, _, port = address.rpartition(":")
     values = {"address": address, "bootstrap_servers": bootstrap_servers, "host": host.strip("[]"), "port": port}
+    if needs_schema_registry(templates):
+        values["schema_registry_url"] = cluster.schema_registry_url
     return {name: _PLACEHOLDER.sub(lambda match: values[match[1]], text) for name, text in templates.items()}
 
 

@@ -86,6 +86,7 @@ class OpenOptions(TypedDict, total=False):
     acls: Sequence[Acl] | None
     timeline: bool
     http: bool | int
+    schema_registry: bool | int
 
 
 class ClusterOptions(OpenOptions, total=False):

@@ -54,6 +54,8 @@ class Options(NamedTuple):
     timeline: bool
     # The HTTP port, or None for no HTTP listener. With 0, the operating system chooses the port.
     http: int | None
+    # The same for the port on which any node serves the Schema Registry.
+    schema_registry: int | None
 
 
 def integer(argument: str, value: object, low: int, high: int) -> int:
@@ -171,12 +173,12 @@ def _validate_ports(value: object, nodes: int) -> list[int] | None:
     return ports
 
 
-def _validate_http(value: object) -> int | None:
+def _validate_optional_port(argument: str, value: object) -> int | None:
     if isinstance(value, bool):
         return 0 if value else None
     if not isinstance(value, int):
-        raise InvalidTypeError(f"http={value!r} is not a bool or an int; expected True or a port")
-    return integer("http", value, 0, PORT_MAX)
+        raise InvalidTypeError(f"{argument}={value!r} is not a bool or an int; expected True or a port")
+    return integer(argument, value, 0, PORT_MAX)
 
 
 def _validate_data_dir(value: object) -> str | None:
@@ -207,6 +209,7 @@ def cluster_options(
     kafka_version: object = None,
     timeline: object = True,
     http: object = False,
+    schema_registry: object = False,
 ) -> Options:
     """Validates the options of a cluster, and raises an error for the first invalid one."""
     node_count = integer("nodes", nodes, 1, NODES_MAX)
@@ -233,5 +236,6 @@ def cluster_options(
         users=users or {},
         acls=acls,
         timeline=flag("timeline", timeline),
-        http=_validate_http(http),
+        http=_validate_optional_port("http", http),
+        schema_registry=_validate_optional_port("schema_registry", schema_registry),
     )

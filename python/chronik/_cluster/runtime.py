@@ -30,6 +30,13 @@ SEEDS_MAX = 20
 TIMELINE_HISTORIES_MAX = 4
 
 
+def require_schema_registry(url: str | None) -> str:
+    """Returns a URL of the Schema Registry, or raises ``ClusterStateError`` if the registry is off."""
+    if url is None:
+        raise ClusterStateError("the cluster has no Schema Registry; create it with schema_registry=True")
+    return url
+
+
 class Runtime:
     """Owns a cluster's engine, its nodes and the record of its faults.
 
@@ -64,6 +71,7 @@ class Runtime:
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
         self.recordings: set[History] = set()
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
+        self._schema_registry_url: str | None = None
         self._pid = os.getpid()
         self._log_owner = object()
         self._stopped_engine: _chronik.Cluster | None = None
@@ -100,6 +108,7 @@ class Runtime:
         # cycle.
         self._make_node = make_node
         self.engine = engine = _chronik.Cluster.start(**self._options_with_internal_user()._asdict(), snapshot=snapshot)
+        self._schema_registry_url = engine.schema_registry_url()
         self.had_faults = False
         self.nodes = {}
         self.refresh_nodes(engine)
@@ -165,6 +174,11 @@ class Runtime:
         """Returns the addresses of all nodes of the running cluster, separated by commas."""
         self.running_engine()
         return ",".join(node.bootstrap_servers for node in self.nodes.values())
+
+    def schema_registry_url(self) -> str:
+        """Returns the URL of the running cluster's Schema Registry. Also works in the child of a fork."""
+        self.running_engine()
+        return require_schema_registry(self._schema_registry_url)
 
     def connect(self, timeout: float) -> Brokers:
         """Returns the internal Kafka client. In the child of a fork, it connects to the nodes over sockets."""

@@ -68,15 +68,9 @@ class Security(ClusterBase):
         by_password = uses_sasl and not by_token
         if user is None:
             if by_password or (by_token and token is None) or self._requires_certificate():
-                example = next(iter(self._users), "alice")
-                raise InvalidValueError(
-                    f"user is required, because the cluster authenticates clients (security={protocol!r}); "
-                    f"pass one, as in client_config({example!r}, client={library!r})"
-                )
-        elif by_password and user not in self._users:
-            known = ", ".join(map(repr, self._users)) or "none"
-            remedy = did_you_mean(str(user), self._users) or "; add the user with set_password()"
-            raise InvalidValueError(f"user={user!r} has no password (users with a password: {known}){remedy}")
+                raise self._missing_user_error(f"client_config({self._example_user()!r}, client={library!r})")
+        elif by_password:
+            self._password(user)
         is_encrypted = protocol.endswith("SSL")
         certified_key = None
         if is_encrypted and not uses_sasl and user is not None:
@@ -95,6 +89,56 @@ class Security(ClusterBase):
             write_file=self._runtime.client_file,
         )
         return auth.CLIENTS[library](identity)
+
+    def schema_registry_config(self, user: str | None = None) -> dict[str, Any]:
+        """Builds the settings with which confluent-kafka's ``SchemaRegistryClient`` connects to this cluster.
+
+        Args:
+            user: The user to authenticate as, by password with SASL and by certificate with ``security="SSL"``.
+
+        Returns:
+            The URL, and the credentials and CA certificate if the cluster needs them. The certificate files are
+                deleted when the cluster stops.
+
+        Raises:
+            ClusterStateError: The cluster was created without ``schema_registry=``.
+            InvalidValueError: The cluster needs a user and none is given, or the user has no password.
+
+        Example:
+            registry = SchemaRegistryClient(cluster.schema_registry_config("alice"))
+        """
+        runtime = self._runtime
+        settings = {"url": runtime.schema_registry_url()}
+        protocol = runtime.options.security or "PLAINTEXT"
+        uses_sasl = protocol.startswith("SASL_")
+        if user is None:
+            if uses_sasl or self._requires_certificate():
+                raise self._missing_user_error(f"schema_registry_config({self._example_user()!r})")
+        elif uses_sasl:
+            settings["basic.auth.user.info"] = f"{user}:{self._password(user)}"
+        elif protocol == "SSL":
+            certified_key = runtime.running_engine().client_certificate(options.text("user", user), "valid")
+            settings["ssl.certificate.location"] = str(runtime.client_file(certified_key.certificate))
+            settings["ssl.key.location"] = str(runtime.client_file(certified_key.key))
+        if protocol.endswith("SSL"):
+            settings["ssl.ca.location"] = str(runtime.client_file(runtime.running_engine().trusted_certificate()))
+        return settings
+
+    def _example_user(self) -> str:
+        return next(iter(self._users), "alice")
+
+    def _missing_user_error(self, example: str) -> InvalidValueError:
+        return InvalidValueError(
+            "user is required, because the cluster authenticates clients "
+            f"(security={self._runtime.options.security!r}); pass one, as in {example}"
+        )
+
+    def _password(self, user: str) -> str:
+        if user not in self._users:
+            known = ", ".join(map(repr, self._users)) or "none"
+            remedy = did_you_mean(str(user), self._users) or "; add the user with set_password()"
+            raise InvalidValueError(f"user={user!r} has no password (users with a password: {known}){remedy}")
+        return self._users[user]
 
     def _client_library(self, user: str | None, client: str | None) -> str:
         """Returns the requested library, and rejects the name of a library that was passed in place of the user."""

@@ -1,4 +1,4 @@
-"""``chronik_config`` and ``chronik_topics``: the defaults of every cluster that the plugin starts."""
+"""``chronik_config``, ``chronik_topics`` and ``chronik_schema_registry``: the defaults of the plugin's clusters."""
 
 from __future__ import annotations
 
@@ -23,6 +23,14 @@ def read_list_option(config: pytest.Config, arguments: Namespace, name: str) -> 
         raise pytest.UsageError(str(error)) from None
 
 
+def _read_schema_registry(config: pytest.Config, arguments: Namespace) -> bool | int:
+    try:
+        text = arguments.chronik_schema_registry or config.getini("chronik_schema_registry") or "off"
+    except TypeError as error:
+        raise pytest.UsageError(str(error)) from None
+    return launch.parse_schema_registry("chronik_schema_registry", str(text))
+
+
 def with_defaults(
     config: pytest.Config, arguments: Namespace, options: dict[str, Any], *, is_session: bool = False
 ) -> dict[str, Any]:
@@ -30,6 +38,9 @@ def with_defaults(
     settings = launch.parse_settings("chronik_config", read_list_option(config, arguments, "chronik_config"))
     topics = launch.parse_topics("chronik_topics", read_list_option(config, arguments, "chronik_topics"))
     merged = dict(options)
+    if registry := _read_schema_registry(config, arguments):
+        # Only one cluster can use a fixed port.
+        merged.setdefault("schema_registry", registry if is_session else True)
     given = options.get("config") or {}
     # A value of another type is left for Cluster to reject.
     if settings and isinstance(given, Mapping):

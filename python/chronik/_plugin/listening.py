@@ -14,7 +14,9 @@ from typing import Any, Final, NoReturn
 import pytest
 
 from .._cluster import auth, launch
+from .._cluster.base import runtime_of
 from .._cluster.options import choice
+from .._cluster.runtime import require_schema_registry
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ChronikWarning, ClusterStateError
 from ..node import Node
@@ -53,8 +55,21 @@ class SharedCluster(ExternalCluster):
     A test that needs more than the Kafka protocol fails.
     """
 
+    def __init__(self, bootstrap_servers: str, schema_registry_url: str | None = None) -> None:
+        super().__init__(bootstrap_servers)
+        self._schema_registry_url = schema_registry_url
+
     def __getattr__(self, name: str) -> Any:
         _raise_unavailable(Cluster, name)
+
+    @property
+    def schema_registry_url(self) -> str:
+        """As :attr:`chronik.Cluster.schema_registry_url`."""
+        return require_schema_registry(self._schema_registry_url)
+
+    def schema_registry_config(self, user: str | None = None) -> dict[str, Any]:
+        """As :meth:`chronik.Cluster.schema_registry_config`. The shared cluster does not authenticate clients."""
+        return {"url": self.schema_registry_url}
 
     @property
     def nodes(self) -> list[ExternalNode]:
@@ -90,13 +105,20 @@ def start(config: pytest.Config, arguments: Namespace, listen: str) -> Cluster |
     try:
         templates = launch.parse_variables("chronik_env", read_list_option(config, arguments, "chronik_env"))
         options = with_defaults(config, arguments, launch.parse_listen("chronik_listen", listen), is_session=True)
+        if launch.needs_schema_registry(templates):
+            if arguments.chronik_bootstrap is not None:
+                raise pytest.UsageError(
+                    "chronik_env uses {schema_registry_url}, which is unknown for the cluster of --chronik-bootstrap; "
+                    "override chronik_env with -o, and set the variable yourself"
+                )
+            options.setdefault("schema_registry", True)
         cluster = _find_or_start(config, arguments, options)
     except AddressError as error:
         remedy = 'stop the process that uses the port, choose another port, or use "auto" with chronik_env'
         raise pytest.UsageError(f"chronik_listen = {listen}: {launch.without_remedy(error)}; {remedy}") from None
     except (ChronikError, ChronikWarning) as error:
         raise pytest.UsageError(f"cannot start the chronik cluster: {error}") from None
-    os.environ.update(launch.render_variables(templates, cluster.bootstrap_servers))
+    os.environ.update(launch.render_variables(templates, cluster))
     return cluster
 
 
@@ -111,7 +133,7 @@ def _find_or_start(config: pytest.Config, arguments: Namespace, options: dict[st
             raise pytest.UsageError(f"cannot create chronik_topics at {external.bootstrap_servers}: {error}") from None
         return external
     if shared is not None and "PYTEST_XDIST_WORKER" in os.environ:
-        return SharedCluster(shared)
+        return SharedCluster(*shared.split())
     pool.free_ports_and_data_dirs()
     cluster = pool.start(**options)
     config.add_cleanup(lambda: pool.leave_running(cluster))
@@ -119,5 +141,8 @@ def _find_or_start(config: pytest.Config, arguments: Namespace, options: dict[st
 
 
 def share_with_workers(cluster: Cluster | ExternalCluster) -> None:
-    """Passes the address to the workers that this process is about to start."""
-    os.environ[_ADDRESS_VARIABLE] = cluster.bootstrap_servers
+    """Passes the addresses to the workers that this process is about to start."""
+    addresses = [cluster.bootstrap_servers]
+    if isinstance(cluster, Cluster) and runtime_of(cluster).options.schema_registry is not None:
+        addresses.append(cluster.schema_registry_url)
+    os.environ[_ADDRESS_VARIABLE] = " ".join(addresses)

@@ -158,7 +158,8 @@ def _stop_if_owned(cluster: Cluster) -> None:
 def _has_fixed_resources(cluster: Cluster) -> bool:
     options = runtime_of(cluster).options
     has_listeners = any(name in options.config for name in LISTENER_SETTINGS)
-    return options.data_dir is not None or options.ports is not None or bool(options.http) or has_listeners
+    has_ports = options.ports is not None or bool(options.http or options.schema_registry)
+    return options.data_dir is not None or has_ports or has_listeners
 
 
 def create_missing_topics(cluster: Cluster | ExternalCluster, topics: object) -> None:

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_wire::error_code::ErrorCode;
 
-use crate::timings::{Histogram, RequestTimings};
+use crate::timings::{Histogram, RegistryTimings, RequestTimings};
 
 macro_rules! counters {
     ($($(#[$meta:meta])* $name:ident,)*) => {
@@ -15,6 +15,8 @@ macro_rules! counters {
             $($(#[$meta])* pub $name: AtomicU64,)*
             /// The latencies and error counts of client requests.
             pub request_timings: RequestTimings,
+            /// The latencies and error counts of requests to the Schema Registry.
+            pub registry_timings: RegistryTimings,
             /// The time that fetches wait at the read gate.
             pub gate_timings: Histogram,
         }

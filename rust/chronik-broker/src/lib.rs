@@ -20,6 +20,7 @@ mod authentication;
 mod authorization;
 mod background_tasks;
 mod broker;
+mod client_api;
 mod cluster;
 mod config;
 mod connection;
@@ -61,6 +62,7 @@ pub use background_tasks::{BackgroundTaskKind, BackgroundTasks};
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_security as security;
+pub use client_api::ClientApi;
 pub use cluster::levels::RaiseError;
 pub use cluster::lost_disk::{lost_disk_warning, survives_lost_disk};
 pub use cluster::node_membership::NodeMembership;
@@ -74,7 +76,7 @@ pub use data_directory::check_identity_or_prepare_new_disk;
 pub use hosts::{HostReply, HostTask, Hosts, ShardGone, ShardSender};
 pub use interception::{
     Chance, InterceptedRequest, Interception, InterceptionAction, InterceptionError, InterceptionRule,
-    Interceptions,
+    Interceptions, RegistryFaults,
 };
 pub use internal_rpc::controller::ControllerError;
 pub use internal_rpc::level_report::LevelReport;
@@ -84,6 +86,6 @@ pub use metadata::state::MetadataState;
 pub use node_state::NodeState;
 pub use produce::producer_id_base::ProducerIdBase;
 pub use runtime::{LocalFuture, Runtime};
-pub use timeline::{NodeStatus, Timeline};
-pub use timings::{Histogram, RequestTimings};
+pub use timeline::{NodeStatus, RegistryOutcome, RegistryTrace, Timeline};
+pub use timings::{Histogram, RegistryTimings, RequestTimings};
 pub use undecodable::Undecodable;

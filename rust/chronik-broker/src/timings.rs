@@ -79,6 +79,38 @@ impl RequestTimings {
     }
 }
 
+/// The latencies of requests to the Schema Registry by HTTP method, and their error counts.
+#[derive(Debug, Default)]
+pub struct RegistryTimings {
+    durations: [Histogram; RegistryTimings::METHODS.len()],
+    /// Counts by error code. The size is bounded by the number of error codes.
+    errors: Mutex<BTreeMap<u32, u64>>,
+}
+
+impl RegistryTimings {
+    /// The last entry stands for all other methods, so that clients cannot create series.
+    const METHODS: [&str; 5] = ["GET", "POST", "PUT", "DELETE", "other"];
+
+    /// Records a request that has ended.
+    pub fn record_request(&self, method: &str, duration_us: u64, error_code: Option<u32>) {
+        let index = RegistryTimings::METHODS.iter().position(|known| *known == method);
+        self.durations[index.unwrap_or(self.durations.len() - 1)].add(duration_us);
+        if let Some(code) = error_code {
+            *self.errors.lock().entry(code).or_default() += 1;
+        }
+    }
+
+    /// Returns each method with the histogram of the time from the arrival of a request until its response.
+    pub fn durations(&self) -> impl Iterator<Item = (&'static str, &Histogram)> {
+        RegistryTimings::METHODS.into_iter().zip(&self.durations)
+    }
+
+    /// Returns the number of responses with an error, by error code.
+    pub fn error_counts(&self) -> BTreeMap<u32, u64> {
+        self.errors.lock().clone()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

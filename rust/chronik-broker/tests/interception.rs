@@ -22,7 +22,7 @@ fn cluster_with_two_topics() -> (TestCluster, Options) {
 }
 
 fn rule_for_api(api: ApiKey) -> InterceptionRule {
-    InterceptionRule { api: Some(api), ..InterceptionRule::default() }
+    InterceptionRule { api: Some(api.into()), ..InterceptionRule::default() }
 }
 
 fn add_interception(options: &Options, rule: InterceptionRule) -> Interception {

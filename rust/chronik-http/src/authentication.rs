@@ -1,5 +1,5 @@
 //! Authenticates HTTP clients with a password or a bearer token if the Kafka listener uses SASL. Without
-//! SASL, `site` takes the principal from the client's certificate, as the Kafka listener does.
+//! SASL, `access` takes the principal from the client's certificate, as the Kafka listener does.
 
 use std::net::IpAddr;
 use std::sync::Arc;

@@ -5,7 +5,9 @@ use std::time::Duration;
 /// The maximum size of the request line and headers. It leaves space for a bearer token and for the cookies
 /// of other applications on the same host.
 pub(crate) const HEAD_BYTES_MAX: usize = 64 << 10;
-/// How long a client may take to send the headers of its first request.
+/// The maximum size of all request bodies that a listener holds. Further requests wait.
+pub(crate) const BODIES_BYTES_MAX: usize = 64 << 20;
+/// How long a client may take to send the headers of its first request, or a request body.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a client may take to read a response and to send the headers of its next request.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -30,6 +30,8 @@ pub trait LocalNode {
     }
     /// Returns the time of the node's broker clock, in milliseconds since the Unix epoch.
     fn wall_ms(&self) -> i64;
+    /// Returns the monotonic time of the node's timeline, in microseconds.
+    fn now_us(&self) -> u64;
     /// Submits a task to the node's first shard. The shard drops the task if the node is not running on it.
     fn submit_task(&self, task: BrokerTask);
 }

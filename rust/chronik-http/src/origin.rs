@@ -1,4 +1,4 @@
-//! Prevents other websites from reading data through the browser of a user who can reach this server, whether
+//! Prevents other websites from reading or changing data through the browser of a user who can reach this server, whether
 //! by cross-origin requests or by DNS rebinding.
 
 use std::net::IpAddr;
@@ -30,6 +30,19 @@ pub(crate) fn check_same_origin(request: &Request, hosts: &[String]) -> Result<(
         );
     }
     Ok(())
+}
+
+/// Like [`check_same_origin`], but accepts any host name from a client that is not a browser. Applications
+/// reach the Schema Registry under names that the node does not know, such as that of a Kubernetes service.
+pub(crate) fn check_api_request(request: &Request, hosts: &[String]) -> Result<(), HttpError> {
+    if may_be_from_browser(request) { check_same_origin(request, hosts) } else { Ok(()) }
+}
+
+/// A web page cannot hide its browser: the Fetch standard adds `Origin` to every request that is not GET or
+/// HEAD, and `Accept-Language` to every request that lacks it.
+fn may_be_from_browser(request: &Request) -> bool {
+    ["origin", "sec-fetch-site", "accept-language"].iter().any(|name| request.header(name).is_some())
+        || request.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"))
 }
 
 fn without_port(authority: &str) -> &str {

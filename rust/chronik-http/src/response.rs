@@ -21,6 +21,10 @@ impl Status {
     pub(crate) const HEADERS_TOO_LARGE: Status = Status(StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE);
     pub(crate) const UNAVAILABLE: Status = Status(StatusCode::SERVICE_UNAVAILABLE);
 
+    pub(crate) fn code(self) -> u16 {
+        self.0.as_u16()
+    }
+
     /// Creates an error with this status. The message should state the cause and then the remedy.
     pub(crate) fn with_message(self, message: impl Into<String>) -> HttpError {
         HttpError { status: self, message: message.into() }
@@ -112,5 +116,12 @@ impl From<HttpError> for Response {
             Status::METHOD_NOT_ALLOWED => response.with_header(header::ALLOW, "GET, HEAD"),
             _ => response,
         }
+    }
+}
+
+impl From<chronik_registry::Response> for Response {
+    fn from(response: chronik_registry::Response) -> Response {
+        let status = StatusCode::from_u16(response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+        Response::new(Status(status), response.content_type, response.body)
     }
 }

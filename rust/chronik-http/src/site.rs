@@ -4,18 +4,19 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use chronik_broker::ForwardedClient;
-use chronik_broker::inspection::certificate_principal;
-use chronik_broker::security::{ANONYMOUS, SaslSettings};
+use chronik_broker::security::SaslSettings;
+use hyper::body::Incoming;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
+use crate::access::{Access, Peer};
 use crate::connection::{self, Activity, Stream};
 use crate::context::RequestContext;
-use crate::node::LocalNodes;
+use crate::node::{LocalNode, LocalNodes};
+use crate::registry::{self, BodyReader, Exchange};
 use crate::request::Request;
 use crate::response::{HttpError, Response, Status};
-use crate::{api, assets, authentication, health, limits, metrics, origin};
+use crate::{api, assets, health, limits, metrics, origin};
 
 /// The set of endpoints that a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,14 +25,16 @@ pub enum Endpoints {
     All,
     /// `/metrics`, `/healthz` and `/readyz`.
     MetricsAndHealth,
+    /// The Schema Registry's REST API.
+    SchemaRegistry,
 }
 
 /// The configuration and request router of one HTTP listener.
 pub struct Site {
     endpoints: Endpoints,
-    hosts: Vec<String>,
-    sasl: Option<Arc<SaslSettings>>,
+    access: Access,
     nodes: LocalNodes,
+    bodies: BodyReader,
     /// Held while a request reads records. A batch can be many megabytes large, so only one request reads at
     /// a time.
     record_read_lock: Mutex<()>,
@@ -46,7 +49,8 @@ impl Site {
         sasl: Option<Arc<SaslSettings>>,
         nodes: LocalNodes,
     ) -> Site {
-        Site { endpoints, hosts, sasl, nodes, record_read_lock: Mutex::new(()) }
+        let access = Access { hosts, sasl };
+        Site { endpoints, access, nodes, bodies: BodyReader::new(), record_read_lock: Mutex::new(()) }
     }
 
     /// Serves a connection until it ends. `certificate_name` is the name from the client's TLS certificate, if
@@ -60,29 +64,34 @@ impl Site {
         certificate_name: Option<&'a str>,
         activity: &'a Activity,
     ) -> Pin<Box<dyn Future<Output = ()> + 'a>> {
+        let peer = Peer { address: client, certificate_name };
+        if self.endpoints == Endpoints::SchemaRegistry {
+            let respond = async move |request: Request, body| self.serve_registry(&request, body, peer).await;
+            return Box::pin(connection::serve(stream, activity, respond, registry::reject));
+        }
         let respond = async move |request: Request, _body| {
-            let routed = timeout(limits::RESPONSE_TIMEOUT, self.route(&request, client, certificate_name));
+            let routed = timeout(limits::RESPONSE_TIMEOUT, self.route(&request, peer));
             let timed_out = |_| Err(Status::UNAVAILABLE.with_message("the request timed out; retry later"));
             Some(routed.await.unwrap_or_else(timed_out).unwrap_or_else(Response::from))
         };
         Box::pin(connection::serve(stream, activity, respond, Response::from))
     }
 
-    async fn route(
-        &self,
-        request: &Request,
-        address: IpAddr,
-        certificate_name: Option<&str>,
-    ) -> Result<Response, HttpError> {
+    async fn serve_registry(&self, request: &Request, body: Incoming, peer: Peer<'_>) -> Option<Response> {
+        let nodes = (self.nodes)();
+        match choose_node(&nodes) {
+            Ok(node) => Exchange::begin(node, request).respond(&self.access, peer, &self.bodies, body).await,
+            Err(error) => Some(registry::reject(error)),
+        }
+    }
+
+    async fn route(&self, request: &Request, peer: Peer<'_>) -> Result<Response, HttpError> {
         if !matches!(request.method(), "GET" | "HEAD") {
             return Err(Status::METHOD_NOT_ALLOWED
                 .with_message("the HTTP API is read-only; use a Kafka client to make changes"));
         }
         let nodes = (self.nodes)();
-        // In an embedded cluster, some nodes may be cut off from the others. Prefer a node that is ready.
-        let best = nodes.iter().min_by_key(|node| health::not_ready_reason(node.state()).is_some());
-        let node = &**best
-            .ok_or_else(|| Status::UNAVAILABLE.with_message("no node is running; restart or thaw a node"))?;
+        let node = choose_node(&nodes)?;
         match request.path() {
             "/healthz" => return Ok(health::check_liveness(node).await),
             "/readyz" => return Ok(health::check_readiness(node.state())),
@@ -94,21 +103,12 @@ impl Site {
                 ));
             }
         }
-        origin::check_same_origin(request, &self.hosts)?;
-        if node.state().settings().connections.max_connections_from(address) == 0 {
-            let text =
-                format!("connections from {address} are not allowed; see max.connections.per.ip.overrides");
-            return Err(Status::FORBIDDEN.with_message(text));
-        }
-        let principal = match &self.sasl {
-            Some(settings) => authentication::authenticate_client(request, address, node, settings).await?,
-            None => certificate_name
-                .map_or_else(|| ANONYMOUS.to_owned(), |name| certificate_principal(node.state(), name)),
-        };
+        origin::check_same_origin(request, &self.access.hosts)?;
+        let client = self.access.identify(request, peer, node).await?;
         if let Some(file) = assets::response_for_path(request.path()) {
             return Ok(file);
         }
-        let context = RequestContext::new(node, ForwardedClient { principal, address })?;
+        let context = RequestContext::new(node, client)?;
         match request.path() {
             "/metrics" => metrics::scrape(&context, &nodes).await,
             _ => api::handle_request(&context, request, &self.record_read_lock)
@@ -116,4 +116,12 @@ impl Site {
                 .map(|value| Response::json(&value)),
         }
     }
+}
+
+/// Returns the node that serves a request. In an embedded cluster, some nodes may be cut off from the others,
+/// so a node that is ready is preferred.
+fn choose_node(nodes: &[Box<dyn LocalNode>]) -> Result<&dyn LocalNode, HttpError> {
+    let ready = nodes.iter().find(|node| health::not_ready_reason(node.state()).is_none());
+    let node = ready.or(nodes.first()).map(|node| &**node);
+    node.ok_or_else(|| Status::UNAVAILABLE.with_message("no node is running; restart or thaw a node"))
 }

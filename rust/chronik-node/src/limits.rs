@@ -268,6 +268,12 @@ pub const PROGRESS_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The maximum number of connections that one HTTP listener serves concurrently. A new connection evicts
 /// another one, preferably an idle one.
 pub const HTTP_CONNECTIONS_MAX: usize = 64;
+/// The same for a port of the Schema Registry, whose clients keep their connections open.
+pub const REGISTRY_CONNECTIONS_MAX: usize = 1_024;
+/// A port of the Schema Registry may use at most the process's file descriptor limit divided by this number.
+pub const REGISTRY_DESCRIPTORS_DIVISOR: usize = 8;
+/// The stack size of an HTTP thread, on which nested schemas are parsed and compared recursively.
+pub const HTTP_STACK_BYTES: usize = 8 << 20;
 /// The minimum time for which an HTTP connection is served before it can be evicted.
 pub const HTTP_CONNECTION_TIME_MIN: Duration = Duration::from_millis(500);
 /// The maximum size of a key store, a trust store or a file of revocation lists.

@@ -30,6 +30,7 @@ pub(crate) struct NodeInfo {
     host: String,
     port: u16,
     pinned_port: u16,
+    schema_registry_url: Option<String>,
     is_running: bool,
     has_vote: bool,
 }
@@ -146,7 +147,7 @@ pub(crate) fn mark_interpreter_exiting() {
 impl Cluster {
     /// Starts the nodes. Returns when the Metadata response of every node lists all nodes.
     #[staticmethod]
-    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline, http, snapshot))]
+    #[pyo3(signature = (*, nodes, racks, ports, host, data_dir, durability, transport, shards, config, first_node_id, name, read_gate, security, users, acls, timeline, http, schema_registry, snapshot))]
     #[expect(
         clippy::too_many_arguments,
         reason = "these are keyword arguments, which the Python side validates"
@@ -170,6 +171,7 @@ impl Cluster {
         acls: Option<Vec<AclTuple>>,
         timeline: bool,
         http: Option<u16>,
+        schema_registry: Option<u16>,
         snapshot: Option<&Snapshot>,
     ) -> PyResult<Cluster> {
         let durability = match durability {
@@ -195,6 +197,7 @@ impl Cluster {
             read_gate,
             timeline,
             http,
+            schema_registry,
             snapshot: snapshot.map(|snapshot| Arc::clone(&snapshot.0)),
             security: security.and_then(SecurityProtocol::from_name),
             users: users.into_iter().map(|(user, password)| (user, Secret::new(password))).collect(),
@@ -236,6 +239,11 @@ impl Cluster {
         self.call_inline(py, |cluster| Ok(cluster.http_url()))
     }
 
+    /// Returns the URL of the Schema Registry, or `None` if it is not enabled.
+    fn schema_registry_url(&self, py: Python<'_>) -> PyResult<Option<String>> {
+        self.call_inline_if_idle(py, |cluster| Ok(cluster.schema_registry_url()))
+    }
+
     /// Returns the IDs of all nodes.
     fn node_ids(&self, py: Python<'_>) -> PyResult<Vec<i32>> {
         self.call_inline_if_idle(py, |cluster| {
@@ -252,6 +260,7 @@ impl Cluster {
             host: node.host,
             port: node.port,
             pinned_port: node.pinned_port,
+            schema_registry_url: node.schema_registry_url,
             is_running: node.running,
             has_vote: node.has_vote,
         })

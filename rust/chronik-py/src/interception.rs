@@ -84,7 +84,7 @@ pub(crate) struct Interception(pub(crate) chronik_node::Interception);
 
 #[pymethods]
 impl Interception {
-    /// Returns the name of the Kafka API that the interception matches, or `None` if it matches every API.
+    /// Returns the name of the API that the interception matches, or `None` if it matches every Kafka API.
     fn api(&self) -> Option<&'static str> {
         self.0.rule().api.map(|api| api.name())
     }

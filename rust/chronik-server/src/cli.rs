@@ -96,6 +96,9 @@ struct Options {
     /// Port (on loopback) or host:port for the web UI, metrics and health checks
     #[arg(long, global = true, value_name = "PORT")]
     http: Option<String>,
+    /// Port (on loopback) or host:port for the Schema Registry
+    #[arg(long, global = true, value_name = "PORT")]
+    schema_registry: Option<String>,
     /// Host names accepted in HTTP requests, in addition to the bound and advertised ones
     #[arg(long, global = true, value_name = "NAMES")]
     http_hosts: Option<String>,
@@ -207,6 +210,7 @@ impl From<Options> for Invocation {
             ("--join", options.join),
             ("--pinned-port", options.pinned_port),
             ("--http", options.http),
+            ("--schema-registry", options.schema_registry),
             ("--http-hosts", options.http_hosts),
             ("--metrics-port", options.metrics_port),
             ("--rack", options.rack),

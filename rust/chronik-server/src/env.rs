@@ -57,6 +57,7 @@ variables! {
     SHARDS = "CHRONIK_SHARDS", "number of threads that serve partitions (default: one per core, at most 64)";
     RUST_LOG = "RUST_LOG", "log filter: a level, or target=level,... (default: info)";
     HTTP = "CHRONIK_HTTP", "port (on loopback) or host:port for the web UI, metrics and health checks (default: off)";
+    SCHEMA_REGISTRY = "CHRONIK_SCHEMA_REGISTRY", "port (on loopback) or host:port for the Schema Registry (default: off)";
     HTTP_HOSTS = "CHRONIK_HTTP_HOSTS",
         "host names accepted in HTTP requests, in addition to the bound and advertised ones";
     METRICS_PORT = "CHRONIK_METRICS_PORT",

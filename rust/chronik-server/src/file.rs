@@ -29,6 +29,7 @@ const KEYS: &[&str] = &[
     "kafka_port",
     "pinned_port",
     "http",
+    "schema_registry",
     "http_hosts",
     "metrics_port",
     "fetch_from_followers",

@@ -34,12 +34,13 @@ pub(crate) fn load_and_summarize(settings: &Settings, findings: &mut Findings) -
     for ((name, security), address) in listeners.iter().zip(std::iter::once(kafka.clone()).chain(others)) {
         add_row(name, &address, security);
     }
-    // The pinned port (on which this node serves all reads itself) and the HTTP and metrics ports use the
+    // The pinned port (on which this node serves all reads itself) and the HTTP ports use the
     // security settings of the first listener.
     let on_kafka_host = |port: u16| HostPort { host: kafka.host.clone(), port };
     for (name, address) in [
         ("pinned", settings.pinned_port.as_ref().map(|port| on_kafka_host(port.value))),
         ("http", settings.http.address.as_ref().map(|address| address.value.clone())),
+        ("schema registry", settings.http.schema_registry.as_ref().map(|address| address.value.clone())),
         ("metrics", settings.http.metrics_port.as_ref().map(|port| on_kafka_host(port.value))),
     ] {
         if let Some((address, (_, first))) = address.zip(listeners.first()) {

@@ -204,8 +204,14 @@ fn listeners_with_flags(settings: &Settings) -> Vec<(&'static str, HostPort)> {
     let pinned = settings.pinned_port.as_ref().map(|port| HostPort { port: port.value, ..kafka.clone() });
     let raft = settings.raft.as_ref().map(|raft| listen_address(&raft.value));
     let http = settings.http.address.as_ref().map(|http| listen_address(&http.value));
-    let all =
-        [("--http", http), ("--kafka-port", Some(kafka)), ("--pinned-port", pinned), ("--raft-addr", raft)];
+    let registry = settings.http.schema_registry.as_ref().map(|registry| listen_address(&registry.value));
+    let all = [
+        ("--http", http),
+        ("--schema-registry", registry),
+        ("--kafka-port", Some(kafka)),
+        ("--pinned-port", pinned),
+        ("--raft-addr", raft),
+    ];
     all.into_iter().filter_map(|(flag, listener)| Some((flag, listener?))).collect()
 }
 
@@ -308,6 +314,11 @@ pub(crate) fn node_options(settings: &Settings) -> NodeOptions {
         advertised: Some(HostPort { host: advertised.host.clone(), port: advertised.port.unwrap_or(0) }),
         pinned_port: settings.pinned_port.as_ref().map(|port| port.value),
         http: settings.http.address.as_ref().map(|http| listen_address(&http.value)),
+        schema_registry: settings
+            .http
+            .schema_registry
+            .as_ref()
+            .map(|registry| listen_address(&registry.value)),
         metrics_port: settings.http.metrics_port.as_ref().map(|port| port.value),
         http_hosts: settings.http.hosts.iter().flat_map(|hosts| hosts.value.clone()).collect(),
         raft: settings.raft.as_ref().map(|raft| listen_address(&raft.value)),

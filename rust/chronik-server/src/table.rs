@@ -46,6 +46,9 @@ pub fn format_settings_table(settings: &Settings) -> String {
     if let Some((value, source)) = settings.http.address.as_ref().map(value_and_source) {
         row("http listener", value, source);
     }
+    if let Some((value, source)) = settings.http.schema_registry.as_ref().map(value_and_source) {
+        row("schema registry", value, source);
+    }
     if let Some(hosts) = &settings.http.hosts {
         row("http hosts", hosts.value.join(","), &hosts.source);
     }

@@ -16,7 +16,15 @@ PATH = DOCS / "api.md"
 MODULES = ["chronik", "chronik.testing", "chronik.testcontainers"]
 # These come first on the page; the other names follow in alphabetical order.
 MAIN_CLASSES = ["Cluster", "Node", "Record", "Interception"]
-CONSTRUCTED_BY_USERS = ["Acl", "AsyncCluster", "Cluster", "Connection", "KafkaContainer", "Recording"]
+CONSTRUCTED_BY_USERS = [
+    "Acl",
+    "AsyncCluster",
+    "Cluster",
+    "Connection",
+    "KafkaContainer",
+    "Recording",
+    "RedpandaContainer",
+]
 LINE_LENGTH = 100
 LITERAL_VALUES_MAX = 12
 LIST_SECTIONS = {"Args": "Arguments", "Attributes": "Attributes", "Raises": "Raises"}

@@ -13,6 +13,10 @@ pub(crate) struct Faults {
     errors: Vec<InjectedError>,
     /// Whether the connection is closed instead of sending a response.
     pub(super) closes_connection: bool,
+    /// The error code of the oldest rule that rejects a request to the Schema Registry.
+    pub(super) registry_rejection: Option<u32>,
+    /// The error code of the oldest rule that fails such a request after serving it.
+    pub(super) registry_error_after_serving: Option<u32>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -31,6 +35,14 @@ impl Faults {
             InterceptionAction::Serve => return,
             InterceptionAction::DropResponse | InterceptionAction::Close => {
                 self.closes_connection = true;
+                return;
+            }
+            InterceptionAction::RejectRegistry(code) => {
+                self.registry_rejection.get_or_insert(code);
+                return;
+            }
+            InterceptionAction::FailRegistryAfterServing(code) => {
+                self.registry_error_after_serving.get_or_insert(code);
                 return;
             }
             InterceptionAction::Reject(code) => (code, false),

@@ -109,7 +109,7 @@ fn may_intercept(context: &Context) -> bool {
 
 fn build_envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
     Envelope {
-        api,
+        api: api.into(),
         version: context.version,
         client_id: context.client_id.as_deref(),
         node: context.broker.node.config.node,

@@ -5,7 +5,7 @@
 //! fields that rules filter by, and `intercept` applies the resulting `faults` to a request. Most requests are
 //! intercepted in `execution`, between decoding and authorization. Produce, Fetch and Metadata are intercepted by their
 //! handlers, because clients put several topics into one request and a rule for one topic must not affect the others.
-//! Without a rule, each check costs one atomic load.
+//! `schema_registry` applies the same rules to HTTP requests. Without a rule, each check costs one atomic load.
 //!
 //! Only requests of clients are intercepted. A request that one node forwards to another is intercepted once, at the
 //! node that received it from the client.
@@ -14,10 +14,12 @@ mod faults;
 mod intercept;
 mod registry;
 mod rule;
+mod schema_registry;
 mod subject;
 
 pub(crate) use self::faults::Faults;
 pub(crate) use self::intercept::{Interceptor, check_reachable, finish_interception, intercept};
 pub use self::registry::{InterceptedRequest, Interception, Interceptions};
 pub use self::rule::{Chance, InterceptionAction, InterceptionError, InterceptionRule};
+pub use self::schema_registry::RegistryFaults;
 pub(crate) use self::subject::{Subject, topic_name};

@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use chronik_wire::api::ApiKey;
 use chronik_wire::types::NodeId;
 use indexmap::IndexSet;
 use parking_lot::Mutex;
@@ -12,13 +11,14 @@ use parking_lot::Mutex;
 use super::faults::Faults;
 use super::rule::{Envelope, InterceptionAction, InterceptionError, InterceptionRule};
 use super::subject::Subject;
+use crate::client_api::ClientApi;
 use crate::limits;
 
 /// A request that a rule intercepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InterceptedRequest {
     /// The API of the request.
-    pub api: ApiKey,
+    pub api: ClientApi,
     /// The version of the API.
     pub version: i16,
     /// The client id in the request header.
@@ -216,6 +216,7 @@ impl Interceptions {
 #[cfg(test)]
 mod tests {
     use chronik_metadata::MetaImage;
+    use chronik_wire::api::ApiKey;
     use chronik_wire::error_code::ErrorCode;
     use chronik_wire::error_response::TopicNameOrId;
 
@@ -224,11 +225,11 @@ mod tests {
     use super::*;
 
     fn rule_for_api(api: ApiKey) -> InterceptionRule {
-        InterceptionRule { api: Some(api), ..InterceptionRule::default() }
+        InterceptionRule { api: Some(api.into()), ..InterceptionRule::default() }
     }
 
     fn envelope(node: i32, api: ApiKey) -> Envelope<'static> {
-        Envelope { api, version: 9, client_id: Some("app"), node: NodeId(node), wall_ms: 0 }
+        Envelope { api: api.into(), version: 9, client_id: Some("app"), node: NodeId(node), wall_ms: 0 }
     }
 
     /// Returns the faults of a request for partition 0 of each topic.

@@ -6,14 +6,16 @@ use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 
 use super::subject::{Field, Subject};
+use crate::client_api::ClientApi;
 use crate::limits;
 
 /// Filters, triggers and an action. A request must pass every filter that is set. The triggers then apply in the order
 /// `skip`, `chance`, `times`.
 #[derive(Debug, Clone, Default)]
 pub struct InterceptionRule {
-    /// Only requests of this API.
-    pub api: Option<ApiKey>,
+    /// Only requests of this API. `None` stands for every Kafka API, and in a `Close` rule also for the Schema
+    /// Registry.
+    pub api: Option<ClientApi>,
     /// Only requests for this topic.
     pub topic: Option<String>,
     /// Only requests for this partition: of `topic` if that is set, otherwise of any topic.
@@ -48,6 +50,10 @@ pub enum InterceptionAction {
     Reject(ErrorCode),
     /// The request is served, and the response carries this error.
     FailAfterServing(ErrorCode),
+    /// Like `Reject`, with an error code of the Schema Registry.
+    RejectRegistry(u32),
+    /// Like `FailAfterServing`, with an error code of the Schema Registry.
+    FailRegistryAfterServing(u32),
     /// The request is served, and the connection closes without a response.
     DropResponse,
     /// The connection closes before the request is decoded, so only the filters `api`, `client_id` and `node` can
@@ -83,6 +89,11 @@ pub enum InterceptionError {
         /// The name of the filter.
         field: &'static str,
     },
+    /// The rule filters by a field that requests to the Schema Registry do not have.
+    #[error(
+        "SchemaRegistry requests name no {0}, so {0}= can never match; omit it, or filter by topic= or node="
+    )]
+    NoSuchRegistryField(&'static str),
     /// The rule's delay exceeds the limit.
     #[error(
         "a delay of {delay_ms} ms exceeds the limit of {} ms; pass a shorter delay",
@@ -100,7 +111,7 @@ pub enum InterceptionError {
 /// The part of a request that is known from its header and its connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Envelope<'a> {
-    pub(super) api: ApiKey,
+    pub(super) api: ClientApi,
     pub(super) version: i16,
     pub(super) client_id: Option<&'a str>,
     pub(super) node: NodeId,
@@ -110,10 +121,17 @@ pub(super) struct Envelope<'a> {
 
 impl InterceptionRule {
     pub(super) fn validate(&self) -> Result<(), InterceptionError> {
-        if let Some(api) = self.api
-            && let Some(field) = self.filter_field_missing_from(api)
-        {
-            return Err(InterceptionError::NoSuchField { api, field: field.name() });
+        match self.api.map(|api| (api, self.filter_field_missing_from(api))) {
+            Some((ClientApi::Kafka(api), Some(field))) => {
+                return Err(InterceptionError::NoSuchField { api, field: field.name() });
+            }
+            Some((ClientApi::SchemaRegistry, Some(field))) => {
+                return Err(InterceptionError::NoSuchRegistryField(field.name()));
+            }
+            Some((ClientApi::SchemaRegistry, None)) if self.client_id.is_some() => {
+                return Err(InterceptionError::NoSuchRegistryField("client_id"));
+            }
+            _ => {}
         }
         if self.delay_ms > limits::INTERCEPTION_DELAY_MS_MAX {
             return Err(InterceptionError::DelayTooLong { delay_ms: self.delay_ms });
@@ -123,7 +141,9 @@ impl InterceptionRule {
 
     /// Whether a request passes all filters.
     pub(super) fn matches(&self, envelope: &Envelope<'_>, subject: &Subject) -> bool {
-        self.api.is_none_or(|api| api == envelope.api)
+        let matches_without_api =
+            envelope.api != ClientApi::SchemaRegistry || self.action == InterceptionAction::Close;
+        self.api.map_or(matches_without_api, |api| api == envelope.api)
             && self.node.is_none_or(|node| node == envelope.node)
             && self.client_id.as_deref().is_none_or(|id| Some(id) == envelope.client_id)
             && self.filter_field_missing_from(envelope.api).is_none()
@@ -133,16 +153,17 @@ impl InterceptionRule {
     }
 
     /// Returns a field that this rule filters by but that requests of `api` do not have.
-    fn filter_field_missing_from(&self, api: ApiKey) -> Option<Field> {
+    fn filter_field_missing_from(&self, api: ClientApi) -> Option<Field> {
+        let exists = |field: Field| match api {
+            ClientApi::Kafka(api) => field.exists_in_api(api),
+            ClientApi::SchemaRegistry => matches!(field, Field::Topic),
+        };
         let filters = [
             (Field::Topic, self.topic.is_some()),
             (Field::Partition, self.partition.is_some()),
             (Field::Group, self.group.is_some()),
             (Field::TransactionalId, self.transactional_id.is_some()),
         ];
-        filters
-            .into_iter()
-            .find(|(field, is_set)| *is_set && !field.exists_in_api(api))
-            .map(|(field, _)| field)
+        filters.into_iter().find(|(field, is_set)| *is_set && !exists(*field)).map(|(field, _)| field)
     }
 }

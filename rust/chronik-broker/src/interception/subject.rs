@@ -84,6 +84,11 @@ impl Subject {
         subject
     }
 
+    /// Returns the subject of a request that names at most a topic.
+    pub(super) fn for_topic(topic: Option<String>) -> Subject {
+        Subject { topics: topic.into_iter().map(|name| (name, Vec::new())).collect(), ..Subject::default() }
+    }
+
     /// Adds partitions of a topic.
     pub(crate) fn add_partitions(&mut self, image: &MetaImage, topic: &TopicNameOrId, partitions: Vec<i32>) {
         let name = topic_name(image, topic);

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use chronik_coordinator::CoordinatorChange;
 use chronik_replica::LeaderChange;
-use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 use smallvec::SmallVec;
 
+use crate::client_api::ClientApi;
 use crate::limits;
 
 /// The partition index of an entry that represents a whole topic.
@@ -49,13 +49,15 @@ pub(super) enum EventKind {
 pub(super) struct Request {
     pub(super) at_us: u64,
     pub(super) node: NodeId,
-    pub(super) api: ApiKey,
-    pub(super) version: i16,
-    pub(super) connection: u64,
+    pub(super) api: ClientApi,
+    pub(super) version: Option<i16>,
+    pub(super) connection: Option<u64>,
     pub(super) client: InlineName,
     pub(super) details: RequestDetails,
     pub(super) end_us: Option<u64>,
     pub(super) error: ErrorCode,
+    /// The error code in the response of the Schema Registry.
+    pub(super) registry_error: Option<u32>,
     /// The reason why the connection closed without a response, if it did.
     pub(super) closed: Option<String>,
     pub(super) steps: SmallVec<[(u64, &'static str); 2]>,

@@ -8,6 +8,7 @@ mod buffer;
 mod event;
 mod json;
 mod messages;
+mod registry_trace;
 mod request_trace;
 mod requests;
 mod topic_errors;
@@ -15,4 +16,5 @@ mod topic_names;
 
 pub use self::buffer::Timeline;
 pub use self::event::NodeStatus;
+pub use self::registry_trace::{RegistryOutcome, RegistryTrace};
 pub(crate) use self::request_trace::{InFlightRequest, RequestTrace};

@@ -18,11 +18,14 @@ use super::requests::RequestKey;
 use crate::limits;
 use crate::runtime::Runtime;
 
+/// Why a request has no response if its handler was cancelled.
+pub(super) const ABANDONED: &str = "the connection ended or the node stopped";
+
 /// A handle through which a handler records the progress of its request. Clones refer to the same request.
 #[derive(Clone)]
 pub(crate) struct RequestTrace {
-    timeline: Arc<Timeline>,
-    key: RequestKey,
+    pub(super) timeline: Arc<Timeline>,
+    pub(super) key: RequestKey,
 }
 
 /// A guard that keeps a request listed as in flight. Dropping it records the end of the request.
@@ -48,13 +51,14 @@ impl<'a> InFlightRequest<'a> {
             requests.begin(Request {
                 at_us,
                 node,
-                api: header.api,
-                version: header.version,
-                connection,
+                api: header.api.into(),
+                version: Some(header.version),
+                connection: Some(connection),
                 client: InlineName::new(header.client_id.as_deref().unwrap_or_default()),
                 details: RequestDetails::default(),
                 end_us: None,
                 error: ErrorCode::NONE,
+                registry_error: None,
                 closed: None,
                 steps: SmallVec::new(),
             })
@@ -80,8 +84,7 @@ impl<'a> InFlightRequest<'a> {
 
 impl Drop for InFlightRequest<'_> {
     fn drop(&mut self) {
-        let no_response =
-            || (self.runtime.now_us(), Err("the connection ended or the node stopped".to_owned()));
+        let no_response = || (self.runtime.now_us(), Err(ABANDONED.to_owned()));
         let (end_us, outcome) = self.end.take().unwrap_or_else(no_response);
         self.timeline.with_requests(|requests| {
             if self.is_discarded_on_failure && outcome != Ok(ErrorCode::NONE) {

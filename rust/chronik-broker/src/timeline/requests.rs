@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use chronik_wire::api::ApiKey;
 
 use super::event::Request;
+use crate::client_api::ClientApi;
 use crate::limits;
 
 /// A category of completed requests. A request evicts only older requests of the same category.
@@ -83,17 +84,20 @@ impl Requests {
 fn category_of(request: &Request) -> RequestCategory {
     match request.api {
         _ if request.error.is_error() || request.closed.is_some() => RequestCategory::Errors,
+        _ if request.registry_error.is_some() => RequestCategory::Errors,
         _ if request.details.partitions.iter().any(|partition| partition.records > 0) => {
             RequestCategory::Records
         }
-        ApiKey::Fetch
-        | ApiKey::ShareFetch
-        | ApiKey::ListOffsets
-        | ApiKey::Metadata
-        | ApiKey::Heartbeat
-        | ApiKey::ConsumerGroupHeartbeat
-        | ApiKey::ShareGroupHeartbeat
-        | ApiKey::StreamsGroupHeartbeat => RequestCategory::Polls,
+        ClientApi::Kafka(
+            ApiKey::Fetch
+            | ApiKey::ShareFetch
+            | ApiKey::ListOffsets
+            | ApiKey::Metadata
+            | ApiKey::Heartbeat
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::ShareGroupHeartbeat
+            | ApiKey::StreamsGroupHeartbeat,
+        ) => RequestCategory::Polls,
         _ => RequestCategory::Others,
     }
 }

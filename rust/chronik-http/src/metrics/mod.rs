@@ -7,6 +7,7 @@
 mod counters;
 mod exposition;
 mod groups;
+mod registry;
 mod replicas;
 
 use chronik_wire::error_code::ErrorCode;
@@ -32,6 +33,7 @@ pub(crate) async fn scrape(
     for context in nodes.iter().filter_map(|node| RequestContext::new(&**node, context.client.clone()).ok()) {
         out.node = context.node_id().0;
         counters::write(&mut out, context.node);
+        registry::write(&mut out, context.state());
         replicas::write(&mut out, &context).await;
         // Computing the lag requires requests to other nodes. An unresponsive node must not make the whole
         // scrape time out.

@@ -108,6 +108,7 @@ impl Cluster {
         }
         let node = self.nodes.allocate_id();
         let (record, ports) = node_record::prepare_node(node, new_node, &self.options, &self.context)?;
+        self.runner.registry.add_node(&record)?;
         membership::add_node(&self.runner, Arc::new(record), ports)?;
         Ok(node)
     }
@@ -123,6 +124,7 @@ impl Cluster {
             Err(error) => return Err(error),
         }
         self.nodes.remove(node);
+        self.runner.registry.remove_node(node);
         Ok(warnings)
     }
 

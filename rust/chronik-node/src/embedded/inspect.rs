@@ -24,6 +24,8 @@ pub struct NodeInfo {
     pub port: u16,
     /// The port of the pinned listener, on which this node serves every read itself.
     pub pinned_port: u16,
+    /// The URL at which only this node serves the Schema Registry, if the registry is on.
+    pub schema_registry_url: Option<String>,
     /// Whether the node is running. A frozen node counts as running.
     pub running: bool,
     pub frozen: bool,
@@ -45,6 +47,11 @@ impl Cluster {
     /// Returns the URL of the web UI, or `None` if the cluster has no HTTP listener.
     pub fn http_url(&self) -> Option<String> {
         self.http.lock().as_ref().map(|listener| listener.url().to_owned())
+    }
+
+    /// Returns the URL at which any node serves the Schema Registry, or `None` if the registry is off.
+    pub fn schema_registry_url(&self) -> Option<String> {
+        self.runner.registry.cluster_url()
     }
 
     /// Restarts the timeline, the cluster's event history, at the current time. Of the earlier events, it
@@ -129,6 +136,7 @@ impl Cluster {
             host: record.host.clone(),
             port: record.addresses.default_listener.port(),
             pinned_port: record.addresses.pinned.port(),
+            schema_registry_url: self.runner.registry.node_url(node),
             running,
             frozen,
             has_vote,

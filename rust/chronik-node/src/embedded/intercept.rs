@@ -1,6 +1,6 @@
 //! Faults between clients and brokers: interceptions, an unreachable cluster, and closed connections.
 
-use chronik_broker::{Chance, Interception, InterceptionAction, InterceptionRule};
+use chronik_broker::{Chance, ClientApi, Interception, InterceptionAction, InterceptionRule};
 use chronik_metadata::config_catalogue::nearest_among;
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
@@ -17,7 +17,7 @@ const COMMON_PREFIX_MIN: usize = 8;
 /// [`InterceptionRule`] describes the filters and triggers.
 #[derive(Debug, Clone, Default)]
 pub struct InterceptionSpec {
-    /// The name (`Produce`, in any case) or number of an API.
+    /// The name (`Produce`, in any case) or number of a Kafka API, or `SchemaRegistry`.
     pub api: Option<String>,
     /// Only requests for this topic.
     pub topic: Option<String>,
@@ -39,7 +39,8 @@ pub struct InterceptionSpec {
     pub times: Option<u64>,
     /// How long each request waits first, in milliseconds.
     pub delay_ms: u64,
-    /// The name (`NOT_LEADER_OR_FOLLOWER`) or number of the error in the response.
+    /// The name (`NOT_LEADER_OR_FOLLOWER`) or number of the error in the response. For the Schema
+    /// Registry, it is an error code such as `50001`.
     pub error: Option<String>,
     /// Serves the request although the response carries `error`.
     pub after: bool,
@@ -100,7 +101,7 @@ impl Cluster {
 impl InterceptionSpec {
     /// Returns the names that `api` accepts.
     pub fn api_names() -> Vec<&'static str> {
-        ApiKey::ALL.iter().map(|api| api.name()).collect()
+        client_apis().map(ClientApi::name).collect()
     }
 
     /// Returns the names that `error` accepts.
@@ -109,8 +110,9 @@ impl InterceptionSpec {
     }
 
     fn to_rule(&self) -> Result<InterceptionRule, ClusterError> {
+        let api = self.api.as_deref().map(parse_api).transpose()?;
         Ok(InterceptionRule {
-            api: self.api.as_deref().map(parse_api).transpose()?,
+            api,
             topic: self.topic.clone(),
             partition: self.partition,
             group: self.group.clone(),
@@ -121,17 +123,26 @@ impl InterceptionSpec {
             chance: self.chance,
             times: self.times,
             delay_ms: self.delay_ms,
-            action: self.to_action()?,
+            action: self.to_action(api)?,
         })
     }
 
-    fn to_action(&self) -> Result<InterceptionAction, ClusterError> {
+    fn to_action(&self, api: Option<ClientApi>) -> Result<InterceptionAction, ClusterError> {
         let invalid = |text: &str| Err(ClusterError::InvalidOption(text.to_owned()));
-        match (self.error.as_deref().map(parse_error_code).transpose()?, self.after, self.drop_response) {
+        let failure = self.error.as_deref().map(|text| match (api, self.after) {
+            (Some(ClientApi::SchemaRegistry), false) => {
+                parse_registry_error(text).map(InterceptionAction::RejectRegistry)
+            }
+            (Some(ClientApi::SchemaRegistry), true) => {
+                parse_registry_error(text).map(InterceptionAction::FailRegistryAfterServing)
+            }
+            (_, false) => parse_error_code(text).map(InterceptionAction::Reject),
+            (_, true) => parse_error_code(text).map(InterceptionAction::FailAfterServing),
+        });
+        match (failure.transpose()?, self.after, self.drop_response) {
             (None, false, false) => Ok(InterceptionAction::Serve),
             (None, false, true) => Ok(InterceptionAction::DropResponse),
-            (Some(code), false, false) => Ok(InterceptionAction::Reject(code)),
-            (Some(code), true, false) => Ok(InterceptionAction::FailAfterServing(code)),
+            (Some(action), _, false) => Ok(action),
             (Some(_), _, true) => invalid(
                 "error= and drop_response=True contradict each other, because a dropped response cannot carry an \
                  error; pass only one of them",
@@ -143,12 +154,30 @@ impl InterceptionSpec {
     }
 }
 
-fn parse_api(text: &str) -> Result<ApiKey, ClusterError> {
-    let is_match = |api: &ApiKey| api.name().eq_ignore_ascii_case(text) || text.parse() == Ok(*api as i16);
-    ApiKey::ALL.iter().copied().find(is_match).ok_or_else(|| {
+fn client_apis() -> impl Iterator<Item = ClientApi> {
+    ApiKey::ALL.iter().copied().map(ClientApi::Kafka).chain([ClientApi::SchemaRegistry])
+}
+
+fn parse_api(text: &str) -> Result<ClientApi, ClusterError> {
+    let is_match = |api: &ClientApi| {
+        api.name().eq_ignore_ascii_case(text)
+            || matches!(api, ClientApi::Kafka(key) if text.parse() == Ok(*key as i16))
+    };
+    client_apis().find(is_match).ok_or_else(|| {
         let expected = "the name or number of a Kafka API, such as \"Produce\"";
         unknown_name_error("api", text, expected, &InterceptionSpec::api_names())
     })
+}
+
+/// Parses an HTTP error status, or an error code of the Schema Registry, which begins with its status.
+fn parse_registry_error(text: &str) -> Result<u32, ClusterError> {
+    match text.parse() {
+        Ok(code @ (400..=599 | 40_000..=59_999)) => Ok(code),
+        _ => Err(ClusterError::InvalidOption(format!(
+            "error={text:?} is not an error of the Schema Registry; expected an error code such as 50001, or an \
+             HTTP status from 400 to 599"
+        ))),
+    }
 }
 
 fn parse_error_code(text: &str) -> Result<ErrorCode, ClusterError> {

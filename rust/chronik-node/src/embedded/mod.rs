@@ -22,6 +22,7 @@ mod nodes;
 mod options;
 mod quorums;
 mod quotas;
+mod registry_ports;
 mod requests;
 mod runner;
 mod saved_state;
@@ -41,6 +42,7 @@ use parking_lot::Mutex;
 pub use self::access::AclEntry;
 use self::access::ClusterAccess;
 pub use self::error::ClusterError;
+use self::http::LiveNodes;
 use self::in_process::ResponseSignal;
 pub use self::in_process::{NoResponse, PendingResponse};
 pub use self::inspect::{NodeInfo, PartitionLeader};
@@ -49,6 +51,7 @@ use self::links::NodeLinks;
 use self::node_record::{ClusterContext, NodeRecord, ReservedPorts, RunState};
 use self::nodes::Nodes;
 pub use self::options::{ClusterOptions, NewNode, Transport, Unsynced};
+use self::registry_ports::RegistryPorts;
 use self::runner::NodeRunner;
 pub use self::saved_state::Snapshot;
 use self::shards::Shards;
@@ -144,14 +147,26 @@ impl Cluster {
             .map_or(options.first_node_id + options.nodes as i32, |saved| saved.next_node_id);
         let nodes = Arc::new(Nodes::new(records, next_id));
         let links = Arc::new(NodeLinks::new(Arc::clone(&shards)));
+        let limiter = ConnectionLimiter::new(
+            ClientLocation::ThisProcess,
+            options.data_dir.is_some(),
+            options.schema_registry.is_some(),
+        );
+        let live_nodes = LiveNodes::new(&context, &nodes, &shards, &log);
+        let http = options.http.map(|port| http::listen((&options.host, port), &live_nodes));
+        let registry = match options.schema_registry {
+            Some(port) => RegistryPorts::start((&options.host, port), live_nodes, Arc::clone(&links))?,
+            None => RegistryPorts::default(),
+        };
+        nodes.all().iter().try_for_each(|record| registry.add_node(record))?;
         let runner = NodeRunner {
             shards: Arc::clone(&shards),
             nodes: Arc::clone(&nodes),
             links: Arc::clone(&links),
             cluster_key,
-            limiter: ConnectionLimiter::new(ClientLocation::ThisProcess, options.data_dir.is_some()),
+            limiter,
+            registry,
         };
-        let http = options.http.map(|port| http::listen((&options.host, port), &context, &nodes, &shards));
         let cluster = Cluster {
             context,
             warnings,
@@ -225,6 +240,7 @@ impl Cluster {
 
     fn stop_within(&self, limit: Duration) -> bool {
         *self.http.lock() = None;
+        self.runner.registry.stop();
         let mut threads = std::mem::take(&mut *self.threads.lock());
         for thread in &mut threads {
             thread.begin_stop();

@@ -86,6 +86,9 @@ pub struct ClusterOptions {
     /// The HTTP port for the web UI, metrics and health checks of all nodes. 0 picks a free port, and `None`
     /// disables the listener.
     pub http: Option<u16>,
+    /// The port on which any node serves the Schema Registry. 0 picks a free port, and `None` disables the
+    /// registry's ports.
+    pub schema_registry: Option<u16>,
     /// A snapshot to start from, which requires an in-memory cluster. `nodes` must be the snapshot's node
     /// count; node ids and racks are taken from the snapshot.
     pub snapshot: Option<Arc<Snapshot>>,
@@ -115,6 +118,7 @@ impl Default for ClusterOptions {
             read_gate: true,
             timeline: true,
             http: None,
+            schema_registry: None,
             snapshot: None,
         }
     }

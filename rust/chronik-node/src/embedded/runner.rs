@@ -13,6 +13,7 @@ use super::links::NodeLinks;
 use super::node_record::{NodeRecord, ReservedPorts, RunState};
 use super::nodes::Nodes;
 use super::options::Unsynced;
+use super::registry_ports::RegistryPorts;
 use super::shards::Shards;
 use crate::error::NodeError;
 use crate::launch::{self, BoundListeners, PeerSetup};
@@ -44,6 +45,7 @@ pub(super) struct NodeRunner {
     /// accept each other when a port is reused.
     pub(super) cluster_key: u128,
     pub(super) limiter: Arc<ConnectionLimiter>,
+    pub(super) registry: RegistryPorts,
 }
 
 impl NodeRunner {
@@ -108,6 +110,7 @@ impl NodeRunner {
         let is_running =
             |record: &Arc<NodeRecord>| matches!(*record.lock_run_state(), RunState::Running { .. });
         let running: Vec<Arc<NodeRecord>> = self.nodes.all().into_iter().filter(is_running).collect();
+        running.iter().for_each(|record| self.registry.close(record.node_id()));
         self.shards.call_all("all nodes to stop", |shard| {
             Box::pin(async move {
                 for hosted in shard.take_all_nodes() {
@@ -124,6 +127,7 @@ impl NodeRunner {
 
     pub(super) fn stop_node(&self, node: NodeId, mode: StopMode) -> Result<(), ClusterError> {
         let record = self.nodes.get(node)?;
+        self.registry.close(node);
         let mut run_state = record.lock_run_state();
         if !matches!(*run_state, RunState::Running { .. }) {
             return Err(ClusterError::NotRunning { node });
@@ -188,6 +192,8 @@ impl NodeRunner {
             }
         })?;
         *was_frozen = frozen;
+        drop(run_state);
+        self.registry.set_frozen(node, frozen);
         let (status, text) =
             if frozen { (NodeStatus::Frozen, "frozen") } else { (NodeStatus::Running, "thawed") };
         record.log_info(text);
@@ -257,6 +263,7 @@ impl NodeRunner {
     }
 
     pub(super) fn open_listeners(&self, node: NodeId, listeners: BoundListeners) -> Result<(), ClusterError> {
+        self.registry.open(node)?;
         let limiter = Arc::clone(&self.limiter);
         self.shards
             .call(0, "a node to open its listeners", move |shard| {

@@ -1,27 +1,19 @@
 //! The HTTP listeners of a server or an embedded cluster.
 //!
-//! Each listener runs on its own thread, so that web UI requests and metrics scrapes do not block a shard's
-//! event loop, and so that the listener responds while the shards are still opening their logs.
+//! Each listener runs on its own thread, so that requests do not block a shard's event loop, and so that the
+//! listener responds while the shards are still opening their logs. The Schema Registry parses and compares
+//! schemas on the thread of its listener, so a large schema delays neither Kafka clients nor health checks.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 
 use chronik_broker::{Histogram, NodeState};
-use chronik_http::{Activity, BrokerTask, Endpoints, LocalNode, LocalNodes, Site};
-use tokio::net::TcpStream;
-use tokio::sync::oneshot;
-use tokio::task::{self, LocalSet};
+use chronik_http::{BrokerTask, Endpoints, LocalNode};
 
-use super::http_connections::{ConnectionSlot, HttpConnections};
-use crate::client_security::{ClientSecurity, ListenerSecurity, TlsError};
-use crate::limits;
-use crate::network::address::HostPort;
-use crate::network::kafka_listeners::ListenerKind;
-use crate::network::ports::{BoundPort, ListeningPort};
+use super::http_thread::{HttpThread, ServedPort, SiteConfig};
+use crate::network::ports::BoundPort;
 use crate::shard::port::{ShardEvent, ShardPort};
 use crate::system::clock::Clock;
 use crate::telemetry::stats::NodeCounters;
@@ -59,6 +51,10 @@ impl LocalNode for RunningNode {
         self.clock.wall_ms()
     }
 
+    fn now_us(&self) -> u64 {
+        self.clock.now_us()
+    }
+
     fn submit_task(&self, work: BrokerTask) {
         let node = self.state.config.node;
         self.port.send(ShardEvent::Run(Box::new(move |shard| {
@@ -72,46 +68,17 @@ impl LocalNode for RunningNode {
 /// An HTTP listener and its thread. Dropping it stops the listener and joins the thread.
 pub(crate) struct HttpListener {
     url: String,
-    shutdown: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    _port: ServedPort,
+    _thread: HttpThread,
 }
 
 impl HttpListener {
-    /// Starts serving HTTP on `port`, with the TLS and SASL settings of the default Kafka listener.
-    ///
-    /// `hosts` are the host names that clients may use to address the listener. The first one is used in its
-    /// URL.
-    pub(crate) fn start(
-        port: BoundPort,
-        endpoints: Endpoints,
-        hosts: Vec<String>,
-        security: &ClientSecurity,
-        nodes: LocalNodes,
-    ) -> io::Result<HttpListener> {
-        let security = security.for_listener(&ListenerKind::Default);
-        let address =
-            HostPort { host: hosts.first().cloned().unwrap_or_default(), port: port.address().port() };
-        let url = format!("{}://{address}", if security.tls.is_some() { "https" } else { "http" });
-        if !port.address().ip().is_loopback() {
-            warn_if_insecure(&url, endpoints, &security);
-        }
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let listeners = {
-            let _runtime_guard = runtime.enter();
-            port.listen()?
-        };
-        let (shutdown, shutdown_receiver) = oneshot::channel();
-        let work = move || {
-            let site = Rc::new(Site::new(endpoints, hosts, security.sasl.clone(), nodes));
-            let tasks = LocalSet::new();
-            for listener in listeners {
-                tasks.spawn_local(run_accept_loop(listener, Rc::clone(&site), Arc::clone(&security)));
-            }
-            // No value is ever sent. The future completes when `HttpListener` drops the sender.
-            let _ = tasks.block_on(&runtime, shutdown_receiver);
-        };
-        let thread = std::thread::Builder::new().name("chronik-http".to_owned()).spawn(work)?;
-        Ok(HttpListener { url, shutdown: Some(shutdown), thread: Some(thread) })
+    /// Starts serving `site` on `port`.
+    pub(crate) fn start(port: BoundPort, site: SiteConfig) -> io::Result<HttpListener> {
+        let url = site.url(port.address().port());
+        warn_if_exposed(&port, &site);
+        let thread = HttpThread::start(site.endpoints)?;
+        Ok(HttpListener { url, _port: thread.serve(port, site)?, _thread: thread })
     }
 
     pub(crate) fn url(&self) -> &str {
@@ -119,63 +86,27 @@ impl HttpListener {
     }
 }
 
-impl Drop for HttpListener {
-    fn drop(&mut self) {
-        self.shutdown = None;
-        if let Some(thread) = self.thread.take() {
-            // A panic in a request ends only that request's task, so the join result can be ignored.
-            let _ = thread.join();
-        }
+/// Logs a warning if other machines can reach `port` and the site is not protected.
+pub(crate) fn warn_if_exposed(port: &BoundPort, site: &SiteConfig) {
+    if port.address().ip().is_loopback() {
+        return;
     }
-}
-
-fn warn_if_insecure(url: &str, endpoints: Endpoints, security: &ListenerSecurity) {
+    let (url, security) = (site.url(port.address().port()), &site.security);
     if security.sasl.is_some() && security.tls.is_none() {
         tracing::warn!(
             "passwords are sent to {url} unencrypted; enable TLS on the Kafka listener, or bind HTTP to \
              loopback"
         );
-    } else if endpoints == Endpoints::All && security.allows_anonymous_clients() {
-        tracing::warn!(
-            "{url} shows records without authentication; secure the Kafka listener, or bind HTTP to loopback"
-        );
-    }
-}
-
-async fn run_accept_loop(listener: ListeningPort, site: Rc<Site>, security: Arc<ListenerSecurity>) {
-    let connections = HttpConnections::new(limits::HTTP_CONNECTIONS_MAX);
-    loop {
-        let Ok((stream, client)) = listener.accept().await else {
-            tokio::time::sleep(limits::ACCEPT_PAUSE).await;
-            continue;
-        };
-        let (site, security) = (Rc::clone(&site), Arc::clone(&security));
-        let spawn = |slot: ConnectionSlot| {
-            let serve =
-                async move { serve_connection(stream, client, &site, &security, slot.activity()).await };
-            task::spawn_local(serve).abort_handle()
-        };
-        connections.admit(spawn).await;
-    }
-}
-
-async fn serve_connection(
-    mut stream: TcpStream,
-    client: SocketAddr,
-    site: &Site,
-    security: &ListenerSecurity,
-    activity: &Activity,
-) {
-    // A failure to set TCP_NODELAY only delays the response.
-    let _ = stream.set_nodelay(true);
-    let Some(tls) = &security.tls else { return site.serve(&mut stream, client.ip(), None, activity).await };
-    match tls.accept(stream).await {
-        Ok((mut stream, certificate_principal)) => {
-            site.serve(&mut stream, client.ip(), certificate_principal.as_deref(), activity).await
+    } else if security.allows_anonymous_clients() {
+        match site.endpoints {
+            Endpoints::All => tracing::warn!(
+                "{url} shows records without authentication; secure the Kafka listener, or bind HTTP to loopback"
+            ),
+            Endpoints::SchemaRegistry => tracing::warn!(
+                "{url} serves the Schema Registry without authentication; secure the Kafka listener, or bind \
+                 the registry to loopback"
+            ),
+            Endpoints::MetricsAndHealth => {}
         }
-        Err(error @ (TlsError::Disconnected | TlsError::TimedOut)) => {
-            tracing::debug!(%client, %error, "HTTP connection closed")
-        }
-        Err(error) => tracing::info!(%client, %error, "HTTP connection closed"),
     }
 }

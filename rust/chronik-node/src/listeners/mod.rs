@@ -2,4 +2,5 @@
 
 pub(crate) mod http;
 mod http_connections;
+pub(crate) mod http_thread;
 pub(crate) mod kafka;

@@ -65,12 +65,23 @@ pub(crate) struct ConnectionPermit {
     address: IpAddr,
 }
 
+/// Returns the maximum number of connections of a Schema Registry port under the current descriptor limit.
+pub(crate) fn registry_connections_max() -> usize {
+    let descriptors = usize::try_from(descriptors::current_limit()).unwrap_or(usize::MAX);
+    (descriptors / limits::REGISTRY_DESCRIPTORS_DIVISOR).clamp(1, limits::REGISTRY_CONNECTIONS_MAX)
+}
+
 impl ConnectionLimiter {
     /// Raises the process's descriptor limit and derives the connection limit from it.
     ///
-    /// If `has_log_files` is true, a share of the descriptors is reserved for log files. If the clients run
-    /// in this process, each connection uses two descriptors, so the connection limit is halved.
-    pub(crate) fn new(clients: ClientLocation, has_log_files: bool) -> Arc<ConnectionLimiter> {
+    /// A share of the descriptors is reserved for log files and for the Schema Registry's connections, if there
+    /// are any. If the clients run in this process, each connection uses two descriptors, so the connection limit
+    /// is halved.
+    pub(crate) fn new(
+        clients: ClientLocation,
+        has_log_files: bool,
+        has_registry: bool,
+    ) -> Arc<ConnectionLimiter> {
         let descriptors = descriptors::raise_limit(match clients {
             ClientLocation::OtherProcesses => u64::MAX,
             ClientLocation::ThisProcess => descriptors::SELECT_DESCRIPTORS_MAX,
@@ -80,7 +91,9 @@ impl ConnectionLimiter {
         if has_log_files {
             chronik_log::disk::limit_open_files(log_descriptors);
         }
-        let spare = (descriptors - log_descriptors).saturating_sub(limits::DESCRIPTORS_RESERVED);
+        let registry_descriptors = if has_registry { registry_connections_max() } else { 0 };
+        let spare =
+            descriptors.saturating_sub(log_descriptors + registry_descriptors + limits::DESCRIPTORS_RESERVED);
         let spare = if clients == ClientLocation::ThisProcess { spare / 2 } else { spare };
         ConnectionLimiter::with_process_max(limits::CONNECTIONS_MAX.min(spare))
     }

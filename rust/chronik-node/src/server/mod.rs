@@ -80,7 +80,11 @@ impl NodeServer {
     pub fn start(options: NodeOptions) -> Result<NodeServer, NodeError> {
         options.validate()?;
         // This also raises the file descriptor limit, so it must run before any log is opened.
-        let limiter = ConnectionLimiter::new(ClientLocation::OtherProcesses, options.data_dir.is_some());
+        let limiter = ConnectionLimiter::new(
+            ClientLocation::OtherProcesses,
+            options.data_dir.is_some(),
+            options.schema_registry.is_some(),
+        );
         let (config, warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
         let named = kafka_listeners(&config).map_err(NodeError::InvalidOption)?;
@@ -178,7 +182,7 @@ impl NodeServer {
             ports: Arc::clone(&ports),
             threads: Mutex::new(Vec::new()),
             lock: Mutex::new(lock),
-            http: Mutex::new(http::start_listeners(&options, &setup.security, running)?),
+            http: Mutex::new(http::start_listeners(&options, &setup, running)?),
         };
         let shard_config = ShardConfig {
             clock,

@@ -26,10 +26,12 @@ pub struct NodeOptions {
     pub pinned_port: Option<u16>,
     /// The bind address for the web UI, metrics and health checks. `None` disables the listener.
     pub http: Option<HostPort>,
+    /// The bind address of the Schema Registry. `None` disables the listener.
+    pub schema_registry: Option<HostPort>,
     /// The port of a listener that serves only metrics and health checks, and binds the same host as `kafka`.
     /// `None` disables it.
     pub metrics_port: Option<u16>,
-    /// Host names that clients may use for the two HTTP listeners, in addition to the node's own.
+    /// Host names that clients may use for the HTTP listeners, in addition to the node's own.
     pub http_hosts: Vec<String>,
     /// The bind address of the Raft listener, or `None` for a node without peers.
     pub raft: Option<HostPort>,
@@ -71,6 +73,7 @@ impl NodeOptions {
             advertised: None,
             pinned_port: None,
             http: None,
+            schema_registry: None,
             metrics_port: None,
             http_hosts: Vec::new(),
             raft: None,

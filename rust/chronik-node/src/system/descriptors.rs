@@ -33,3 +33,8 @@ pub(crate) fn raise_limit(requested: u64) -> u64 {
 pub(crate) fn raise_limit(_requested: u64) -> u64 {
     u64::MAX
 }
+
+/// Returns the soft limit.
+pub(crate) fn current_limit() -> u64 {
+    raise_limit(0)
+}

@@ -1,5 +1,5 @@
-//! Resolves the HTTP listeners for the web UI, metrics and health checks. The web UI shows records, so it
-//! binds to loopback unless a host is specified.
+//! Resolves the HTTP listeners for the web UI, the Schema Registry, metrics and health checks. The web UI shows
+//! records and the registry accepts changes, so they bind to loopback unless a host is specified.
 
 use chronik_node::address::HostPort;
 
@@ -10,6 +10,11 @@ use crate::findings::Findings;
 use crate::layers::{Layers, Setting, Sourced, parse_port};
 
 const HTTP: Setting = Setting { flag: Some("--http"), variable: Some(env::HTTP), key: Some("http") };
+const SCHEMA_REGISTRY: Setting = Setting {
+    flag: Some("--schema-registry"),
+    variable: Some(env::SCHEMA_REGISTRY),
+    key: Some("schema_registry"),
+};
 const HOSTS: Setting =
     Setting { flag: Some("--http-hosts"), variable: Some(env::HTTP_HOSTS), key: Some("http_hosts") };
 const METRICS_PORT: Setting =
@@ -20,6 +25,8 @@ const METRICS_PORT: Setting =
 pub struct HttpSettings {
     /// The listener for the web UI, metrics and health checks.
     pub address: Option<Sourced<HostPort>>,
+    /// The listener for the Schema Registry.
+    pub schema_registry: Option<Sourced<HostPort>>,
     /// The port that serves only metrics and health checks, on the host of the Kafka listener.
     pub metrics_port: Option<Sourced<u16>>,
     /// Additional host names that are accepted in HTTP requests.
@@ -41,18 +48,17 @@ pub(super) fn resolve(
     // later.
     let peer_addresses = peers.iter().flat_map(|peer| peer.kafka.iter().chain([&peer.raft]));
     used_addresses.extend(peer_addresses.filter(|address| address.is_loopback()).cloned());
-    let check_unused = |address: HostPort| match used_addresses
-        .iter()
-        .find(|other| address.port != 0 && other.collides_with(&address))
-    {
-        Some(other) => Err(format!("{other} is the address of another listener; choose another port")),
-        None => Ok(address),
-    };
-    let address = layers.parse_value(HTTP, findings, |text| check_unused(parse_port_or_address(text)?));
+    let address = layers
+        .parse_value(HTTP, findings, |text| check_unused(parse_port_or_address(text)?, &used_addresses));
+    used_addresses.extend(address.as_ref().map(|address| address.value.clone()));
+    let schema_registry = layers.parse_value(SCHEMA_REGISTRY, findings, |text| {
+        check_unused(parse_port_or_address(text)?, &used_addresses)
+    });
+    used_addresses.extend(schema_registry.as_ref().map(|address| address.value.clone()));
     // An invalid metrics port is only a warning, because earlier releases started with any value.
     let metrics_port =
         layers.lookup_text(METRICS_PORT).and_then(|Sourced { value, source }| {
-            match parse_port(&value).and_then(|port| check_unused(on_kafka_host(port))) {
+            match parse_port(&value).and_then(|port| check_unused(on_kafka_host(port), &used_addresses)) {
                 Ok(address) => Some(Sourced { value: address.port, source }),
                 Err(problem) => {
                     findings.warn(source.to_string(), format!("metrics port is disabled: {problem}"));
@@ -64,7 +70,14 @@ pub(super) fn resolve(
         let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
         Sourced { value: names.map(str::to_owned).collect(), source }
     });
-    HttpSettings { address, metrics_port, hosts }
+    HttpSettings { address, schema_registry, metrics_port, hosts }
+}
+
+fn check_unused(address: HostPort, used: &[HostPort]) -> Result<HostPort, String> {
+    match used.iter().find(|other| address.port != 0 && other.collides_with(&address)) {
+        Some(other) => Err(format!("{other} is the address of another listener; choose another port")),
+        None => Ok(address),
+    }
 }
 
 fn parse_port_or_address(text: &str) -> Result<HostPort, String> {

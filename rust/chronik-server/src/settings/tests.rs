@@ -432,6 +432,26 @@ fn web_ui_binds_to_loopback_unless_a_host_is_specified() {
 }
 
 #[test]
+fn schema_registry_is_off_by_default_and_needs_a_port_of_its_own() {
+    let address = |flags, variables, file| {
+        resolve(flags, variables, file)
+            .0
+            .unwrap()
+            .http
+            .schema_registry
+            .map(|address| address.value.to_string())
+    };
+    assert_eq!(address(&[], &[], ""), None);
+    assert_eq!(address(&[("--schema-registry", "8081")], &[], "").unwrap(), "127.0.0.1:8081");
+    assert_eq!(address(&[], &[("CHRONIK_SCHEMA_REGISTRY", "0.0.0.0:8081")], "").unwrap(), "0.0.0.0:8081");
+    assert_eq!(address(&[], &[], "schema_registry = 8082").unwrap(), "127.0.0.1:8082");
+    for flags in [&[("--schema-registry", "9092")][..], &[("--http", "8081"), ("--schema-registry", "8081")]]
+    {
+        assert!(resolve_errors(flags, &[], "")[0].contains("another listener"));
+    }
+}
+
+#[test]
 fn invalid_or_colliding_metrics_port_is_only_a_warning() {
     let peers = ("CHRONIK_CLUSTER_PEERS", "localhost:9092:5001,localhost:9093:5002,localhost:9094:5003");
     for (value, port) in [("9404", Some(9404)), ("9093", None), ("auto", None)] {

@@ -48,6 +48,7 @@ const ROUTINE_ERRORS = [
   "JoinGroup MEMBER_ID_REQUIRED",
   "Heartbeat REBALANCE_IN_PROGRESS",
   "ApiVersions UNSUPPORTED_VERSION",
+  "SchemaRegistry 40408",
 ];
 /** Read requests that clients routinely abandon when they close a connection. */
 const ROUTINE_READS = /Fetch|Metadata|FindCoordinator|Telemetry/;
@@ -96,7 +97,7 @@ function subjectOf({ error, group, transaction, partitions = [], partitions_left
 /** @param {Exchange} request */
 function requestItem(request) {
   const { api, group, transaction, closed } = request;
-  const subject = subjectOf(request);
+  const subject = request.facts?.route ?? subjectOf(request);
   const outcome = request.error ?? (closed && "no response");
   const title = api + (subject ? ` ${subject}` : "") + (outcome ? `: ${outcome}` : "");
   const to = Math.max(0, request.end_us ?? (closed ? request.at_us : end));

@@ -99,5 +99,9 @@ impl LocalNode for NodeWithoutShard {
         0
     }
 
+    fn now_us(&self) -> u64 {
+        0
+    }
+
     fn submit_task(&self, _work: BrokerTask) {}
 }
