@@ -52,6 +52,9 @@ pub struct ClusterArgs {
     /// Serve HTTP
     #[arg(long)]
     pub http: bool,
+    /// Serve the Schema Registry
+    #[arg(long)]
+    pub schema_registry: bool,
 }
 
 impl ClusterArgs {
@@ -76,6 +79,7 @@ impl ClusterArgs {
             shards: self.shards,
             timeline: !self.no_timeline,
             http: self.http.then_some(0),
+            schema_registry: self.schema_registry.then_some(0),
             ..ClusterOptions::default()
         };
         Cluster::start(options).map_err(with_context("starting a cluster"))

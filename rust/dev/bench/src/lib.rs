@@ -20,6 +20,7 @@ pub mod cluster;
 pub mod concurrent_load;
 pub mod coordinators;
 pub mod error;
+pub mod http_client;
 pub mod latencies;
 pub mod machine;
 pub mod member;

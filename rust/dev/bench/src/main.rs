@@ -8,7 +8,7 @@ use chronik_bench::produce_command::{self, ProduceArgs};
 use chronik_bench::report::{Report, Row};
 use chronik_bench::scenarios::{
     CpuPlacement, Settings, authorization, compaction, consumer_group, fsync, gate, groups, idle, kfake,
-    latency, limits, observability, python, read_scaling, records, startup, throughput, timestamps,
+    latency, limits, observability, python, read_scaling, records, registry, startup, throughput, timestamps,
     transactions,
 };
 use chronik_bench::serve::{self, ServeArgs};
@@ -70,6 +70,8 @@ enum BenchCommand {
     Authorization,
     /// Overhead of the timeline, and of scraping the metrics of 10,000 partitions
     Watching,
+    /// The Schema Registry: lookup by id, growth to 10,000 schemas, and start
+    Registry,
     /// Send load to a running broker of any Kafka implementation
     Produce(ProduceArgs),
     /// Run the null broker on a free port until standard input closes
@@ -109,6 +111,9 @@ const TIMESTAMPS: Measurement = ("timestamps", CpuPlacement::Free, timestamps::r
 const AUTHORIZATION: Measurement = ("authorization", CpuPlacement::Free, authorization::run);
 const TIMELINE: Measurement = ("timeline", CpuPlacement::Separate, observability::measure_timeline);
 const METRICS: Measurement = ("metrics", CpuPlacement::Free, observability::measure_metrics);
+const SCHEMA_LOOKUP: Measurement = ("schema lookup", CpuPlacement::Separate, registry::measure_lookup);
+const SCHEMA_GROWTH: Measurement = ("schema registration", CpuPlacement::Separate, registry::measure_growth);
+const REGISTRY_START: Measurement = ("start with the registry", CpuPlacement::Free, registry::measure_start);
 const KFAKE: Measurement = ("kfake", CpuPlacement::Free, kfake::run);
 const WHEEL: Measurement = ("wheel", CpuPlacement::Free, |_| Ok(vec![python::wheel_size_row()]));
 
@@ -159,6 +164,9 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
             AUTHORIZATION,
             TIMELINE,
             METRICS,
+            SCHEMA_LOOKUP,
+            SCHEMA_GROWTH,
+            REGISTRY_START,
             IDLE,
             IDLE_MANY_PARTITIONS,
             WHEEL,
@@ -181,6 +189,7 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
         BenchCommand::Timestamps => &[TIMESTAMPS],
         BenchCommand::Authorization => &[AUTHORIZATION],
         BenchCommand::Watching => &[TIMELINE, METRICS],
+        BenchCommand::Registry => &[SCHEMA_LOOKUP, SCHEMA_GROWTH, REGISTRY_START],
     };
     let mut report = Report { environment: describe_environment(&command_line.settings), rows: Vec::new() };
     for (name, placement, measure) in measurements {

@@ -15,6 +15,7 @@ pub mod observability;
 pub mod python;
 pub mod read_scaling;
 pub mod records;
+pub mod registry;
 pub mod startup;
 pub mod throughput;
 pub mod timestamps;

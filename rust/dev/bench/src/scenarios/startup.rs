@@ -19,9 +19,10 @@ const START_P99_MS: f64 = 30.0;
 const CREATE_P50_MS: f64 = 2.0;
 const NODES: usize = 3;
 
-const CLUSTER: ClusterArgs = ClusterArgs {
+pub(super) const CLUSTER: ClusterArgs = ClusterArgs {
     no_timeline: false,
     http: false,
+    schema_registry: false,
     nodes: NODES,
     storage: Storage::Memory,
     data_dir: None,

@@ -1,7 +1,7 @@
 //! Runs a chronik cluster in the child process. The parent can send these commands:
 //!
 //! - `stats` returns the counters summed over all nodes, and `stats 2` those of node 2.
-//! - `http` returns the URL of the HTTP server.
+//! - `http` returns the URL of the web UI, and `registry` that of the Schema Registry.
 //! - `advance` advances the broker clock by one second.
 
 use std::collections::BTreeMap;
@@ -24,6 +24,7 @@ pub(super) fn run(args: &ClusterArgs) -> Result<(), BenchError> {
     serve_commands(|line| match line {
         "stats" => format_stats(&cluster.stats()),
         "http" => format!("url={}", cluster.http_url().unwrap_or_default()),
+        "registry" => format!("url={}", cluster.schema_registry_url().unwrap_or_default()),
         // Runs the brokers' periodic work, such as compaction, immediately and waits for it to finish.
         "advance" => match cluster.advance_clock(ADVANCE_MS) {
             Ok(()) => "done=1".to_owned(),
