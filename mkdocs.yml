@@ -34,6 +34,7 @@ nav:
       - recipes.md
       - pytest.md
       - records.md
+      - schema-registry.md
       - client-faults.md
       - node-faults.md
       - cluster-control.md
