@@ -1,5 +1,6 @@
 //! An HTTP request, its query parameters and its media types.
 
+use chronik_broker::security::parse_untrusted_json;
 use chronik_coordinator::registry::{RegistryError, code, names};
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
@@ -65,7 +66,7 @@ impl Request<'_> {
             );
             return Err(RegistryError::new(code::TOO_LARGE, message));
         }
-        serde_json::from_slice(self.body).map_err(|error| {
+        parse_untrusted_json(self.body).map_err(|error| {
             let message = format!(
                 "Invalid request body: {}. Send a JSON object; a schema goes into its field \"schema\" as a string.",
                 names::excerpt(&error.to_string())

@@ -21,6 +21,7 @@ mod sasl;
 mod secret;
 mod shared_secret;
 mod token;
+mod untrusted_json;
 
 pub use acls::{AclDecision, AclIndex, AclRequester, AclRule};
 pub use delegation::{DelegationKey, encode_token_id, hmac_digest};
@@ -42,6 +43,7 @@ pub use token::{
     EXPECTED_AUDIENCE, KEY_SET_URL, KeySet, KeySource, KeySourceOpener, TokenIssuer, TokenRules,
     UNSECURED_TOKENS, ValidatedToken,
 };
+pub use untrusted_json::parse_untrusted_json;
 
 /// The principal type that prefixes every user name, as in `User:alice`.
 pub const USER: &str = "User:";

@@ -84,7 +84,9 @@ pub(super) async fn find_avro_schema(
     let mut found = None;
     let mut on_record = |record: &Record, _| {
         let text = record.value.as_deref().filter(|text| text.len() <= limits::SCHEMA_BYTES_MAX);
-        let entry: Value = text.and_then(|text| serde_json::from_slice(text).ok()).unwrap_or_default();
+        let entry: Value = text
+            .and_then(|text| chronik_broker::security::parse_untrusted_json(text).ok())
+            .unwrap_or_default();
         let is_avro = entry["schemaType"].as_str().is_none_or(|kind| kind == "AVRO");
         found = entry["schema"].as_str().filter(|_| entry["id"] == id && is_avro).map(str::to_owned);
         if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }

@@ -57,7 +57,7 @@ impl KeySet {
         struct JwkSet {
             keys: Vec<Value>,
         }
-        let set: JwkSet = serde_json::from_str(text.trim_start_matches('\u{feff}'))
+        let set: JwkSet = crate::parse_untrusted_json(text.trim_start_matches('\u{feff}').as_bytes())
             .map_err(|error| format!("is not a valid JSON Web Key Set: {error}"))?;
         if set.keys.len() > KEYS_MAX {
             return Err(format!("has {} keys; at most {KEYS_MAX} are supported", set.keys.len()));

@@ -215,7 +215,7 @@ impl TokenRules {
 
 /// Decodes the header or the claims of a token from base64url-encoded JSON.
 fn decode_jwt_part<T: DeserializeOwned>(text: &str) -> Option<T> {
-    serde_json::from_slice(&BASE64.decode(text).ok()?).ok()
+    crate::parse_untrusted_json(&BASE64.decode(text).ok()?).ok()
 }
 
 #[cfg(test)]
