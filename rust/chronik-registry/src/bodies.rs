@@ -184,10 +184,20 @@ impl SchemaJson {
                 ))
             })?,
         };
+        let references = self.references.unwrap_or_default();
+        if let Some(long) =
+            references.iter().find(|reference| reference.name.len() > limits::REFERENCE_NAME_BYTES_MAX)
+        {
+            return Err(RegistryError::invalid_schema(format_args!(
+                "the reference name '{}' is longer than {} bytes. Use a shorter name.",
+                names::excerpt(&long.name),
+                limits::REFERENCE_NAME_BYTES_MAX
+            )));
+        }
         Ok(SchemaRequest {
             text: self.schema.filter(|text| !text.trim().is_empty()),
             schema_type,
-            references: self.references.unwrap_or_default(),
+            references,
             metadata: self.metadata.map(Metadata::from),
             rule_set: self.rule_set.map(to_rule_set),
             // Clients send 0 or -1 for "none".

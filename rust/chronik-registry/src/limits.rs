@@ -6,3 +6,6 @@ pub const BODY_BYTES_MAX: usize = 1 << 20;
 pub const REQUEST_TIMEOUT_MS: u64 = 5_000;
 /// Maximum length of the name, namespace and id of an association's resource, in bytes.
 pub const RESOURCE_NAME_BYTES_MAX: usize = 256;
+
+/// Maximum length of the name of a reference. A transitive check copies the names for every earlier version.
+pub(crate) const REFERENCE_NAME_BYTES_MAX: usize = 1_024;

@@ -60,10 +60,12 @@ impl SchemaSource {
         Schema::parse(self.format(), self.text(), &dependencies.collect::<Vec<_>>())
     }
 
-    /// Returns the bytes that the schema counts as in the cache.
+    /// Returns the bytes that the schema counts as in the cache. They include its metadata and rules, which the cache
+    /// keeps alive after the schema is deleted.
     fn cache_bytes(&self) -> usize {
-        let dependencies = self.dependencies.iter().map(|(_, found)| found.text.len());
-        limits::PARSED_SCHEMA_OVERHEAD_BYTES + self.text().len() + dependencies.sum::<usize>()
+        let bytes_of = |definition: &Definition| serde_json::to_vec(definition).map_or(0, |json| json.len());
+        let dependencies = self.dependencies.iter().map(|(name, found)| name.len() + bytes_of(found));
+        limits::PARSED_SCHEMA_OVERHEAD_BYTES + bytes_of(&self.definition) + dependencies.sum::<usize>()
     }
 }
 
