@@ -1,6 +1,7 @@
 """The extension module, a thin binding of the Rust cluster. Applications use `chronik.Cluster` instead."""
 
 import os
+from collections.abc import Sequence
 from typing import Any, final
 
 from ._cluster.client_faults import InterceptOptions
@@ -17,6 +18,7 @@ __all__ = [
     "NodeInfo",
     "PartitionLeader",
     "PendingResponse",
+    "Schema",
     "Snapshot",
     "SnapshotFile",
     "__version__",
@@ -37,6 +39,7 @@ __all__ = [
     "log_lines_dropped",
     "mark_interpreter_exiting",
     "next_log_lines",
+    "read_schema_id",
     "read_snapshot",
     "reset_after_fork",
     "run_server",
@@ -295,6 +298,9 @@ class Cluster:
     def send_request(self, node: int, frame: bytes) -> PendingResponse:
         """Starts to execute a request frame, without its length prefix, at a node."""
 
+    def registry_request(self, method: str, target: str, body: bytes) -> tuple[int, bytes]:
+        """Executes a Schema Registry request in process, and returns the status and the body of the response."""
+
     def watch_for_topic(self, topic: str, limit_ms: int) -> PendingResponse:
         """Starts a wait that ends when a node knows the topic, or after `limit_ms`."""
 
@@ -492,6 +498,28 @@ def next_log_lines(timeout_ms: int) -> list[LogRecord] | None:
 
 def log_lines_dropped() -> int:
     """Returns the number of lines that were dropped because the queue was full."""
+
+@final
+class Schema:
+    """A parsed Avro, Protobuf or JSON schema."""
+
+    def __new__(cls, format: str, text: str, dependencies: Sequence[tuple[str, str]]) -> Schema:
+        """Parses a schema. `dependencies` are the names and texts of its references, each after its own."""
+
+    def decode(self, header: bytes | None, data: bytes) -> Any:
+        """Decodes a framed key or value. `header` is the record's schema id header, if it has one."""
+
+    def decode_as_json(self, header: bytes | None, data: bytes) -> str:
+        """Like `decode`, but returns JSON text."""
+
+    def encode(self, value: object, message: str | None) -> tuple[list[int], bytes]:
+        """Returns the Protobuf message indexes and the payload."""
+
+    def prefix(self, id: int, indexes: Sequence[int]) -> bytes:
+        """Returns the prefix of a payload that `encode` has returned."""
+
+def read_schema_id(header: bytes | None, data: bytes) -> tuple[bool, str]:
+    """Returns whether a key or value names its schema by a guid, and that id or guid as text."""
 
 def check_history(lines: bytes) -> CheckResult:
     """Checks a client history, given as JSON lines, against the consistency guarantees."""

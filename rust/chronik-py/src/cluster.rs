@@ -316,6 +316,18 @@ impl Cluster {
         Ok(PendingResponse::new(self.owner, pending))
     }
 
+    /// Executes a Schema Registry request in process. Returns the status and the body of the response.
+    fn registry_request(
+        &self,
+        py: Python<'_>,
+        method: String,
+        target: String,
+        body: &[u8],
+    ) -> PyResult<(u16, Bytes)> {
+        let body = body.to_vec();
+        self.call_on_worker(py, move |cluster| cluster.registry_request(&method, &target, &body))
+    }
+
     /// Returns a pending response that completes when any node knows the topic, or after `limit_ms`.
     fn watch_for_topic(&self, py: Python<'_>, topic: String, limit_ms: u64) -> PyResult<PendingResponse> {
         let limit = Duration::from_millis(limit_ms);

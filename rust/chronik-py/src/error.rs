@@ -37,6 +37,9 @@ pub(crate) enum BindingError {
     /// A response cannot be decoded.
     #[error("cannot decode the response: {0}")]
     Decode(#[from] chronik_wire::codec::DecodeError),
+    /// A key or value has no schema id, or does not match its schema.
+    #[error("{0}")]
+    Record(#[from] chronik_schema::RecordError),
     /// An exception raised by Python, which is passed through unchanged.
     #[error(transparent)]
     Python(#[from] PyErr),
@@ -67,7 +70,7 @@ impl BindingError {
             | BindingError::Encode(_) => "InvalidValueError",
             BindingError::NoResponse(_) => "AddressError",
             BindingError::RequestType(_) => "InvalidTypeError",
-            BindingError::Batch(_) | BindingError::Decode(_) => "DecodeError",
+            BindingError::Batch(_) | BindingError::Decode(_) | BindingError::Record(_) => "DecodeError",
             BindingError::Forked { .. } => "ForkError",
             BindingError::Python(_) | BindingError::Panicked(_) => "InternalError",
         }

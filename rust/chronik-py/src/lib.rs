@@ -17,6 +17,8 @@ mod in_process;
 mod interception;
 mod logs;
 mod messages;
+mod schema;
+mod schema_values;
 mod server;
 mod settings;
 mod snapshot;
@@ -60,6 +62,8 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(messages::decode_response, module)?)?;
     module.add_function(wrap_pyfunction!(messages::decode_membership, module)?)?;
     module.add_function(wrap_pyfunction!(messages::error_name, module)?)?;
+    module.add_class::<schema::Schema>()?;
+    module.add_function(wrap_pyfunction!(schema::read_schema_id, module)?)?;
     module.add_function(wrap_pyfunction!(history::check_history, module)?)?;
     module.add_function(wrap_pyfunction!(history::timeline_page, module)?)?;
     module.add_function(wrap_pyfunction!(server::run_server, module)?)?;

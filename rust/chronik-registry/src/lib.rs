@@ -38,6 +38,20 @@ pub async fn handle(
     request: &Request<'_>,
     timeout_ms: u64,
 ) -> Response {
+    respond(node, Some(client), request, timeout_ms).await
+}
+
+/// Like [`handle`], for a request of the process that runs the node. ACLs do not apply to it.
+pub async fn handle_in_process(node: &dyn Node, request: &Request<'_>, timeout_ms: u64) -> Response {
+    respond(node, None, request, timeout_ms).await
+}
+
+async fn respond(
+    node: &dyn Node,
+    client: Option<&ForwardedClient>,
+    request: &Request<'_>,
+    timeout_ms: u64,
+) -> Response {
     let result = match route::Call::parse(request) {
         Ok(call) => handlers::dispatch(node, client, call, timeout_ms).await,
         Err(error) => Err(error),

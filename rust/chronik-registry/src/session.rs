@@ -34,7 +34,7 @@ pub(crate) struct Session<'a> {
 impl<'a> Session<'a> {
     pub(crate) async fn open(
         node: &'a dyn Node,
-        client: &ForwardedClient,
+        client: Option<&ForwardedClient>,
         (context, parameters): (String, Parameters),
         timeout_ms: u64,
     ) -> Result<Session<'a>, RegistryError> {
@@ -43,7 +43,11 @@ impl<'a> Session<'a> {
             Ok((broker.schemas().read(deadline_ms).await?, deadline_ms))
         })
         .await?;
-        let access = SubjectAccess::for_client(node.state(), client).ok_or_else(|| {
+        let access = match client {
+            Some(client) => SubjectAccess::for_client(node.state(), client),
+            None => Some(SubjectAccess::in_process(node.state())),
+        };
+        let access = access.ok_or_else(|| {
             let id = node.state().config.node;
             RegistryError::new(
                 code::TIMED_OUT,

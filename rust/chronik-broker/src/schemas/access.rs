@@ -29,6 +29,13 @@ impl SubjectAccess {
             .then(|| SubjectAccess { permissions, principal: client.principal.clone() })
     }
 
+    /// The access of the process that runs the node, which ACLs do not restrict.
+    pub fn in_process(node: &NodeState) -> SubjectAccess {
+        let permissions =
+            Permissions::for_connection(&node.access, &Connection::in_process(), ApiKey::Metadata);
+        SubjectAccess { permissions, principal: String::new() }
+    }
+
     /// Whether the client may read a subject. A denial is not logged.
     pub fn may_read(&self, subject: &str) -> bool {
         let (kind, name) = resource_of(subject);

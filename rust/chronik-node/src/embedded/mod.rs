@@ -23,6 +23,7 @@ mod options;
 mod quorums;
 mod quotas;
 mod registry_ports;
+mod registry_requests;
 mod requests;
 mod runner;
 mod saved_state;

@@ -18,7 +18,7 @@ use crate::session::{Node, Session};
 
 pub(crate) async fn dispatch(
     node: &dyn Node,
-    client: &ForwardedClient,
+    client: Option<&ForwardedClient>,
     Call { route, context, parameters }: Call,
     timeout_ms: u64,
 ) -> Result<Response, RegistryError> {
