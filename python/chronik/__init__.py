@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from ._common.durations import Duration
     from ._kafka.protocol.batch import Record
     from ._plugin.fixture_types import ClusterFactory
+    from ._schemas.sources import Schema, SchemaLike
     from .aio import AsyncCluster, AsyncInterception, AsyncNode
     from .cluster import Cluster
     from .errors import (
@@ -98,6 +99,8 @@ __all__ = [
     "OpenOptions",
     "Record",
     "SaslMechanism",
+    "Schema",
+    "SchemaLike",
     "SecurityProtocol",
     "ServerCertificate",
     "Snapshot",
@@ -138,6 +141,8 @@ _MODULES = {
     "OpenOptions": "_cluster.option_types",
     "Record": "_kafka.protocol.batch",
     "SaslMechanism": "_cluster.option_types",
+    "Schema": "_schemas.sources",
+    "SchemaLike": "_schemas.sources",
     "SecurityProtocol": "_cluster.option_types",
     "ServerCertificate": "_cluster.option_types",
     "Snapshot": "_chronik",

@@ -85,6 +85,7 @@ def _run(argv: list[str]) -> int:
     # Imported here so that `chronik-server`, which does not need these modules, starts faster.
     from ._cli import arguments, completion
     from ._cli.properties import load_settings
+    from ._cli.registry_connection import DEFAULT_URL, configured_url, open_registry
     from ._cli.run_cluster import run_cluster
     from ._cli.run_command import run_command
     from ._kafka.client.brokers import Brokers
@@ -97,6 +98,10 @@ def _run(argv: list[str]) -> int:
         with contextlib.closing(Brokers(load_settings(options))) as brokers:
             options.run(brokers, options)
         # Flush here, so that the command fails if its output cannot be written.
+        sys.stdout.flush()
+    elif "run_on_registry" in options:
+        with open_registry(configured_url(options.schema_registry) or DEFAULT_URL, load_settings(options)) as registry:
+            options.run_on_registry(registry, options)
         sys.stdout.flush()
     elif options.command == "cluster":
         run_cluster(options)

@@ -27,6 +27,7 @@ from ._cluster.unknown_names import suggests_options
 from ._common.durations import Duration
 from ._kafka.client.brokers import Brokers
 from ._kafka.protocol.security import PROTOCOLS
+from ._schemas.registry import Registry
 from ._waiting.blocking import wait_for
 from .errors import ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
@@ -657,6 +658,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
     def _connect(self, timeout: float) -> Brokers:
         return self._runtime.connect(timeout)
+
+    def _registry(self) -> Registry | None:
+        return self._runtime.registry()
 
     def _broker_time_ms(self) -> int:
         return self._runtime.broker_time_ms()

@@ -12,13 +12,16 @@ from .._common.suggestions import did_you_mean
 from .._formats import times
 from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
-from . import cluster, configs, groups, limits, parsing, topics
+from .._schemas import sources
+from .._schemas.registry import Registry
+from . import cluster, configs, groups, limits, parsing, schemas, topics
 from .completion import SCRIPTS
 from .consume import ISOLATION_LEVELS, consume
 from .kafka_flags import explain_unknown_option
 from .parsing import Parser, int_in_range, parse_name_value, show_value_errors
 from .produce import produce
 from .properties import FILE_VARIABLE, SERVER_VARIABLE
+from .registry_connection import DEFAULT_URL
 from .run_command import DEFAULT_PORT, DEFAULT_REGISTRY_PORT, DEFAULT_VARIABLE, REGISTRY_VARIABLE
 
 _POSITION_HELP = """A POSITION is beginning, end, an offset, -N (N offsets before the end), or a time:
@@ -38,6 +41,7 @@ def build_parser() -> Parser:
     )
     _add_groups_actions(top.add_child("groups", "show the members and lag of consumer groups, or reset their offsets"))
     _add_configs_actions(top.add_child("configs", "show and change the settings of topics, groups and brokers"))
+    _add_schemas_actions(top.add_child("schemas", "list, show, register, check and delete schemas"))
     _add_cluster_options(top.add_child("cluster", "run a cluster until Ctrl-C; with -b, describe a running one"))
     _add_run_options(top.add_child("run", "run a command, such as a test suite, against a temporary cluster"))
     top.add_child("server", "run chronik-server, a standalone broker process")
@@ -89,6 +93,23 @@ def _add_client_command(
     add = command.add_argument_group("common options").add_argument
     servers = f"brokers to connect to (default: ${SERVER_VARIABLE} or localhost:9092)"
     add("-b", "--bootstrap-server", metavar="HOST:PORT", help=servers)
+    _add_connection_options(add)
+    return command
+
+
+def _add_registry_action(
+    parent: Parser, name: str, run: Callable[[Registry, Namespace], None], description: str
+) -> Parser:
+    """Adds an action that connects to a Schema Registry."""
+    command = parent.add_child(name, description)
+    command.set_defaults(run_on_registry=run, bootstrap_server=None)
+    add = command.add_argument_group("common options").add_argument
+    add("--schema-registry", metavar="URL", help=f"registry to use (default: ${REGISTRY_VARIABLE} or {DEFAULT_URL})")
+    _add_connection_options(add)
+    return command
+
+
+def _add_connection_options(add: Callable[..., object]) -> None:
     add("-F", "--command-config", metavar="FILE", help=f"file of TLS and SASL properties (default: ${FILE_VARIABLE})")
     add(
         "-X",
@@ -107,7 +128,6 @@ def _add_client_command(
         help=f"give up after this long without progress (default: {limits.TIMEOUT_SECONDS:g})",
     )
     add("--json", action="store_true", help="print JSON")
-    return command
 
 
 def _add_list_action(parent: Parser, run: Callable[[Brokers, Namespace], None], description: str) -> Parser:
@@ -251,6 +271,9 @@ def _add_consume_options(command: Parser) -> None:
         metavar="TEXT",
         help="print the key and TEXT before a value",
     )
+    decoding = command.add_mutually_exclusive_group().add_argument
+    decoding("--schema-registry", metavar="URL", help=f"decode records with it (default: ${REGISTRY_VARIABLE})")
+    decoding("--raw", action="store_true", help=f"do not decode records, even if ${REGISTRY_VARIABLE} is set")
     add("-v", "--verbose", action="store_true", help="print offset, timestamp, replica, key and headers even to a pipe")
     add("-q", "--quiet", action="store_true", help="print only values, without progress or the summary")
 
@@ -296,6 +319,45 @@ def _add_configs_actions(command: Parser) -> None:
         add("--group", metavar="GROUP", help="settings of this group")
         add("--broker", type=int_in_range(0), metavar="NODE", help="settings of the broker with this id")
         add("--cluster", action="store_true", help="default settings of all brokers")
+
+
+def _add_schemas_actions(command: Parser) -> None:
+    number = int_in_range(1)
+    command.default_action = action = _add_registry_action(command, "list", schemas.list_all, "list subjects")
+    action.add_argument("search", nargs="?", default="", metavar="TEXT", help="list only names that contain this text")
+
+    add = _add_registry_action(command, "show", schemas.show, "print a schema").add_argument
+    add("subject", nargs="?", metavar="SUBJECT")
+    add("--version", type=number, metavar="N", help="version of the subject (default: the latest)")
+    add("--id", type=int_in_range(0), metavar="N", help="print the schema with this id instead")
+
+    register = _add_registry_action(command, "register", schemas.register, "register a schema under a subject")
+    check = _add_registry_action(command, "check", schemas.check, "fail if a schema is not compatible with a subject")
+    for add in (register.add_argument, check.add_argument):
+        add("subject", metavar="SUBJECT")
+        add("file", metavar="FILE", help="the schema; - means standard input")
+        add("--format", choices=sources.FORMATS, help="default: detected from the file name and the text")
+        add(
+            "--reference",
+            dest="references",
+            type=show_value_errors(schemas.parse_reference),
+            action="append",
+            default=[],
+            metavar="NAME=SUBJECT[:VERSION]",
+            help="registered schema that the file imports as NAME; repeatable",
+        )
+        add("--normalize", action="store_true", help="normalize the schema first")
+    check.add_argument("--version", type=number, metavar="N", help="compare with this version only")
+
+    add = _add_registry_action(command, "delete", schemas.delete, "delete a subject or a version").add_argument
+    add("subject", metavar="SUBJECT")
+    add("--version", type=number, metavar="N", help="delete only this version")
+    add("--permanent", action="store_true", help="also delete the ids, so that their records cannot be decoded")
+    add("-y", "--yes", action="store_true", help="do not ask for confirmation")
+
+    add = _add_registry_action(command, "level", schemas.level, "show or set the compatibility level").add_argument
+    add("subject", nargs="?", metavar="SUBJECT", help="default: the level of subjects that have none of their own")
+    add("--set", dest="level", type=str.upper, choices=schemas.LEVELS, metavar="LEVEL", help=", ".join(schemas.LEVELS))
 
 
 def _add_cluster_options(command: Parser) -> None:

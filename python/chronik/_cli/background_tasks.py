@@ -108,7 +108,7 @@ def fetch_tasks_over_http(url: str, settings: Settings) -> FieldDict:
             else http.client.HTTPConnection(host, port, timeout=settings.timeout)
         )
         with contextlib.closing(connection):
-            connection.request("GET", f"{parts.path.rstrip('/')}/api/progress", headers=_authorization_header(settings))
+            connection.request("GET", f"{parts.path.rstrip('/')}/api/progress", headers=authorization_header(settings))
             with connection.getresponse() as response:
                 status, body = response.status, json.loads(response.read(limits.HTTP_BODY_BYTES_MAX))
         if status != http.HTTPStatus.OK:
@@ -120,7 +120,8 @@ def fetch_tasks_over_http(url: str, settings: Settings) -> FieldDict:
         raise ChronikError(f"{url} is not a chronik node; use the URL of a node's HTTP listener") from None
 
 
-def _authorization_header(settings: Settings) -> dict[str, str]:
+def authorization_header(settings: Settings) -> dict[str, str]:
+    """Returns the HTTP header for the SASL credentials, if there are any."""
     if settings.mechanism is None:
         return {}
     if settings.mechanism == OAUTHBEARER:

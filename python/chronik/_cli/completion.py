@@ -20,6 +20,7 @@ from . import limits
 from .groups import list_group_names
 from .parsing import Parser
 from .properties import load_settings
+from .registry_connection import DEFAULT_URL, configured_url, open_registry
 
 # The hidden command that the scripts call, and the exit status with which it makes the shell complete file names.
 COMMAND = "__complete"
@@ -119,6 +120,11 @@ def _candidate_values(argument: argparse.Action, action: Parser, words: list[str
     kind = argument.metavar
     if kind == "POSITION":
         return list(POSITION_WORDS)
+    if kind == "SUBJECT":
+        options = _options_from_words(action, words)
+        url = configured_url(options.schema_registry) or DEFAULT_URL
+        with contextlib.suppress(ChronikError), open_registry(url, load_settings(options)) as registry:
+            return sorted(registry.request("GET", "subjects"))
     if kind not in ("TOPIC", "GROUP", "RACK", "NODE"):
         return list(argument.choices or ())
     with contextlib.suppress(ChronikError), contextlib.closing(Brokers(_settings_from_words(action, words))) as brokers:
@@ -132,15 +138,23 @@ def _candidate_values(argument: argparse.Action, action: Parser, words: list[str
 
 
 def _settings_from_words(action: Parser, words: list[str]) -> Settings:
-    """Returns the client settings of an incomplete command line, which argparse would reject."""
+    return load_settings(_options_from_words(action, words))
+
+
+def _options_from_words(action: Parser, words: list[str]) -> argparse.Namespace:
+    """Returns the connection options of an incomplete command line, which argparse would reject."""
     options = argparse.Namespace(
-        bootstrap_server=None, command_config=None, properties=[], timeout=limits.COMPLETION_SECONDS
+        bootstrap_server=None,
+        schema_registry=None,
+        command_config=None,
+        properties=[],
+        timeout=limits.COMPLETION_SECONDS,
     )
     parts = [part for word in words for part in (word.split("=", 1) if word.startswith("--") else [word])]
     names = {flag: option.dest for flag, option in action.options().items()}
     for flag, value in itertools.pairwise(parts):
         if names.get(flag) == "properties":
             options.properties.append(value)
-        elif names.get(flag) in ("bootstrap_server", "command_config"):
+        elif names.get(flag) in ("bootstrap_server", "schema_registry", "command_config"):
             setattr(options, names[flag], value)
-    return load_settings(options)
+    return options

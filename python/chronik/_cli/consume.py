@@ -7,6 +7,7 @@ import os
 import sys
 from argparse import Namespace
 from collections import Counter
+from collections.abc import Iterator
 
 from .._formats.record_json import to_json
 from .._formats.times import format_local_time
@@ -15,8 +16,11 @@ from .._kafka.client.consumer import NO_END, Consumer, Cursor, FetchedBatch
 from .._kafka.client.coordinator import GroupState, commit, read_group
 from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve_position
 from .._kafka.protocol.batch import Record
+from .._schemas.decoding import Decoder
 from ..errors import ChronikError
 from . import limits
+from .decoded import DecodedRecord, decode_record
+from .registry_connection import configured_url, open_registry
 from .terminal import Progress, format_count, format_size, is_file, json_line, print_lines, print_notice
 
 # The index of each name is its isolation level in the Kafka protocol.
@@ -27,7 +31,10 @@ def consume(brokers: Brokers, options: Namespace) -> None:
     """Prints records up to ``--until``, ``--count`` or the current end of the topic; ``--follow`` waits for more."""
     isolation = ISOLATION_LEVELS.index(options.isolation)
     options.follow = options.follow or (options.start == END and options.until is None)
-    with contextlib.closing(Consumer(brokers, options.topic, options.at, isolation, print_notice)) as consumer:
+    with (
+        _open_decoder(brokers, options) as decoder,
+        contextlib.closing(Consumer(brokers, options.topic, options.at, isolation, print_notice)) as consumer,
+    ):
         require_partitions(options.topic, options.partitions, len(consumer.partitions))
         state = None if options.group is None else read_group(brokers, options.group)
         if state is not None:
@@ -35,13 +42,22 @@ def consume(brokers: Brokers, options: Namespace) -> None:
         consumer.cursors = _initial_cursors(
             brokers, options.partitions or list(consumer.partitions), state, isolation, options
         )
-        printer = _Printer(brokers, options)
+        printer = _Printer(brokers, decoder, options)
         try:
             _read_and_commit(brokers, consumer, printer, state, options)
         except KeyboardInterrupt:
             printer.print_summary()
             raise
         printer.print_summary()
+
+
+@contextlib.contextmanager
+def _open_decoder(brokers: Brokers, options: Namespace) -> Iterator[Decoder | None]:
+    if options.raw or (url := configured_url(options.schema_registry)) is None:
+        yield None
+    else:
+        with open_registry(url, brokers.settings) as registry:
+            yield Decoder(registry, options.topic, limits.SCHEMA_RETRY_SECONDS)
 
 
 def _initial_cursors(
@@ -105,8 +121,8 @@ def _read_and_commit(
 class _Printer:
     """Prints records, and counts them by the replica that served them."""
 
-    def __init__(self, brokers: Brokers, options: Namespace) -> None:
-        self._brokers, self._options = brokers, options
+    def __init__(self, brokers: Brokers, decoder: Decoder | None, options: Namespace) -> None:
+        self._brokers, self._decoder, self._options = brokers, decoder, options
         self._is_terminal = sys.stdout.isatty()
         self.counts: Counter[str] = Counter()
 
@@ -117,15 +133,35 @@ class _Printer:
         replica = f"node {batch.node} ({details})" if details else f"node {batch.node}"
         self.counts[replica] += len(batch.records)
         if options.json:
-            fields = (to_json(options.topic, batch.partition, batch.node, record) for record in batch.records)
-            sys.stdout.buffer.writelines(map(json_line, fields))
-        elif options.verbose or (self._is_terminal and not (options.quiet or options.key_separator)):
             for record in batch.records:
-                print_lines(*_format_verbose(batch.partition, replica, record))
-        elif self._is_terminal:
-            print_lines(*(_format_bytes(self._format_plain(record)) for record in batch.records))
+                fields = to_json(options.topic, batch.partition, batch.node, record)
+                if self._decoder is not None:
+                    fields |= self._decode(record).json_fields()
+                sys.stdout.buffer.write(json_line(fields))
+        elif options.verbose or (self._is_terminal and not (options.quiet or options.key_separator)):
+            for decoded in map(self._decode, batch.records):
+                errors = (f"  error   cannot decode the {part}: {reason}" for part, reason in decoded.errors.items())
+                print_lines(*_format_verbose(batch.partition, replica, decoded.printable()), *errors)
         else:
-            sys.stdout.buffer.writelines(self._format_plain(record) + b"\n" for record in batch.records)
+            records = batch.records if self._decoder is None else self._decode_with_notices(batch)
+            if self._is_terminal:
+                print_lines(*(_format_bytes(self._format_plain(record)) for record in records))
+            else:
+                sys.stdout.buffer.writelines(self._format_plain(record) + b"\n" for record in records)
+
+    def _decode(self, record: Record) -> DecodedRecord:
+        if self._decoder is None:
+            return DecodedRecord(record, {}, {})
+        # The environment variable also applies to topics without schemas, so only the option implies that there is one.
+        return decode_record(self._decoder, record, requires_schema=bool(self._options.schema_registry))
+
+    def _decode_with_notices(self, batch: FetchedBatch) -> Iterator[Record]:
+        for decoded in map(self._decode, batch.records):
+            for part, reason in decoded.errors.items():
+                if part == "value" or self._options.key_separator:
+                    position = f"offset {decoded.record.offset} of {self._options.topic}/{batch.partition}"
+                    print_notice(f"cannot decode the {part} at {position}: {reason}")
+            yield decoded.printable()
 
     def _format_plain(self, record: Record) -> bytes:
         separator: str | None = self._options.key_separator

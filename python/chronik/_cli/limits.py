@@ -11,6 +11,9 @@ PROGRESS_DELAY_SECONDS = 0.5
 PROGRESS_REDRAW_SECONDS = 0.1
 
 HTTP_BODY_BYTES_MAX = 1 << 20
+REGISTRY_BODY_BYTES_MAX = 64 << 20
+# How long `consume` reports the same error for a schema that it could not fetch, before it requests the schema again.
+SCHEMA_RETRY_SECONDS = 10.0
 
 # Keys, values and header values are truncated to this size in a terminal and with --verbose, but never with --json.
 SHOWN_BYTES_MAX = 4096

@@ -98,7 +98,9 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         """Exits with a one-line error. argparse quotes unknown arguments, so possible passwords are redacted."""
-        message = re.sub(r"(?is)((?:password|secret|token|jaas\.config|\.key(?:\.pem)?)[= ]).*", r"\1...", message)
+        message = re.sub(
+            r"(?is)((?:password|secret|token|jaas\.config|user\.info|\.key(?:\.pem)?)[= ]).*", r"\1...", message
+        )
         help_hint = "" if message.endswith("?") else f"; see `{self.prog} --help`"
         self.exit(2, f"{self.prog}: {escape_unprintable(message)}{help_hint}\n")
 

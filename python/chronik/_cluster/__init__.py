@@ -23,6 +23,7 @@
 - ``logs``: forwarding of node logs to ``logging``;
 - ``lifetime``: the handling of interpreter exit and ``fork``.
 
-At run time this package may import ``_common``, ``_kafka``, ``_formats``, ``_waiting``, ``chronik.errors`` and the
-extension module. It imports ``Cluster``, ``Node``, ``LogLine``, ``History`` and ``EventLog`` for type annotations only.
+At run time this package may import ``_common``, ``_kafka``, ``_formats``, ``_schemas``, ``_waiting``,
+``chronik.errors`` and the extension module. It imports ``Cluster``, ``Node``, ``LogLine``, ``History`` and ``EventLog``
+for type annotations only.
 """

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from .._common.durations import Duration
 from .._kafka.protocol.batch import Record
+from .._schemas.sources import SchemaLike
 from .._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread
 from .base import runtime_of
 from .records import Records, V, create_record_wait
@@ -28,16 +29,25 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
     lag = as_coroutine(Records.lag)
 
     async def produce_many(
-        self, topic: str, values: Iterable[V], *, key: Data | Callable[[V], Data] = None
+        self,
+        topic: str,
+        values: Iterable[V],
+        *,
+        key: Data | Callable[[V], Data] = None,
+        schema: SchemaLike | None = None,
+        key_schema: SchemaLike | None = None,
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.produce_many`."""
-        return await on_thread(lambda: self._blocking.produce_many(topic, values, key=key))
+        return await on_thread(
+            lambda: self._blocking.produce_many(topic, values, key=key, schema=schema, key_schema=key_schema)
+        )
 
     async def wait_for_records(
         self, topic: str, count: int = 1, *, where: Callable[[Record], object] | None = None, timeout: Duration = 10
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.wait_for_records`. ``where`` is a plain function, and runs on another thread."""
-        wait = create_record_wait(runtime_of(self._blocking).connect, topic, count, where, timeout)
+        runtime = runtime_of(self._blocking)
+        wait = create_record_wait(runtime.connect, runtime.registry(), topic, count, where, timeout)
         try:
             while (records := await on_thread(wait.step)) is None:
                 pass

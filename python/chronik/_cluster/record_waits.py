@@ -14,7 +14,7 @@ from .._kafka import limits
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.retry import is_retriable
-from .._kafka.protocol.batch import Record
+from .._kafka.protocol.batch import DecodeFunction, Record, enable_decoding
 from .._waiting.predicates import RequireAwait
 from ..errors import ChronikError, ClusterStateError, ClusterTimeoutError, InvalidTypeError
 from . import summaries
@@ -37,10 +37,17 @@ class RecordWait:
     """A wait for records in one topic. Its steps may run on different threads, one at a time."""
 
     def __init__(
-        self, brokers: Brokers, topic: str, count: int, where: Callable[[Record], object] | None, timeout: float
+        self,
+        brokers: Brokers,
+        topic: str,
+        count: int,
+        where: Callable[[Record], object] | None,
+        timeout: float,
+        decode: DecodeFunction | None = None,
     ) -> None:
         """Takes ownership of ``brokers``. The timeout starts now."""
         self._brokers, self._topic, self._count, self._where, self._timeout = brokers, topic, count, where, timeout
+        self._decode = decode
         self._deadline = clock.monotonic() + timeout
         self._reader = TopicReader(brokers, topic)
         self._filtered: dict[int, _FilteredPartition] = {}
@@ -78,7 +85,7 @@ class RecordWait:
             filtered = known.get(partition)
             if filtered is None or filtered.records is not records:
                 filtered = _FilteredPartition(records)
-            new = records[filtered.seen :]
+            new = enable_decoding(records[filtered.seen :], self._decode)
             filtered.matches += (
                 new if self._where is None else [record for record in new if _matches_predicate(self._where, record)]
             )

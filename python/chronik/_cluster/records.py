@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
-from typing import TYPE_CHECKING, Final, Literal, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 from .._common.durations import Duration, duration
 from .._common.suggestions import did_you_mean
@@ -18,9 +18,13 @@ from .._kafka.client.progress import read_progress, topics_of
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
-from .._kafka.protocol.batch import Record
+from .._kafka.protocol.batch import DecodeFunction, Record, enable_decoding
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
-from ..errors import ClusterTimeoutError, InvalidTypeError, NotFoundError
+from .._schemas.decoding import Decoder
+from .._schemas.encoding import EncodedColumn
+from .._schemas.registry import Registry
+from .._schemas.sources import SchemaLike
+from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, NotFoundError
 from . import options, serialization, summaries
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait
@@ -50,6 +54,8 @@ class Records:
 
         def _broker_time_ms(self) -> int: ...
 
+        def _registry(self) -> Registry | None: ...
+
     def produce(
         self,
         topic: str,
@@ -59,6 +65,8 @@ class Records:
         headers: Headers | None = None,
         partition: int | None = None,
         timestamp: int | datetime | None = None,
+        schema: SchemaLike | None = None,
+        key_schema: SchemaLike | None = None,
     ) -> Record:
         """Writes one record, and returns after it is committed.
 
@@ -71,12 +79,17 @@ class Records:
             headers: A mapping, or ``(name, value)`` pairs. The values are serialized like ``value``.
             partition: The partition to write to, regardless of the key.
             timestamp: A ``datetime``, or milliseconds since the Unix epoch. The default is the broker clock.
+            schema: The Avro, Protobuf or JSON schema to encode the value with, as Confluent's serializers do. Text, a
+                dict or a ``Path`` is registered under the subject ``TOPIC-value``. A subject's name selects its latest
+                version, and an int is a schema id. The cluster needs ``schema_registry=True``.
+            key_schema: Like ``schema``, for the key and the subject ``TOPIC-key``.
 
         Returns:
             The record, with its partition and offset.
 
         Raises:
             InvalidTypeError: The key, the value or a header cannot be serialized.
+            InvalidValueError: A schema is invalid or incompatible with its subject, or the data does not match it.
             NotFoundError: The partition does not exist, or the topic does not exist and is not auto-created.
             KafkaError: The broker rejected the record, for example because it is too large.
 
@@ -84,24 +97,31 @@ class Records:
             assert cluster.produce("orders", {"id": 1}, key="alice", headers={"source": "web"}).offset == 0
         """
         options.text("topic", topic)
-        record = NewRecord(
-            number=0,
-            timestamp_ms=self._broker_time_ms() if timestamp is None else serialization.to_timestamp_ms(timestamp),
-            key=serialization.to_bytes("key", key),
-            value=serialization.to_bytes("value", value),
-            headers=serialization.to_headers(headers),
-            partition=_validate_partition(partition),
-        )
+        timestamp_ms = self._broker_time_ms() if timestamp is None else serialization.to_timestamp_ms(timestamp)
+        header_list, partition = serialization.to_headers(headers), _validate_partition(partition)
+        keys = self._serialize(key_schema, f"{topic}-key", "key", [key])
+        values = self._serialize(schema, f"{topic}-value", "value", [value])
+        record = NewRecord(0, timestamp_ms, keys()[0], values()[0], header_list, partition)
         with self._writer(topic) as writer:
-            return writer.write(record)
+            return enable_decoding([writer.write(record)], _decode_function(self._registry(), topic))[0]
 
-    def produce_many(self, topic: str, values: Iterable[V], *, key: Data | Callable[[V], Data] = None) -> list[Record]:
+    def produce_many(
+        self,
+        topic: str,
+        values: Iterable[V],
+        *,
+        key: Data | Callable[[V], Data] = None,
+        schema: SchemaLike | None = None,
+        key_schema: SchemaLike | None = None,
+    ) -> list[Record]:
         """Writes many records in batches, and returns after all are committed.
 
         Args:
             topic: The topic. If it does not exist and the cluster auto-creates topics, it is created.
             values: The values, serialized as by :meth:`produce`. Nothing is written unless all can be serialized.
             key: The key of all records, or a function that returns the key for a value.
+            schema: The schema of the values, as in :meth:`produce`.
+            key_schema: The schema of the keys.
 
         Returns:
             The records, in the order of ``values``.
@@ -117,14 +137,16 @@ class Records:
         """
         options.text("topic", topic)
         items = serialization.to_list("values", values)
-        encoded = serialization.all_to_bytes("values[{}]", items)
+        encoded = self._serialize(schema, f"{topic}-value", "values[{}]", items)
         keys: list[bytes | None] | None = None
         if callable(key):
-            keys = serialization.all_to_bytes("key(values[{}])", list(map(key, items)))
+            keys = self._serialize(key_schema, f"{topic}-key", "key(values[{}])", list(map(key, items)))()
         elif key is not None:
-            keys = [serialization.to_bytes("key", key)] * len(items)
+            keys = self._serialize(key_schema, f"{topic}-key", "key", [key])() * len(items)
+        framed = encoded()
         with self._writer(topic) as writer:
-            return writer.write_columns(keys, encoded, self._broker_time_ms())
+            records = writer.write_columns(keys, framed, self._broker_time_ms())
+        return enable_decoding(records, _decode_function(self._registry(), topic))
 
     def load(
         self,
@@ -229,7 +251,7 @@ class Records:
             reader = TopicReader(brokers, topic, level, _validate_partition(partition))
             if not brokers.retry(reader.read) and not missing_ok:
                 raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
-            return reader.all_records()
+            return enable_decoding(reader.all_records(), _decode_function(self._registry(), topic))
 
     def wait_for_records(
         self,
@@ -258,7 +280,9 @@ class Records:
         Example:
             (bill,) = cluster.wait_for_records("bills", where=lambda bill: bill.key == b"alice")
         """
-        with contextlib.closing(create_record_wait(self._connect, topic, count, where, timeout)) as wait:
+        with contextlib.closing(
+            create_record_wait(self._connect, self._registry(), topic, count, where, timeout)
+        ) as wait:
             while (records := wait.step()) is None:
                 pass
             return records
@@ -345,6 +369,17 @@ class Records:
                 raise brokers.unknown_topic_error(topic)
         return sum(partition.lag for partition in progress.values())
 
+    def _serialize(
+        self, schema: SchemaLike | None, subject: str, argument: str, items: list[Any]
+    ) -> Callable[[], list[bytes | None]]:
+        """Checks and serializes keys or values. The result registers their schema, if any, and returns their bytes."""
+        if schema is None:
+            serialized = serialization.all_to_bytes(argument, items)
+            return lambda: serialized
+        if (registry := self._registry()) is None:
+            raise ClusterStateError("a schema needs a Schema Registry; create the cluster with schema_registry=True")
+        return EncodedColumn(registry, schema, subject, argument, items).framed
+
     @contextlib.contextmanager
     def _open_client(self) -> Iterator[Brokers]:
         brokers = self._connect(CALL_SECONDS)
@@ -378,6 +413,7 @@ class Records:
 
 def create_record_wait(
     connect: Callable[[float], Brokers],
+    registry: Registry | None,
     topic: str,
     count: int,
     where: Callable[[Record], object] | None,
@@ -389,7 +425,12 @@ def create_record_wait(
     if where is not None and not callable(where):
         raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
     seconds = duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
-    return RecordWait(connect(WAIT_RESPONSE_SECONDS), topic, count, where, seconds)
+    return RecordWait(connect(WAIT_RESPONSE_SECONDS), topic, count, where, seconds, _decode_function(registry, topic))
+
+
+def _decode_function(registry: Registry | None, topic: str) -> DecodeFunction | None:
+    """Returns a new decoder for the records of one call, because ids are reused after a reset or a restore."""
+    return None if registry is None else Decoder(registry, topic).decode
 
 
 def _validate_partition(partition: int | None) -> int | None:

@@ -15,6 +15,7 @@ from .. import _chronik
 from .._common import clock
 from .._kafka.client.brokers import Brokers
 from .._kafka.connection import credential_registry, limited_nodes
+from .._schemas.registry import Registry
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
 from . import auth, internal_client, lifetime, logs, settings
 from .client_files import ClientFiles
@@ -186,6 +187,12 @@ class Runtime:
         if not self.is_in_own_process:
             return internal_client.connect_over_sockets(self.bootstrap_servers(), timeout)
         return internal_client.connect_in_process(engine, timeout)
+
+    def registry(self) -> Registry | None:
+        """Returns the internal client of the Schema Registry, or None if the registry is off. It opens no socket."""
+        if self._schema_registry_url is None:
+            return None
+        return Registry(lambda *request: self.running_engine().registry_request(*request), internal_client.CALL_SECONDS)
 
     def broker_time_ms(self) -> int:
         """Returns the broker clock, or the system clock in the child of a fork."""

@@ -13,6 +13,8 @@ from .times import parse_timestamp
 
 # A JSON object that has all of these fields is recognized as output of `consume --json`.
 SIGNATURE_FIELDS = {"topic", "partition", "offset", "timestamp", "headers", "served_by"}
+# The fields that `consume` derives with a Schema Registry. They are ignored, because the bytes are present too.
+_DERIVED_FIELDS = {"key_decoded", "key_error", "value_decoded", "value_error"}
 _FIELDS = SIGNATURE_FIELDS | {"key", "key_base64", "value", "value_base64"}
 
 
@@ -44,7 +46,7 @@ def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool) -> NewR
     # A missing value is an error and not null, because a null value would delete the key from a compacted topic.
     if not isinstance(fields, dict) or not fields.keys() & {"value", "value_base64"}:
         raise ValueError('expected an object with a "value"; use --format jsonl to write each line unchanged')
-    if unknown := fields.keys() - _FIELDS:
+    if unknown := fields.keys() - _FIELDS - _DERIVED_FIELDS:
         raise ValueError(f"unknown record field {min(unknown)!r}; expected one of {', '.join(sorted(_FIELDS))}")
     time = fields.get("timestamp", defaults.timestamp_ms)
     if type(time) is not int or not -1 <= time < 1 << 63:

@@ -17,6 +17,7 @@ from .._common.durations import Duration
 from .._kafka.client.brokers import Brokers
 from .._kafka.connection.basic import Connection
 from .._kafka.protocol.messages import BrokerInfo, MetadataResult
+from .._schemas.registry import Registry
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
 from ..errors import KafkaError, NotFoundError
@@ -150,6 +151,9 @@ class ExternalCluster(Records):
 
     def _connect(self, timeout: float) -> Brokers:
         return internal_client.connect_over_sockets(self.bootstrap_servers, timeout)
+
+    def _registry(self) -> Registry:
+        return Registry(lambda *_: _skip_unsupported(Cluster, "schema_registry_url"), 0)
 
     def _broker_time_ms(self) -> int:
         return int(clock.unix_time() * 1000)

@@ -24,6 +24,7 @@ CONSTRUCTED_BY_USERS = [
     "KafkaContainer",
     "Recording",
     "RedpandaContainer",
+    "Schema",
 ]
 LINE_LENGTH = 100
 LITERAL_VALUES_MAX = 12

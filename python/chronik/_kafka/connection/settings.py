@@ -32,6 +32,7 @@ _ALIASES = {
 PROPERTIES = {
     *_ALIASES,
     *_ALIASES.values(),
+    "basic.auth.user.info",
     "client.id",
     "enable.idempotence",
     "sasl.jaas.config",
@@ -69,6 +70,7 @@ class Settings:
         jaas = _parse_jaas_options(values.get("sasl.jaas.config", ""))
         self.user = values.get("sasl.username", jaas.get("username", ""))
         self.password = values.get("sasl.password", jaas.get("password", ""))
+        self.registry_user_info = values.get("basic.auth.user.info", "")
         self.is_delegation_token = jaas.get("tokenauth") == "true"
 
         if "security.protocol" not in values and any(name.startswith(("ssl.", "sasl.")) for name in values):

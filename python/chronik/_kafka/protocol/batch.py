@@ -6,12 +6,12 @@ import collections
 import gc
 import itertools
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ... import _chronik
-from ...errors import InvalidValueError
+from ...errors import ClusterStateError, DecodeError, InvalidValueError
 
 _SHOWN_BYTES_MAX = 60
 
@@ -28,7 +28,7 @@ class _WrittenBatch(NamedTuple):
 class _LazyFields:
     """The base of ``Record``. It fills in the fields of a record from ``records_from_columns`` on first access."""
 
-    __slots__ = ("__weakref__", "_batch", "_index")
+    __slots__ = ("__weakref__", "_batch", "_decode", "_index")
 
     # Hidden from type checkers, which would otherwise accept any attribute of a record.
     if not TYPE_CHECKING:
@@ -109,6 +109,40 @@ class Record(_LazyFields):
         except ValueError as error:
             raise self._decode_error("JSON", error) from None
 
+    def decode(self, *, key: bool = False) -> Any:
+        """Decodes the value with its Avro, Protobuf or JSON schema from the cluster's Schema Registry.
+
+        The schema's id or guid is read from the prefix or the header that Confluent's serializers write. The cluster
+        must still be running.
+
+        Args:
+            key: Whether to decode the key instead.
+
+        Returns:
+            The decoded value, usually a dict, or None for a tombstone. Logical types become ``date``, ``time``,
+            ``datetime``, ``Decimal`` and ``UUID``.
+
+        Raises:
+            InvalidValueError: The data has no schema id, or does not match its schema. The message names the field.
+            NotFoundError: The registry has no schema with that id.
+            ClusterStateError: The cluster is stopped, or has no Schema Registry.
+
+        Example:
+            assert [order.decode() for order in cluster.records("orders")] == [{"id": 1}]
+        """
+        part, data = ("key", self.key) if key else ("value", self.value)
+        decode = getattr(self, "_decode", None)
+        if decode is None:
+            raise ClusterStateError(
+                "this record was not returned by a cluster with a Schema Registry; create the cluster with "
+                "schema_registry=True"
+            )
+        try:
+            return None if data is None else decode(self, part, data)
+        except DecodeError as error:
+            position = f"offset {self.offset} of {self.topic}/{self.partition}"
+            raise InvalidValueError(f"cannot decode the {part} at {position}: {error}") from None
+
     def header(self, name: str) -> bytes | None:
         """Looks up a header.
 
@@ -130,6 +164,17 @@ class Record(_LazyFields):
             f"the value {shown} at offset {self.offset} of {self.topic}/{self.partition} is not valid {format} "
             f"({error}); use Record.value for the raw bytes"
         )
+
+
+DecodeFunction = Callable[[Record, str, bytes], Any]
+"""Decodes the bytes of a record's ``"key"`` or ``"value"``."""
+
+
+def enable_decoding(records: list[Record], decode: DecodeFunction | None) -> list[Record]:
+    """Makes ``Record.decode`` of these records call ``decode``, if there is one. Returns the records."""
+    if decode is not None:
+        collections.deque(map(vars(_LazyFields)["_decode"].__set__, records, itertools.repeat(decode)), maxlen=0)
+    return records
 
 
 def records_from_columns(

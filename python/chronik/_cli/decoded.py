@@ -1,0 +1,52 @@
+"""Decodes the keys and values that ``chronik consume`` prints."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from typing import NamedTuple
+
+from .._kafka.protocol.batch import Record
+from .._schemas.decoding import Decoder, schema_id_header
+from ..errors import ChronikError
+
+# The first byte of data that starts with a schema's id or guid.
+_MAGIC_BYTES = (b"\x00", b"\x01")
+
+
+class DecodedRecord(NamedTuple):
+    """A record, with the JSON text or the error of each part that has a schema. A part is "key" or "value"."""
+
+    record: Record
+    texts: dict[str, str]
+    errors: dict[str, str]
+
+    def printable(self) -> Record:
+        """Returns the record with JSON in place of the parts that were decoded."""
+        if not self.texts:
+            return self.record
+        key, value = self.texts.get("key"), self.texts.get("value")
+        return dataclasses.replace(
+            self.record,
+            key=self.record.key if key is None else key.encode(),
+            value=self.record.value if value is None else value.encode(),
+        )
+
+    def json_fields(self) -> dict[str, object]:
+        """Returns the fields that ``--json`` prints in addition to the record's bytes."""
+        decoded: dict[str, object] = {f"{part}_decoded": json.loads(text) for part, text in self.texts.items()}
+        return decoded | {f"{part}_error": reason for part, reason in self.errors.items()}
+
+
+def decode_record(decoder: Decoder, record: Record, *, requires_schema: bool) -> DecodedRecord:
+    """Decodes the parts that have a schema id. With ``requires_schema``, a value without one is an error."""
+    decoded = DecodedRecord(record, {}, {})
+    for part, data in (("key", record.key), ("value", record.value)):
+        if data is None:
+            continue
+        if data.startswith(_MAGIC_BYTES) or schema_id_header(record, part) or (requires_schema and part == "value"):
+            try:
+                decoded.texts[part] = decoder.decode_as_json(record, part, data)
+            except ChronikError as error:
+                decoded.errors[part] = str(error)
+    return decoded

@@ -1,0 +1,106 @@
+"""The HTTP connection of the commands to a Schema Registry."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import os
+from collections.abc import Iterator
+from urllib.parse import unquote, urlsplit
+
+from .._kafka.connection.settings import Settings
+from .._schemas.registry import Registry
+from ..errors import AddressError, ChronikError
+from . import limits
+from .background_tasks import authorization_header
+from .failures import UsageError
+from .run_command import DEFAULT_REGISTRY_PORT, REGISTRY_VARIABLE
+
+DEFAULT_URL = f"localhost:{DEFAULT_REGISTRY_PORT}"
+_MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
+
+
+def configured_url(option: str | None) -> str | None:
+    """Returns the value of ``--schema-registry``, or else that of the environment variable."""
+    return option or os.environ.get(REGISTRY_VARIABLE) or None
+
+
+@contextlib.contextmanager
+def open_registry(urls: str, settings: Settings) -> Iterator[Registry]:
+    """Yields a client for comma-separated URLs, which are tried in order. It connects at its first request."""
+    servers = [_Server(url.strip(), settings) for url in urls.split(",")]
+
+    def send(method: str, target: str, body: bytes) -> tuple[int, bytes]:
+        for _ in servers[1:]:
+            with contextlib.suppress(AddressError):
+                return servers[0].send(method, target, body)
+            servers.append(servers.pop(0))
+        return servers[0].send(method, target, body)
+
+    try:
+        yield Registry(send, settings.timeout)
+    finally:
+        for server in servers:
+            server.close()
+
+
+class _Server:
+    """One URL of a registry, with a persistent connection."""
+
+    def __init__(self, url: str, settings: Settings) -> None:
+        # Imported only when needed, because it loads `ssl`.
+        import http.client
+
+        self._connection: http.client.HTTPConnection
+        try:
+            parts = urlsplit(url if "://" in url else f"{'https' if settings.tls else 'http'}://{url}")
+            if not parts.hostname or parts.scheme not in ("http", "https") or not url.isascii():
+                raise ValueError(parts.scheme)
+            self._connection = (
+                http.client.HTTPSConnection(parts.hostname, parts.port, timeout=settings.timeout, context=settings.tls)
+                if parts.scheme == "https"
+                else http.client.HTTPConnection(parts.hostname, parts.port, timeout=settings.timeout)
+            )
+        except (ValueError, http.client.InvalidURL):
+            # The URL is not quoted, because it may contain a password.
+            raise UsageError(
+                f"--schema-registry or {REGISTRY_VARIABLE} is not a valid URL; expected http://HOST:PORT or "
+                "https://HOST:PORT"
+            ) from None
+        user_info, _, address = parts.netloc.rpartition("@")
+        self._shown, self._prefix = f"{parts.scheme}://{address}", parts.path.rstrip("/")
+        self._headers = {"Accept": _MEDIA_TYPE, "Content-Type": _MEDIA_TYPE, "User-Agent": "chronik"}
+        if user_info := unquote(user_info) or settings.registry_user_info:
+            self._headers["Authorization"] = f"Basic {base64.b64encode(os.fsencode(user_info)).decode()}"
+        elif parts.scheme == "https" or not settings.tls:
+            # Credentials that are encrypted on their way to the brokers are never sent unencrypted.
+            self._headers |= authorization_header(settings)
+
+    def send(self, method: str, target: str, body: bytes) -> tuple[int, bytes]:
+        import http.client
+
+        try:
+            if self._connection.sock is not None:
+                # The server may have closed the idle connection.
+                with contextlib.suppress(ConnectionError):
+                    return self._exchange(method, target, body)
+                self.close()
+            return self._exchange(method, target, body)
+        except (OSError, UnicodeError, http.client.HTTPException) as error:
+            self.close()
+            raise AddressError(
+                f"cannot reach the Schema Registry at {self._shown}: {error}; "
+                f"check --schema-registry or {REGISTRY_VARIABLE}, and the TLS properties"
+            ) from None
+
+    def close(self) -> None:
+        self._connection.close()
+
+    def _exchange(self, method: str, target: str, body: bytes) -> tuple[int, bytes]:
+        self._connection.request(method, self._prefix + target, body or None, self._headers)
+        with self._connection.getresponse() as response:
+            content = response.read(limits.REGISTRY_BODY_BYTES_MAX + 1)
+        if len(content) > limits.REGISTRY_BODY_BYTES_MAX:
+            self.close()
+            raise ChronikError(f"{self._shown} sent more than {limits.REGISTRY_BODY_BYTES_MAX:,} bytes; check the URL")
+        return response.status, content

@@ -1,0 +1,54 @@
+"""Decodes keys and values that name their schema in a prefix or a header."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from .. import _chronik
+from .._common import clock
+from .._kafka.protocol.batch import Record
+from ..errors import ChronikError
+from . import limits
+from .registry import Registry
+
+
+def schema_id_header(record: Record, part: str) -> bytes | None:
+    """Returns the header that holds the schema id of ``part``, which is ``"key"`` or ``"value"``."""
+    return record.header(f"__{part}_schema_id")
+
+
+class Decoder:
+    """Decodes the records of one topic, and fetches each schema once."""
+
+    def __init__(self, registry: Registry, topic: str, failure_seconds: float = 0) -> None:
+        """A schema that cannot be fetched is not requested again for ``failure_seconds``."""
+        self._registry, self._topic, self._failure_seconds = registry, topic, failure_seconds
+        # By part and id: the schema, or an error and the time until which it is repeated.
+        self._schemas: dict[tuple[str, str], _chronik.Schema | tuple[ChronikError, float]] = {}
+
+    def decode(self, record: Record, part: str, data: bytes) -> Any:
+        """Returns ``data``, which is the record's ``"key"`` or ``"value"``, as Python objects."""
+        header = schema_id_header(record, part)
+        return self._schema(part, header, data).decode(header, data)
+
+    def decode_as_json(self, record: Record, part: str, data: bytes) -> str:
+        """Like ``decode``, but returns JSON text."""
+        header = schema_id_header(record, part)
+        return self._schema(part, header, data).decode_as_json(header, data)
+
+    def _schema(self, part: str, header: bytes | None, data: bytes) -> _chronik.Schema:
+        is_guid, id = _chronik.read_schema_id(header, data)
+        known = self._schemas.get((part, id))
+        if known is None or (isinstance(known, tuple) and clock.monotonic() >= known[1]):
+            subject = f"{self._topic}-{part}"
+            try:
+                found = self._registry.request("GET", "schemas", "guids" if is_guid else "ids", id, subject=subject)
+                known = self._registry.parse(found, subject)
+            except ChronikError as error:
+                known = (error, clock.monotonic() + self._failure_seconds)
+            if len(self._schemas) >= limits.DECODER_IDS_MAX:
+                self._schemas.clear()
+            self._schemas[part, id] = known
+        if isinstance(known, tuple):
+            raise known[0].with_traceback(None)
+        return known

@@ -1,0 +1,53 @@
+"""Encodes keys and values as Confluent's serializers do."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from ..errors import InvalidTypeError, InvalidValueError, NotFoundError
+from .registry import Definition, Registry
+from .sources import Schema, SchemaLike, read_definition, to_schema
+
+
+class EncodedColumn:
+    """The keys or the values of some records, encoded with one schema.
+
+    Encoding and framing are separate steps, so that a call that has an invalid key or value registers nothing.
+    """
+
+    def __init__(
+        self, registry: Registry, schema: SchemaLike, default_subject: str, argument: str, items: Iterable[object]
+    ) -> None:
+        """Encodes ``items``. ``argument`` names one in an error, and may have a ``{}`` for its index."""
+        schema = to_schema(schema)
+        self._registry, self._subject = registry, schema.subject or default_subject
+        self._id, self._definition = self._resolve(schema)
+        self._parsed = registry.parse(self._definition, self._subject)
+        self._encoded: list[tuple[list[int], bytes] | None] = []
+        try:
+            for item in items:
+                self._encoded.append(None if item is None else self._parsed.encode(item, schema.message))
+        except (InvalidTypeError, InvalidValueError) as error:
+            raise type(error)(f"{argument.format(len(self._encoded))} does not match its schema: {error}") from None
+
+    def framed(self) -> list[bytes | None]:
+        """Registers the schema if necessary, and returns each item with the schema's id. None stays None."""
+        id = self._registry.register(self._subject, self._definition) if self._id is None else self._id
+        return [None if item is None else self._parsed.prefix(id, item[0]) + item[1] for item in self._encoded]
+
+    def _resolve(self, schema: Schema) -> tuple[int | None, Definition]:
+        """Returns the id, if the schema is known to be registered, and the definition."""
+        registry, subject = self._registry, self._subject
+        if isinstance(schema.source, int):
+            return schema.source, registry.request("GET", "schemas", "ids", schema.source, subject=subject)
+        if schema.source is None:
+            try:
+                found = registry.version(subject, schema.version)
+            except NotFoundError as error:
+                raise NotFoundError(f"{error}; pass a registered subject, schema text, or a pathlib.Path") from None
+            return found["id"], found
+        references = []
+        for name, target in (schema.references or {}).items():
+            referenced, version = (target, None) if isinstance(target, str) else target
+            references.append(registry.reference(name, referenced, version, subject))
+        return None, read_definition(schema.source, schema.format) | {"references": references}
