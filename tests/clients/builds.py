@@ -106,6 +106,23 @@ def java(group_protocol: str = "classic") -> Recipe:
     )
 
 
+def java_registry() -> Recipe:
+    """Returns the recipe for Confluent's Schema Registry client."""
+    folder = BUILD_DIR / "java-registry"
+    return Recipe(
+        command=(
+            *("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),
+            *("-cp", f"{folder / 'classes'}:{folder / 'jars' / '*'}", "Registry"),
+        ),
+        language="java-registry",
+        tools=("java", "javac", "mvn"),
+        steps=(
+            ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"),
+            ("javac", "-d", "classes", "-cp", "jars/*", "Registry.java"),
+        ),
+    )
+
+
 def streams(application: str = "Billing") -> Recipe:
     """Returns the recipe for a Kafka Streams application, built as a jar with its dependencies in `lib/`."""
     return Recipe(
@@ -129,16 +146,16 @@ def go(name: str) -> Recipe:
         command=(str(BUILD_DIR / "go" / "bin" / name),),
         language="go",
         tools=("go",),
-        steps=(("go", "build", "-o", "bin/", "./franz", "./sarama"),),
+        steps=(("go", "build", "-o", "bin/", "./franz", "./sarama", "./sr"),),
     )
 
 
-def kafkajs() -> Recipe:
+def kafkajs(script: str = "client.js") -> Recipe:
     return Recipe(
-        command=("node", str(BUILD_DIR / "kafkajs" / "client.js")),
+        command=("node", str(BUILD_DIR / "kafkajs" / script)),
         language="kafkajs",
         tools=("node", "npm"),
-        steps=(("npm", "ci", "--no-audit", "--no-fund"),),
+        steps=(("npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts"),),
     )
 
 
