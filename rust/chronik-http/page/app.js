@@ -7,6 +7,7 @@ import { group, groups } from "./groups.js";
 import { overview } from "./overview.js";
 import { records } from "./records.js";
 import { address, changed, route, stored } from "./session.js";
+import { subjects, subject as subjectVersions } from "./subjects.js";
 import { topic, topics } from "./topics.js";
 
 const REFRESH_MS = 2000;
@@ -15,14 +16,27 @@ const MAX_REFRESH_MS = 15_000;
 const BACKOFF_FACTOR = 4;
 const INPUT_DEBOUNCE_MS = 200;
 
-const VIEWS = new Map(Object.entries({ "": overview, topics, topic, records, groups, group, quotas, configs }));
-const SECTIONS = new Map(Object.entries({ topic: "topics", records: "topics", group: "groups" }));
+const VIEWS = new Map(
+  Object.entries({
+    "": overview,
+    topics,
+    topic,
+    records,
+    groups,
+    group,
+    subjects,
+    subject: subjectVersions,
+    quotas,
+    configs,
+  }),
+);
+const SECTIONS = new Map(Object.entries({ topic: "topics", records: "topics", group: "groups", subject: "subjects" }));
 
 const main = find("main");
 let timer = 0;
 let newestRequest = 0;
 let isPaused = false;
-/** The view, and the topic or group, that `main` shows. */
+/** The view, and the topic, group or subject, that `main` shows. */
 let shown = "";
 
 /** Returns the status text if automatic refresh is paused, otherwise null. */
@@ -50,7 +64,7 @@ async function refresh(byUser) {
   const [request, began] = [++newestRequest, performance.now()];
   const mayRender = () => request === newestRequest && (byUser || !pauseReason());
   const { view, choices } = route();
-  const subject = address(view, { kind: choices.kind, name: choices.name });
+  const subject = address(view, { kind: choices.kind, name: choices.name, version: choices.version });
   if (byUser) main.ariaBusy = "true";
   try {
     const load = VIEWS.get(view);

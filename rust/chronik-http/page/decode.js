@@ -1,4 +1,5 @@
-// Detects the format of a key or value (Avro, JSON, text or binary) and decodes it.
+// Detects the format of a key or value (Avro, JSON, text or binary) and decodes it, unless the node has done so with
+// a schema of its Schema Registry.
 
 import { messageOf } from "./api.js";
 import { Decoder } from "./avro.js";
@@ -6,10 +7,17 @@ import { CONTAINER_MAGIC, readContainer } from "./avro-container.js";
 import { EndOfData, hex, LimitReached, Reader } from "./bytes.js";
 
 /** @import { Schema } from "./avro.js" */
-/** @typedef {{size: number, base64: string}} Payload the full size and the leading bytes */
-/** @typedef {{format: string, text: string, isJson?: boolean, problem?: string}} Decoded */
+/**
+ * @typedef {{subject?: string, version?: number, format?: string, text?: string, truncated?: boolean,
+ *   problem?: string}} NodeDecoded the node's result for a key or value that has a schema ID
+ * @typedef {{size: number, base64: string, decoded?: NodeDecoded}} Payload the full size and the leading bytes
+ * @typedef {{format: string, text: string, isJson?: boolean, problem?: string, byNode?: boolean,
+ *   schema?: {name: string, version?: number}}} Decoded
+ */
 
 export const FORMATS = ["auto", "text", "hex"];
+/** @type {Record<string, string>} */
+export const FORMAT_NAMES = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" };
 const PREVIEW_BYTES = 64;
 /** Confluent's wire format: a zero, then the id of the schema in four bytes. */
 const CONFLUENT_HEADER = 5;
@@ -61,6 +69,28 @@ export function decodePlain(payload, format = "auto") {
  */
 export async function decode(payload, format, chosen, lookUp) {
   if (!payload || format !== "auto") return decodePlain(payload, format);
+  if (!payload.decoded) return decodeInBrowser(payload, chosen, lookUp);
+  const { subject, version, format: type = "", text, truncated, problem } = payload.decoded;
+  const schema = subject === undefined ? undefined : { name: subject, version };
+  if (text !== undefined) {
+    const warning = truncated ? "Only the beginning is shown: the decoded text is too long" : undefined;
+    return { format: FORMAT_NAMES[type], text, isJson: true, problem: warning, byNode: true, schema };
+  }
+  // The ID may be one of an external registry, or the user may have provided the schema.
+  const fallback = await decodeInBrowser(payload, chosen, lookUp);
+  if (fallback.format.startsWith("Avro")) return fallback;
+  if (schema) return { ...fallback, schema, problem: `Cannot decode as ${FORMAT_NAMES[type]}: ${problem}` };
+  if (fallback.format.startsWith("JSON, schema")) return fallback;
+  return { ...fallback, problem: [problem, fallback.problem].filter(Boolean).join(". ") };
+}
+
+/**
+ * @param {Payload} payload
+ * @param {?Schema} chosen
+ * @param {(id: number) => Promise<Schema>} lookUp
+ * @returns {Promise<Decoded>}
+ */
+async function decodeInBrowser(payload, chosen, lookUp) {
   const bytes = bytesOf(payload);
   const isTruncated = bytes.length < payload.size;
   /** @type {[format: string, read: (decoder: Decoder) => unknown][]} */
@@ -76,7 +106,7 @@ export async function decode(payload, format, chosen, lookUp) {
   }
   const id = bytes.length >= CONFLUENT_HEADER && bytes[0] === 0 ? new DataView(bytes.buffer).getInt32(1) : 0;
   if (id > 0) {
-    const body = withoutSchema(bytes.subarray(CONFLUENT_HEADER), isTruncated, format);
+    const body = withoutSchema(bytes.subarray(CONFLUENT_HEADER), isTruncated, "auto");
     if (body.isJson && body.text.startsWith("{")) return { ...body, format: `JSON, schema ${id}` };
     attempts.push([`Avro, schema ${id}`, async (decoder) => readAfter(CONFLUENT_HEADER, await lookUp(id), decoder)]);
   }
@@ -98,5 +128,5 @@ export async function decode(payload, format, chosen, lookUp) {
       problem = `Cannot decode as ${format}: ${messageOf(error)}`;
     }
   }
-  return { ...withoutSchema(bytes, isTruncated, format), problem };
+  return { ...withoutSchema(bytes, isTruncated, "auto"), problem };
 }

@@ -4,7 +4,7 @@ import { bytesOf, decode, decodePlain } from "./decode.js";
 import { element, tag } from "./dom.js";
 import { hexDump, indentedJson, unescapeUnicode } from "./pretty.js";
 import { chosenSchema, registry } from "./schemas.js";
-import { badge, note, omittedNote, size } from "./widgets.js";
+import { badge, link, note, omittedNote, size } from "./widgets.js";
 
 /** @import { Decoded, Payload } from "./decode.js" */
 /**
@@ -59,7 +59,8 @@ function row({ record, key, value }, decoding) {
     tag(
       "code.value",
       badge(record.marker ? `${record.marker} marker` : value.format, value.problem ? "warn" : "plain"),
-      truncationBadge(record.value),
+      value.schema && badge(`${value.schema.name} v${value.schema.version}`),
+      !value.byNode && truncationBadge(record.value),
       preview(value),
     ),
   );
@@ -88,14 +89,15 @@ function details(record, key, value) {
 }
 
 /** @param {string} title @param {?Payload} payload @param {Decoded} decoded */
-function part(title, payload, { format, text, isJson, problem }) {
+function part(title, payload, { format, text, isJson, problem, byNode, schema }) {
   return [
     tag(
       "h2",
       tag("bdi", title),
       " ",
       badge(format),
-      payload && (truncationBadge(payload) || badge(size(payload.size))),
+      payload && ((!byNode && truncationBadge(payload)) || badge(size(payload.size))),
+      schema && link([tag("bdi", schema.name), `, version ${schema.version}`], "subject", schema),
     ),
     problem && tag("p.banner.warn", problem),
     payload && text && tag("pre", format === "hex" ? hexDump(bytesOf(payload)) : isJson ? indentedJson(text) : text),

@@ -28,6 +28,7 @@ static FILES: &[(&str, &str)] = files![
     "scan.js",
     "schemas.js",
     "session.js",
+    "subjects.js",
     "topics.js",
     "widgets.css",
     "widgets.js"

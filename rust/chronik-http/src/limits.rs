@@ -28,6 +28,12 @@ pub(crate) const LIST_MAX: usize = 100;
 pub(crate) const RECORDS_MAX: usize = 50;
 /// Keys and values are truncated to this length in a response.
 pub(crate) const SHOWN_BYTES_MAX: usize = 64 << 10;
+/// A larger key or value is not decoded with its schema.
+pub(crate) const DECODED_PAYLOAD_BYTES_MAX: usize = 1 << 20;
+/// The JSON text of a decoded key or value is truncated to this length.
+pub(crate) const DECODED_TEXT_BYTES_MAX: usize = 128 << 10;
+/// Time after which the remaining records of a response are returned without being decoded.
+pub(crate) const DECODE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of headers per record in a response.
 pub(crate) const RECORD_HEADERS_MAX: usize = 32;
 /// The names and values of record headers are truncated to this length in a response.

@@ -1,11 +1,13 @@
 //! The JSON API behind the web UI. Lists are paginated and report their total length.
 
 mod cluster;
+mod decoder;
 mod groups;
 mod log_reader;
 mod records;
 mod scan;
 mod settings;
+mod subjects;
 mod topics;
 
 use serde_json::Value;
@@ -27,6 +29,8 @@ pub(crate) async fn handle_request(
         "/api/topic" => topics::describe(context, request).await,
         "/api/groups" => groups::list(context, request).await,
         "/api/group" => groups::describe(context, request).await,
+        "/api/subjects" => subjects::list(context, request).await,
+        "/api/subject" => subjects::describe(context, request).await,
         "/api/quotas" => settings::list_quotas(context, request).await,
         "/api/configs" => settings::describe_configs(context, request).await,
         "/api/records" => {

@@ -1,5 +1,5 @@
-//! `/api/records` and `/api/schema`: the raw records of one partition, truncated for display, and Avro
-//! schemas. The web UI decodes keys and values itself.
+//! `/api/records` and `/api/schema`: the records of one partition, truncated for display, and the Avro
+//! schemas of an external registry, with which the web UI decodes keys and values itself.
 
 use std::ops::ControlFlow;
 
@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use chronik_wire::batch::{ControlMarker, Record};
 use serde_json::{Value, json};
 
+use super::decoder::Decoder;
 use super::log_reader::LogReader;
 use crate::context::RequestContext;
 use crate::limits;
@@ -31,10 +32,15 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
     let first = requested_offset.min(offsets.end).max(offsets.start);
     let mut records = Vec::new();
     let mut on_record = |record: &Record, is_marker| {
-        records.push(record_json(record, is_marker));
+        records.push((record.clone(), is_marker));
         if records.len() < limits::RECORDS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     let progress = reader.read(first..offsets.end, &mut on_record).await?;
+    let mut decoder = Decoder::new(context, &topic);
+    let mut shown = Vec::new();
+    for (record, is_marker) in &records {
+        shown.push(record_json(record, *is_marker, &mut decoder).await);
+    }
     Ok(json!({
         "served_by": reader.leader.0,
         "start_offset": offsets.start,
@@ -42,17 +48,17 @@ pub(super) async fn list(context: &RequestContext<'_>, request: &Request) -> Res
         "offset": first,
         "next_offset": progress.next_offset,
         "note": progress.note,
-        "records": records,
+        "records": shown,
     }))
 }
 
-pub(super) fn record_json(record: &Record, is_marker: bool) -> Value {
+pub(super) async fn record_json(record: &Record, is_marker: bool, decoder: &mut Decoder<'_>) -> Value {
     let headers = record.headers.iter().take(limits::RECORD_HEADERS_MAX).map(|header| {
         let name = String::from_utf8_lossy(truncate(&header.key, limits::RECORD_HEADER_BYTES_MAX));
         json!({ "name": name, "value": bytes_json(header.value.as_deref(), limits::RECORD_HEADER_BYTES_MAX) })
     });
     let marker = record.key.as_deref().filter(|_| is_marker).and_then(ControlMarker::from_key);
-    json!({
+    let mut shown = json!({
         "offset": record.offset.0,
         "timestamp": record.timestamp,
         "key": bytes_json(record.key.as_deref(), limits::SHOWN_BYTES_MAX),
@@ -60,7 +66,11 @@ pub(super) fn record_json(record: &Record, is_marker: bool) -> Value {
         "headers": headers.collect::<Value>(),
         "headers_left_out": record.headers.iter().skip(limits::RECORD_HEADERS_MAX).count(),
         "marker": marker.map(|marker| if marker == ControlMarker::Commit { "commit" } else { "abort" }),
-    })
+    });
+    if !is_marker {
+        decoder.annotate(record, &mut shown).await;
+    }
+    shown
 }
 
 fn bytes_json(bytes: Option<&[u8]>, bytes_max: usize) -> Value {

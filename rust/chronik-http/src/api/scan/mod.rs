@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use self::filter::Filter;
 use self::merge::{Merge, Order};
+use super::decoder::Decoder;
 use super::log_reader::{EARLIEST, LATEST, LogReader, list_offsets};
 use super::records;
 use crate::context::RequestContext;
@@ -101,18 +102,20 @@ pub(super) async fn scan_page(context: &RequestContext<'_>, request: &Request) -
     let length = |range: Range<i64>| (range.end - range.start).max(0);
     let remaining_offsets: i64 = logs.keys().map(|partition| length(remaining(*partition))).sum();
     let initial_offsets: i64 = logs.keys().map(|partition| length(unread(order, *partition))).sum();
-    let records = merge.matches().iter().map(|found| {
-        let mut shown = records::record_json(&found.record, found.is_marker);
+    let mut decoder = Decoder::new(context, &topic.name);
+    let mut records = Vec::new();
+    for found in merge.matches() {
+        let mut shown = records::record_json(&found.record, found.is_marker, &mut decoder).await;
         shown["partition"] = found.partition.into();
-        shown
-    });
+        records.push(shown);
+    }
     let unavailable = failures.first_key_value().map(|(partition, error)| {
         let (failed, all) = (failures.len(), positions.len());
         format!("{failed} of {all} partitions could not be read; partition {partition}: {}", error.message)
     });
     Ok(json!({
         "partitions": positions.len(),
-        "records": records.collect::<Value>(),
+        "records": records,
         "scanned": initial_offsets - remaining_offsets,
         "remaining": remaining_offsets,
         "limit_reached": merge.next_fetch().is_some(),
