@@ -34,6 +34,19 @@ def test_table_lists_each_client_with_its_pinned_version(module):
         assert client.version in pins
 
 
+@pytest.mark.parametrize(
+    ("client", "folder", "pin"),
+    [
+        ("confluent-kafka for Python", "", "confluent-kafka=={}"),
+        ("franz-go `pkg/sr`", "go", "pkg/sr v{}"),
+        ("`@kafkajs/confluent-schema-registry`", "kafkajs", 'confluent-schema-registry": "{}"'),
+    ],
+)
+def test_clients_page_lists_the_pinned_versions_of_the_registry_clients(client, folder, pin):
+    version = (ROOT / "docs" / "clients.md").read_text().partition(f"| {client} | ")[2].split()[0]
+    assert pin.format(version) in PINS[folder].read_text()
+
+
 @pytest.mark.parametrize("suite", EXCEPTIONS)
 def test_table_lists_every_excluded_test_with_its_reason(suite):
     for test, reason in EXCEPTIONS[suite].items():
