@@ -33,6 +33,7 @@ from tests.tools.stored_data import (
     read_users_acls_and_quotas,
     unpack,
 )
+from tests.tools.stored_schemas import HIGHEST_ID, call, read_schemas
 
 HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
 LATEST_LEVEL = 3
@@ -60,11 +61,11 @@ def test_every_stored_release_has_a_complete_set_of_archives():
 
 
 def archive_param(archive):
-    """Returns an archive as a test parameter. Release 0.1's cleanly stopped servers get the `extended` marker.
+    """Returns an archive as a test parameter. Some sets of cleanly stopped servers get the `extended` marker.
 
     The marker is for slow tests, and servers take seconds to start.
     """
-    is_slow = archive_id(archive) == "release-0.1-servers-stopped"
+    is_slow = archive_id(archive) in {"release-0.1-servers-stopped", "release-0.3-servers-stopped"}
     return pytest.param(archive, marks=[pytest.mark.extended(reason="starts three servers")] if is_slow else [])
 
 
@@ -187,6 +188,14 @@ def test_stored_users_acls_and_delegation_tokens_are_restored(folder, raised, tm
         with Connection(opened.bootstrap_servers) as connection:
             found = connection.ask("DescribeDelegationToken", 1, owners=None)["tokens"]
         assert {token["token_id"]: token["hmac"].hex() for token in found} == tokens
+
+
+@pytest.mark.parametrize("release", ["release-0.3"])
+def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_path):
+    expected = unpack(DATA_DIR / release / "registry" / "cluster.tar.xz", tmp_path)
+    with chronik.Cluster(1, data_dir=tmp_path / "data", schema_registry=True) as opened:
+        assert read_schemas(opened) == expected
+        assert call(opened, "POST", "/subjects/new/versions", {"schema": '"bytes"'})["id"] == HIGHEST_ID + 1
 
 
 @pytest.mark.parametrize("path", HISTORIES, ids=archive_id)

@@ -2,8 +2,8 @@
 
 With a release installed, `python -m tests.tools.stored_data NAME` writes the data set `tests/data/NAME`. It
 contains one archive for each way to run chronik (in process or as servers) and to stop it (cleanly or killed),
-one archive with users, a saved history and a snapshot. Add a set whenever a format changes. Never modify the
-existing sets, because they are the exact output of their releases.
+one archive with users, one with schemas, a saved history and a snapshot. Add a set whenever a format changes.
+Never modify the existing sets, because they are the exact output of their releases.
 
 Each of the four main archives contains the data directories of three nodes, and `expected.json`, which records
 what clients read from the cluster before it was stopped.
@@ -31,6 +31,7 @@ import chronik
 from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceResult, encode_batch, wait_for
 from tests.support.paths import ROOT
 from tests.tools.chaos.servers import NODES, Servers
+from tests.tools.stored_schemas import read_schemas, write_schemas
 
 PartitionId = tuple[str, int]
 """A topic name and a partition index."""
@@ -451,6 +452,17 @@ def write_secured_archive(archive: Path) -> None:
         pack(Path(folder), archive)
 
 
+def write_registry_archive(archive: Path) -> None:
+    """Archives the data of a single node whose Schema Registry has records of every kind."""
+    with tempfile.TemporaryDirectory() as folder:
+        with chronik.Cluster(1, data_dir=Path(folder) / "data", schema_registry=True) as running:
+            write_schemas(running)
+            expected = read_schemas(running)
+        (Path(folder) / "expected.json").write_text(json.dumps(expected, indent=1))
+        archive.parent.mkdir()
+        pack(Path(folder), archive)
+
+
 def write_snapshot(path: Path) -> None:
     """Saves a cluster snapshot, and next to it a JSON file with what clients read from that cluster."""
     with chronik.Cluster(len(NODES), config=WRITE_CONFIG) as running:
@@ -472,6 +484,7 @@ def main(name: str) -> None:
                 pack(Path(folder), set_dir / f"{mode}-{end}.tar.xz")
     write_history(set_dir / "history.jsonl.xz")
     write_secured_archive(set_dir / "secured" / "cluster.tar.xz")
+    write_registry_archive(set_dir / "registry" / "cluster.tar.xz")
     write_snapshot(set_dir / "snapshot.chronik")
 
 
