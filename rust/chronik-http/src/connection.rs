@@ -127,8 +127,9 @@ fn describe_parse_error(error: &hyper::Error) -> HttpError {
             limits::HEAD_BYTES_MAX
         ));
     }
-    Status::BAD_REQUEST
-        .with_message(format!("invalid HTTP request ({error}); Kafka clients must use the Kafka port"))
+    Status::BAD_REQUEST.with_message(format!(
+        "invalid HTTP request ({error}); percent-encode the URL; Kafka clients must use the Kafka port"
+    ))
 }
 
 /// Discards what hyper writes before the first valid request. That can only be its automatic response to a

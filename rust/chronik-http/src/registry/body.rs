@@ -46,7 +46,7 @@ impl BodyReader {
         if length > BODY_BYTES_MAX as u64 {
             return Err(too_large_error());
         }
-        let reservation = self.budget.acquire_many(length as u32).await.ok();
+        let mut reservation = self.budget.acquire_many(length as u32).await.ok();
         let mut bytes = Vec::new();
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| {
@@ -58,6 +58,8 @@ impl BodyReader {
             }
             bytes.extend_from_slice(data);
         }
+        // Return what a chunked body did not use, because the request may now wait for an election.
+        drop(reservation.as_mut().and_then(|reserved| reserved.split(length as usize - bytes.len())));
         Ok(BufferedBody { bytes, _reservation: reservation })
     }
 }

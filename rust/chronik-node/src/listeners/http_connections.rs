@@ -68,7 +68,7 @@ impl HttpConnections {
         let now = Instant::now();
         let candidate = open.iter().min_by_key(|(_, connection)| {
             let idle_since = connection.activity.idle_since();
-            (idle_since.is_none(), connection.protected_until.max(now), idle_since)
+            (idle_since.is_none(), idle_since, connection.protected_until)
         });
         let Some((&id, connection)) = candidate else { return Ok(()) };
         if connection.protected_until > now {
