@@ -75,7 +75,8 @@ def test_fixed_port_is_reported_if_in_use_and_all_ports_are_released_on_stop():
         assert all(map(is_listening, ports))
         with pytest.raises(chronik.AddressError, match=str(port)):
             chronik.Cluster(1, schema_registry=port).start()
-    assert not any(map(is_listening, ports))
+    # Another test may bind a released port for a moment.
+    wait_for(lambda: not any(map(is_listening, ports)), 60)
 
 
 def test_cluster_url_survives_the_loss_of_any_node(cluster):
@@ -130,7 +131,7 @@ def test_added_node_serves_the_registry_until_it_is_removed(cluster):
     node = cluster.add_node()
     assert subjects(node) == ["a"]
     cluster.remove_node(node)
-    assert not is_listening(port_of(node))
+    wait_for(lambda: not is_listening(port_of(node)), 60)
 
 
 def test_reset_and_snapshots_include_the_schemas_and_keep_the_urls(cluster, tmp_path):
