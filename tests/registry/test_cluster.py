@@ -7,6 +7,8 @@ import http.client
 import json
 import select
 import socket
+from contextlib import suppress
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
@@ -65,6 +67,27 @@ def test_registry_is_off_by_default():
                 use()
     with pytest.raises(chronik.InvalidTypeError, match="schema_registry='8081' is not a bool or an int"):
         chronik.Cluster(schema_registry="8081")
+
+
+def registry_threads():
+    threads = set()
+    for task in Path("/proc/self/task").iterdir():
+        with suppress(OSError):  # the thread has just exited
+            if (task / "comm").read_text() == "chronik-schemas\n":
+                threads.add(task.name)
+    return threads
+
+
+@pytest.mark.skipif(not Path("/proc/self/task").is_dir(), reason="counts threads and descriptors in /proc")
+def test_all_registry_ports_share_one_thread_that_serves_nothing_else():
+    others = registry_threads()
+    with chronik.Cluster(1, http=True) as cluster:
+        assert WebClient(cluster.http_url).status("/healthz") == 200
+        assert registry_threads() <= others
+    with chronik.Cluster(3, schema_registry=True) as cluster:
+        assert subjects(cluster) == subjects(cluster.node(2)) == []
+        assert len(registry_threads() - others) == 1
+    wait_for(lambda: registry_threads() <= others, 60)
 
 
 def test_fixed_port_is_reported_if_in_use_and_all_ports_are_released_on_stop():

@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import json
 import resource
+import select
 import socket
 from contextlib import ExitStack, closing
 from urllib.parse import urlsplit
@@ -126,11 +127,9 @@ def test_idle_connection_is_evicted_before_an_older_busy_one():
         # The first connection has been idle the longest, unless it is used again.
         assert exchange(idle[0], "GET", "/") == (200, {})
         assert WebClient(cluster.schema_registry_url).status("/") == 200
-        assert idle[1].sock.recv(1) == b""
+        assert select.select([idle[1].sock], [], [], 20)[0], "closed by the eviction, not by the idle timeout of 30 s"
         assert exchange(idle[0], "GET", "/") == (200, {})
-        busy.setblocking(False)
-        with pytest.raises(BlockingIOError):
-            busy.recv(1)
+        assert not select.select([busy], [], [], 0)[0]
 
 
 def test_web_pages_are_rejected_but_applications_may_use_any_host_name(cluster):
