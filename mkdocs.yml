@@ -35,6 +35,7 @@ nav:
       - pytest.md
       - records.md
       - schema-registry.md
+      - schema-validation.md
       - client-faults.md
       - node-faults.md
       - cluster-control.md

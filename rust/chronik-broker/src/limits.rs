@@ -116,6 +116,12 @@ pub const REGISTRY_RESEND_MS: u64 = 2_000;
 pub const PARSED_SCHEMA_BYTES_MAX: usize = 2 << 20;
 /// Bytes that each schema counts in addition to its text toward [`PARSED_SCHEMA_BYTES_MAX`].
 pub const PARSED_SCHEMA_OVERHEAD_BYTES: usize = 2 << 10;
+/// Time for which a read of the Schema Registry lets produced records pass. A permanently deleted schema can be
+/// accepted for this long.
+pub const SCHEMA_VIEW_AGE_MS_MAX: u64 = 1_000;
+/// Maximum schemas that the validation of one batch holds for its keys, and for its values. Beyond that, it looks them
+/// up again.
+pub const SCHEMAS_CACHED_PER_BATCH_MAX: usize = 32;
 /// Timeout for all share coordinator calls that one share group request needs.
 pub const SHARE_STATE_MS: u64 = 5_000;
 /// Maximum concurrent calls to share coordinators or partition leaders for one share group request.

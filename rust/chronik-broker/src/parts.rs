@@ -22,6 +22,7 @@ use crate::partitions::Partitions;
 use crate::partitions::corrupt_replicas::CorruptReplicas;
 use crate::partitions::reassignment_reports::ReassignmentReports;
 use crate::produce::producer_ids::ProducerIdAllocator;
+use crate::produce::schema_validator::SchemaValidator;
 use crate::produce::verification::TransactionVerifier;
 use crate::runtime::Runtime;
 use crate::schemas::client::RegistryClient;
@@ -66,6 +67,8 @@ pub(crate) struct BrokerParts {
     pub(crate) share_leaders: Rc<ShareLeaders>,
     /// Reads and writes the Schema Registry.
     pub(crate) schemas: Rc<RegistryClient>,
+    /// Validates produced records against the Schema Registry.
+    pub(crate) schema_validator: SchemaValidator,
     /// Runs the coordinators on this shard.
     pub(crate) own_coordinators: Rc<Coordinators>,
     /// Reconciles this shard's replicas with the metadata.
@@ -129,6 +132,7 @@ impl BrokerParts {
         let own_coordinators =
             Rc::new(Coordinators::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)));
         let corrupt_replicas = CorruptReplicas::new(context.clone(), Rc::clone(&controller));
+        let schemas = RegistryClient::new(context.clone(), Rc::clone(&controller), Rc::clone(&coordinators));
         BrokerParts {
             lookup: TopicLookup::new(Arc::clone(&node.metadata), Rc::clone(&controller)),
             topic_configs: TopicConfigs::default(),
@@ -152,7 +156,12 @@ impl BrokerParts {
                 Rc::clone(&own_coordinators),
                 Rc::clone(&corrupt_replicas),
             ),
-            schemas: RegistryClient::new(context.clone(), Rc::clone(&controller), Rc::clone(&coordinators)),
+            schema_validator: SchemaValidator::new(
+                Rc::clone(&schemas),
+                Arc::clone(&node.schemas),
+                Rc::clone(&runtime),
+            ),
+            schemas,
             removal: Removal::new(context.clone(), Rc::clone(&controller)),
             reassignment_reports: ReassignmentReports::new(context, Rc::clone(&controller)),
             node,

@@ -28,6 +28,7 @@ mod quorum;
 pub mod removal;
 mod reply;
 mod resolve;
+mod schema_validation;
 mod shared_map;
 mod size;
 mod snapshot;
@@ -53,3 +54,4 @@ pub use reply::{CommandReply, CreatedTopic, DeletedTopic, ItemError, ReplyBody};
 pub use resolve::{
     CleanupPolicy, ConfigSource, ConfigSynonym, ReadConsistency, ResolvedConfig, TimestampType, TopicConfig,
 };
+pub use schema_validation::{SchemaValidation, SubjectNameStrategy};

@@ -14,6 +14,7 @@ use chronik_wire::types::NodeId;
 use crate::broker_settings::BrokerSettings;
 use crate::config_catalogue::{self, ConfigKey, UnitConversion};
 use crate::image::{MetaImage, Topic};
+use crate::schema_validation::SchemaValidation;
 
 /// The source of a configuration value. The discriminants are Kafka's codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -219,6 +220,7 @@ impl MetaImage {
             min_cleanable_dirty_millionths: parse_ratio_as_millionths(
                 text("min.cleanable.dirty.ratio").as_deref(),
             ),
+            schema_validation: SchemaValidation::resolve(text),
         }
     }
 }
@@ -282,6 +284,8 @@ pub struct TopicConfig {
     /// `min.cleanable.dirty.ratio` in millionths: the fraction of the log that must be uncompacted before
     /// compaction runs.
     pub min_cleanable_dirty_millionths: u32,
+    /// How produced records are validated against the Schema Registry, or `None` if they are not.
+    pub schema_validation: Option<SchemaValidation>,
 }
 
 /// Parses `compression.type`. Returns `None` for `producer`.

@@ -556,3 +556,23 @@ fn dry_run_returns_same_reply_as_apply_and_changes_nothing() {
     assert_eq!(checked.offset, Offset::UNKNOWN);
     assert_eq!(fixture.apply(action).body, checked.body);
 }
+
+#[test]
+fn schema_validation_settings_need_level_3() {
+    let (name, value) = ("confluent.value.schema.validation".to_owned(), Some("true".to_owned()));
+    for (level, expected) in [(Level::V2, ErrorCode::INVALID_CONFIG), (Level::V3, ErrorCode::NONE)] {
+        let mut fixture = TestController::at_level(level, 1);
+        let configs = vec![(name.clone(), value.clone())];
+        let topic = NewTopic { configs: configs.clone(), ..default_new_topic("new", 10) };
+        assert_eq!(error_code(fixture.create_topic(topic)), expected);
+
+        assert_eq!(error_code(fixture.create_topic(default_new_topic("old", 11))), ErrorCode::NONE);
+        let change = ConfigChange {
+            resource: ConfigResource::Topic("old".into()),
+            change: ConfigUpdate::Replace(configs),
+        };
+        fixture.apply(Action::AlterConfigs(AlterConfigs::new(vec![change])));
+        let is_set = fixture.controller.image().topic("old").expect("a topic").configs.contains_key(&name);
+        assert_eq!(is_set, level == Level::V3);
+    }
+}

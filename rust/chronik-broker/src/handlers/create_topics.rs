@@ -164,7 +164,7 @@ fn describe_topic_configs(
         ))
     });
     resolved
-        .filter(|(key, resolved)| !key.is_internal() || resolved.is_set())
+        .filter(|(key, resolved)| key.is_listed_if_unset() || resolved.is_set())
         .map(|(key, resolved)| CreatableTopicConfigs {
             name: key.name.to_owned(),
             value: resolved.value,

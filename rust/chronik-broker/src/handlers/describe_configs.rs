@@ -105,7 +105,7 @@ fn describe_resource(
     let requested_keys = resource.configuration_keys.as_ref().filter(|names| !names.is_empty());
     let is_requested = |entry: &ConfigEntry| match requested_keys {
         Some(names) => names.iter().any(|name| name == entry.name()),
-        None => !entry.key.is_internal() || entry.resolved.is_set(),
+        None => entry.key.is_listed_if_unset() || entry.resolved.is_set(),
     };
     Ok(entries.into_iter().filter(is_requested).collect())
 }

@@ -5,7 +5,8 @@
 //! 1. It validates the single batch of each partition (length, magic, CRC and counts) and its records.
 //! 2. It submits all batches to their replicas before it first suspends, so that the Produce requests of one
 //!    connection can be pipelined and stay in order. If a topic is not yet known on this node, later requests
-//!    of the connection wait until this one has submitted its batches.
+//!    of the connection wait until this one has submitted its batches. They also wait while a batch is validated
+//!    against the Schema Registry (see `produce/schema_validator`).
 //! 3. The first batch of a transaction in a partition is appended only after the transaction coordinator has
 //!    confirmed that the partition belongs to the transaction (KIP-890; see `produce/verification`).
 //! 4. It waits for the acknowledgements that `acks` requires, and responds.
@@ -32,11 +33,13 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use chronik_metadata::{MetaImage, TimestampType, TopicConfig};
+use chronik_metadata::{MetaImage, SchemaValidation, TimestampType, TopicConfig};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::{Acks, AppendError};
 use chronik_wire::api::ApiKey;
-use chronik_wire::batch::{BatchHeader, BatchLimits, Compression, validate_produced};
+use chronik_wire::batch::{
+    BatchHeader, BatchLimits, BatchView, Compression, into_mutable, validate_produced,
+};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
 use chronik_wire::messages::common::LeaderIdAndEpoch;
@@ -72,6 +75,22 @@ struct AppendOptions {
     transaction: Option<ProduceTransaction>,
     /// The faults that a test's interceptions inject into this request.
     faults: Faults,
+}
+
+/// A well-formed batch in the form in which it will be stored.
+struct PreparedBatch {
+    target: ResolvedPartition,
+    batch: BytesMut,
+    header: BatchHeader,
+    append_time_ms: i64,
+}
+
+/// A batch that is submitted only after it has passed schema validation.
+struct DeferredBatch {
+    /// The batch's position in the request.
+    index: usize,
+    prepared: PreparedBatch,
+    settings: SchemaValidation,
 }
 
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
@@ -159,8 +178,8 @@ fn flatten_partitions(
 /// Submits every batch to its replica. Batches of known topics are submitted before the first suspension, and
 /// the others after the metadata read gate.
 ///
-/// The requests of one connection run this function one at a time, so a request that waits for metadata or
-/// for the transaction coordinator is not overtaken by a later one.
+/// The requests of one connection run this function one at a time, so a request that waits for metadata, the
+/// Schema Registry or the transaction coordinator is not overtaken by a later one.
 async fn start_appends(
     context: &Context,
     partitions: &[(TopicNameOrId, i32)],
@@ -172,10 +191,13 @@ async fn start_appends(
     } else {
         Some(context.connection.lock_produce_order().await)
     };
+    let mut deferred = Vec::new();
     let started =
         context.broker.lookup.resolve_partitions(options.deadline_ms, partitions, |index, image, target| {
             let records = records.get_mut(index).and_then(Option::take);
-            start_append(context, image, target, records, options)
+            start_append(context, image, target, records, options, |prepared, settings| {
+                deferred.push(DeferredBatch { index, prepared, settings });
+            })
         });
     let reject_absent = |error| match error {
         PartitionLookupError::Unknown(code) => PendingBatch::Rejected(code.into()),
@@ -183,6 +205,9 @@ async fn start_appends(
     };
     let mut pending: Vec<PendingBatch> =
         started.await.into_iter().map(|started| started.unwrap_or_else(reject_absent)).collect();
+    if !deferred.is_empty() {
+        Box::pin(validate_schemas_and_submit(context, deferred, &mut pending, options)).await;
+    }
     if let Some(transaction) = &options.transaction {
         // Box the future below, because it would otherwise enlarge the future of every Produce request.
         let AppendOptions { acks, deadline_ms, .. } = *options;
@@ -194,13 +219,14 @@ async fn start_appends(
 }
 
 /// Validates one batch and submits it to the local replica, or forwards it to the leader on the pinned
-/// address.
+/// address. A batch that needs schema validation is passed to `defer`, and counts as rejected until it has passed.
 fn start_append(
     context: &Context,
     image: &Arc<MetaImage>,
     target: ResolvedPartition,
     records: Option<Bytes>,
     options: &AppendOptions,
+    defer: impl FnOnce(PreparedBatch, SchemaValidation),
 ) -> PendingBatch {
     let (topic, partition) = (&*target.topic.name, Some(target.key.partition.0));
     if let Some(code) =
@@ -223,8 +249,7 @@ fn start_append(
         Ok(validated) => validated,
         Err(rejection) => return PendingBatch::Rejected(rejection),
     };
-    let transactional = header.attributes.is_transactional();
-    if transactional && options.transaction.is_none() {
+    if header.attributes.is_transactional() && options.transaction.is_none() {
         // A transactional batch requires a transactional id in the request.
         return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
@@ -246,6 +271,47 @@ fn start_append(
             None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
         };
     }
+    let append_time_ms = if settings.timestamp_type == TimestampType::LogAppendTime { wall_ms } else { -1 };
+    let prepared = PreparedBatch { target, batch, header, append_time_ms };
+    let Some(validation) = settings.schema_validation else { return submit(context, prepared, options) };
+    defer(prepared, validation);
+    PendingBatch::Rejected(ErrorCode::REQUEST_TIMED_OUT.into())
+}
+
+/// Validates the deferred batches in order, and replaces their entries in `pending`.
+async fn validate_schemas_and_submit(
+    context: &Context,
+    deferred: Vec<DeferredBatch>,
+    pending: &mut [PendingBatch],
+    options: &AppendOptions,
+) {
+    context.add_trace_step("is validated against the Schema Registry");
+    let validator = &context.broker.schema_validator;
+    let _order_guard =
+        if context.connection.is_forwarded { Some(validator.lock_forwarded_order().await) } else { None };
+    let mut validation = validator.begin_request(options.deadline_ms);
+    for DeferredBatch { index, prepared, settings } in deferred {
+        let PreparedBatch { target, batch, header, append_time_ms } = prepared;
+        let batch = batch.freeze();
+        let outcome = match BatchView::parse(batch.clone()) {
+            Ok(view) => validation.validate(&target.topic.name, settings, &view).await,
+            Err(error) => Err(error.into()),
+        };
+        let Some(batch_state) = pending.get_mut(index) else { continue };
+        *batch_state = outcome.map_or_else(PendingBatch::Rejected, |()| {
+            submit(
+                context,
+                PreparedBatch { target, batch: into_mutable(batch), header, append_time_ms },
+                options,
+            )
+        });
+    }
+}
+
+/// Submits a batch to the local replica.
+fn submit(context: &Context, prepared: PreparedBatch, options: &AppendOptions) -> PendingBatch {
+    let PreparedBatch { target, batch, header, append_time_ms } = prepared;
+    let (key, transactional) = (target.key, header.attributes.is_transactional());
     let (acks, deadline_ms) = (options.acks, options.deadline_ms);
     let needs_verification = options
         .transaction
@@ -259,13 +325,7 @@ fn start_append(
             AppendStart::Appending(host.append(key, batch, acks, deadline_ms))
         }
     });
-    let uses_append_time = settings.timestamp_type == TimestampType::LogAppendTime;
-    PendingBatch::Appending {
-        target,
-        reply,
-        records_and_bytes,
-        append_time_ms: if uses_append_time { wall_ms } else { -1 },
-    }
+    PendingBatch::Appending { target, reply, records_and_bytes, append_time_ms }
 }
 
 /// Copies a batch that is smaller than half of its request frame. The batch would otherwise keep the whole

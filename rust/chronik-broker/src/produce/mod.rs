@@ -9,5 +9,7 @@ pub(crate) mod pending;
 pub(crate) mod producer_id_base;
 pub(crate) mod producer_ids;
 pub(crate) mod record_rules;
+mod schema_rules;
+pub(crate) mod schema_validator;
 pub(crate) mod transactional;
 pub(crate) mod verification;

@@ -45,6 +45,9 @@ fn alter_resource(
         ConfigResource::Topic(name) => {
             let topic =
                 state.image.topic(name).ok_or_else(|| unknown_topic_error(&TopicRef::Name(name.clone())))?;
+            for name in change.change.setting_names() {
+                config_catalogue::check_topic_key_level(name, state.image.level)?;
+            }
             let configs = overrides_after_change(&topic.configs, change, rules)?;
             let topic = Topic { configs, ..Topic::clone(topic) };
             state.image.put_topic(topic);

@@ -44,6 +44,7 @@ fn create_topic(
     check_topic_name(&topic.name)?;
     check_name_and_id_unused(state, topic)?;
     let configs = parse_configs(topic)?;
+    configs.keys().try_for_each(|name| config_catalogue::check_topic_key_level(name, state.image.level))?;
     let partitions = if topic.assignments.is_empty() {
         assign_replicas(state, topic, live, defaults)?
     } else {

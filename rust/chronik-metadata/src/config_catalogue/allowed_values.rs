@@ -14,4 +14,12 @@ pub(super) static READ_CONSISTENCY: &[&str] = &["linearizable", "tail", "local"]
 pub(super) static RECORDING_LEVEL: &[&str] = &["INFO", "DEBUG", "TRACE"];
 pub(super) static ROLES: &[&str] = &["broker", "controller"];
 pub(super) static SECURITY_PROTOCOL: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+pub(super) static SUBJECT_NAME_STRATEGY: &[&str] = &[
+    "TopicNameStrategy",
+    "RecordNameStrategy",
+    "TopicRecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    "io.confluent.kafka.serializers.subject.RecordNameStrategy",
+    "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+];
 pub(super) static TIMESTAMP_TYPE: &[&str] = &["CreateTime", "LogAppendTime"];

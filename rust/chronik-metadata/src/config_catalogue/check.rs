@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 
 use super::key::{ConfigEffect, ConfigKey, ConfigKind, ConfigScope, ValueRule};
 use super::{
@@ -59,6 +60,18 @@ pub fn check_broker_config(config: &BTreeMap<String, String>) -> Result<Validate
         }
     }
     if errors.is_empty() { Ok((accepted, warnings)) } else { Err(errors) }
+}
+
+/// Rejects a topic key that the cluster's level does not allow yet. Nodes of an earlier release reject a command that
+/// names such a key as unknown, so every node must reject it, and must do so again when it replays the log.
+pub(crate) fn check_topic_key_level(name: &str, level: Level) -> Result<(), ItemError> {
+    let Some(key) = topic_key(name).filter(|key| key.level > level) else { return Ok(()) };
+    let message = format!(
+        "The topic setting {name} needs cluster level {}, but the cluster is at level {level}. Upgrade all nodes, then \
+         run `chronik-server level --raise`.",
+        key.level
+    );
+    Err(ItemError::new(ErrorCode::INVALID_CONFIG, message))
 }
 
 /// Whether a remote URL contains credentials. Any `@` counts, because a password with an unescaped `/` looks

@@ -46,6 +46,11 @@ static TOPICS: &[(&str, &str)] = &[
          `linearizable`.",
     ),
     (
+        "chronik.schema.validation.content",
+        "Whether [schema validation](schema-validation.md) also decodes each key or value that it checks, \
+         and rejects data that does not match its schema.",
+    ),
+    (
         "cleanup.policy",
         "`delete` removes old segments according to the retention settings, and `compact` keeps the latest \
          record of each key. The two can be combined.",
@@ -54,6 +59,24 @@ static TOPICS: &[(&str, &str)] = &[
         "compression.type",
         "The codec of stored batches. `producer` stores each batch as it was sent; any other value \
          recompresses batches that use a different codec.",
+    ),
+    (
+        "confluent.key.schema.validation",
+        "Whether the broker rejects a record whose key does not name a schema that is registered under its \
+         subject. See [schema validation](schema-validation.md).",
+    ),
+    (
+        "confluent.key.subject.name.strategy",
+        "How [schema validation](schema-validation.md) derives the subject of a key.",
+    ),
+    (
+        "confluent.value.schema.validation",
+        "Whether the broker rejects a record whose value does not name a schema that is registered under \
+         its subject. See [schema validation](schema-validation.md).",
+    ),
+    (
+        "confluent.value.subject.name.strategy",
+        "How [schema validation](schema-validation.md) derives the subject of a value.",
     ),
     (
         "delete.retention.ms",

@@ -4,6 +4,8 @@
 //! The builder functions are `const`, so the key tables in the neighbouring files are static data with one
 //! line per key.
 
+use chronik_wire::level::Level;
+
 use crate::command::ConfigRules;
 
 /// The type of a configuration value. The discriminants are Kafka's codes (DescribeConfigs v3+).
@@ -93,6 +95,8 @@ pub struct ConfigKey {
     /// Whether an AlterConfigs command may name this broker key, which is true only for the keys of release
     /// 0.1. See [`super::controller_broker_keys`].
     pub(super) is_known_to_controller: bool,
+    /// The lowest cluster level at which this topic key can be set. Releases without that level do not know the key.
+    pub level: Level,
 }
 
 impl ConfigKey {
@@ -108,12 +112,19 @@ impl ConfigKey {
             effect: ConfigEffect::None,
             dynamic_since: ConfigRules::First,
             is_known_to_controller: true,
+            level: Level::V1,
         }
     }
 
     /// Whether the key is internal. As in Kafka, an internal key is listed only where it is set.
     pub fn is_internal(&self) -> bool {
         self.name.starts_with("internal.") || self.name.starts_with("unstable.")
+    }
+
+    /// Whether the key is listed where it is not set. A key that needs a higher level is not, because tools that
+    /// copy a listed configuration would fail on Kafka, and on a cluster below that level.
+    pub fn is_listed_if_unset(&self) -> bool {
+        !self.is_internal() && self.level == Level::V1
     }
 
     /// Returns the documentation string of the key: its valid values, and a note if it has no effect in
@@ -196,6 +207,11 @@ impl ConfigKey {
 
     pub(super) const fn unknown_to_controller(mut self) -> Self {
         self.is_known_to_controller = false;
+        self
+    }
+
+    pub(super) const fn needs_level(mut self, level: Level) -> Self {
+        self.level = level;
         self
     }
 

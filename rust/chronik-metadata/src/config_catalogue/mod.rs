@@ -22,6 +22,7 @@ mod unknown;
 
 use std::sync::OnceLock;
 
+pub(crate) use check::check_topic_key_level;
 pub use check::{
     ValidatedBrokerConfig, check_broker_config, check_dynamic_broker_config, check_group_config,
     check_topic_config, is_secret,

@@ -1,16 +1,32 @@
 //! The table of topic configuration keys, and the broker keys (synonyms) that provide their defaults.
 
+use chronik_wire::level::Level;
+
 use super::allowed_values;
 use super::key::{ConfigKey, ConfigKind, boolean, double, int, list, long, string, without_default};
 
-/// The topic keys of Kafka 4.x and chronik's own, sorted by name.
+/// The topic keys of Kafka 4.x, Confluent's keys for schema validation, and chronik's own, sorted by name.
 pub(super) static TOPIC_KEYS: &[ConfigKey] = &[
     string("chronik.read.consistency", "linearizable").one_of(allowed_values::READ_CONSISTENCY).implemented(),
+    boolean("chronik.schema.validation.content", "false").needs_level(Level::V3).implemented(),
     list("cleanup.policy", "delete").list_of(allowed_values::CLEANUP_POLICY).implemented(),
     int("compression.gzip.level", "-1").minus_one_or_at_least(1),
     int("compression.lz4.level", "9").between(1, 17),
     string("compression.type", "producer").one_of(allowed_values::COMPRESSION).implemented(),
     int("compression.zstd.level", "3").between(-131_072, 22),
+    boolean("confluent.key.schema.validation", "false").needs_level(Level::V3).implemented(),
+    string("confluent.key.subject.name.strategy", "io.confluent.kafka.serializers.subject.TopicNameStrategy")
+        .one_of(allowed_values::SUBJECT_NAME_STRATEGY)
+        .needs_level(Level::V3)
+        .implemented(),
+    boolean("confluent.value.schema.validation", "false").needs_level(Level::V3).implemented(),
+    string(
+        "confluent.value.subject.name.strategy",
+        "io.confluent.kafka.serializers.subject.TopicNameStrategy",
+    )
+    .one_of(allowed_values::SUBJECT_NAME_STRATEGY)
+    .needs_level(Level::V3)
+    .implemented(),
     long("delete.retention.ms", "86400000").at_least(0).implemented(),
     boolean("errors.deadletterqueue.group.enable", "false"),
     long("file.delete.delay.ms", "60000").at_least(0),
