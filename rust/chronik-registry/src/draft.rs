@@ -211,6 +211,7 @@ fn pin_references(
     }
     let pin = |reference: &Reference| {
         let subject = names::qualify(context, &reference.subject);
+        names::check_subject(&subject).map_err(RegistryError::invalid_schema)?;
         let number = Some(reference.version).filter(|number| *number != -1);
         let found = state.find_version(&subject, number, number.is_some()).ok();
         if !found.is_some_and(|version| access.may_read_version(state, version)) {

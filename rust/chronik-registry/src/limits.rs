@@ -4,6 +4,8 @@
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// Time after which a request fails with a 5xx error if the node cannot confirm its state or the change.
 pub const REQUEST_TIMEOUT_MS: u64 = 5_000;
+/// Maximum number of query parameters of a request.
+pub const PARAMETERS_MAX: usize = 128;
 /// Maximum length of the name, namespace and id of an association's resource, in bytes.
 pub const RESOURCE_NAME_BYTES_MAX: usize = 256;
 

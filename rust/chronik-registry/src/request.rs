@@ -38,6 +38,10 @@ impl Request<'_> {
     }
 
     pub(crate) fn parameters(&self) -> Result<Parameters, RegistryError> {
+        if self.query.split('&').nth(limits::PARAMETERS_MAX).is_some() {
+            let message = format!("Too many query parameters. Pass at most {}.", limits::PARAMETERS_MAX);
+            return Err(RegistryError::new(code::BAD_REQUEST, message));
+        }
         let pairs = self.query.split('&').filter(|pair| !pair.is_empty()).map(|pair| {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             Ok((decode(name)?, decode(&value.replace('+', " "))?))
