@@ -49,6 +49,7 @@ SAMPLE_EVENTS = [
     event("member", 350, node=2, group="audit", id="m-2", present=False),
     event("transaction", 100, node=2, transaction="pay", state="Ongoing", producer_id=4, producer_epoch=0),
     event("transaction", 450, node=2, transaction="pay", state="CompleteAbort", producer_id=4, producer_epoch=0),
+    event("schema", 150, node=2, subject="orders-value", change="registered", version=2, id=7),
     request_event(100, "shop", "Produce", "orders"),
     request_event(400, "shop", "Produce", "orders", error="NOT_LEADER_OR_FOLLOWER", steps=STEPS),
     request_event(200, "biller", "JoinGroup", group="billing", error="MEMBER_ID_REQUIRED"),
@@ -97,6 +98,7 @@ def test_each_event_is_drawn_in_its_lane_at_its_time_with_a_tooltip(show_timelin
         ("billing", 210, "rebalances"): ["generation 1, 1 member", "for 20.0 ms"],
         ("audit", 200, "members"): ["auditor is a member", "for 250.0 ms"],
         ("pay", 300): ["aborted", "for 350.0 ms"],
+        ("orders-value", 150): ["orders-value: version 2 registered", "schema ID7"],
         ("shop", 410): ["NOT_LEADER_OR_FOLLOWER", "after 5.0 msdelayed by the test", "leader node 1", "faultcut"],
     }.items():
         page.mouse.move(*coordinates(page, *position))

@@ -1,4 +1,4 @@
-// Builds spans for group memberships, rebalances and transactions.
+// Builds spans for group memberships, rebalances and transactions, and moments for changes to the Schema Registry.
 /** @import { Item, Kinds } from "./types" */
 import { clientName, end, eventsOf, itemAt, requests } from "./events.js";
 import { count, groupBy, seconds } from "./helpers.js";
@@ -81,3 +81,11 @@ function readTransactions(events, transaction) {
   }
 }
 groupBy(eventsOf("transaction"), (event) => event.transaction).forEach(readTransactions);
+
+/** @type {Item[]} */
+export const schemaChanges = eventsOf("schema").map((event) => {
+  const { change, version, id } = event;
+  const subject = event.subject || "default context";
+  const label = typeof version === "number" ? `version ${version} ${change}` : `${change} changed`;
+  return itemAt(event, "other", `${subject}: ${label}`, { label, subject, facts: [["schema ID", id ?? undefined]] });
+});

@@ -1,6 +1,6 @@
 // Filters the items and lays them out in lanes and in the event list.
 /** @import { Filter, Item, Lane, TopicActivity, Track } from "./types" */
-import { memberships, rebalances, transactions } from "./coordinators.js";
+import { memberships, rebalances, schemaChanges, transactions } from "./coordinators.js";
 import {
   anomalies,
   end,
@@ -92,6 +92,7 @@ function filtered({ topic, group, client, search, errors }) {
     memberships: memberships.filter(ofGroup),
     rebalances: rebalances.filter(ofGroup),
     transactions: transactions.filter((item) => !(topic || group || client) || ids.has(item.transaction)),
+    schemaChanges: schemaChanges.filter((item) => !topic || item.subject?.replace(/-(key|value)$/, "") === topic),
   };
 }
 
@@ -135,7 +136,7 @@ export function layOut(filter) {
     bottom = Math.max(bottom + 1, top + 22);
     lanes.push({ section, name, tracks, node, top, height: bottom - top });
   };
-  /** @param {Item[]} items @param {"group" | "client" | "transaction"} key */
+  /** @param {Item[]} items @param {"group" | "client" | "transaction" | "subject"} key */
   const each = (items, key) => {
     const all = [...groupBy(items, (item) => item[key] ?? "")].sort((a, b) => byName(a[0], b[0]));
     lanesLeftOut += all.splice(LANES_PER_SECTION_MAX).length;
@@ -160,6 +161,7 @@ export function layOut(filter) {
   for (const [name, items] of each(shown.requests, "client")) add("Clients", name, [trackOf("", "bars", items)]);
   for (const [name, items] of each(shown.transactions, "transaction"))
     add("Transactions", name, [trackOf("", "spans", items)]);
+  for (const [name, items] of each(shown.schemaChanges, "subject")) add("Schemas", name, [trackOf("", "notes", items)]);
 
   add("Nodes", "Elections", [trackOf("", "notes", shown.elections)]);
   add("Nodes", "Log", [

@@ -54,6 +54,8 @@ export interface Kinds {
   member: Timed & { group: string; id: string; client?: string; present: boolean };
   group_epoch: Timed & { group: string; epoch: number };
   transaction: Timed & { transaction: string; state: string; producer_id: number; producer_epoch: number };
+  /** A change to the Schema Registry. An empty subject stands for the default context. */
+  schema: Timed & { subject: string; change: string; version?: number; id?: number };
   /** A fault with `lasts` set ends at the next fault event with `heals` set. */
   fault: Timed & { text: string; nodes?: number[]; lasts?: boolean; heals?: boolean };
   mark: Timed & { text: string };
@@ -83,6 +85,7 @@ export interface Item {
   client?: string;
   group?: string;
   transaction?: string;
+  subject?: string;
 }
 
 /** Items of one kind within a lane, distributed over rows to reduce overlap. */
