@@ -93,6 +93,8 @@ pub(crate) struct Call {
     pub(crate) connection: u64,
     pub(crate) node: NodeId,
     pub(crate) pinned: bool,
+    /// Whether the frame is a request to the Schema Registry instead of a Kafka request.
+    pub(crate) is_for_registry: bool,
     pub(crate) frame: Bytes,
     /// The incarnation of the node that serves the request, once it has arrived.
     pub(crate) served_by: Option<Incarnation>,
@@ -239,6 +241,7 @@ impl Environment {
             connection,
             node,
             pinned,
+            is_for_registry: false,
             frame,
             served_by: None,
             response: None,
@@ -253,6 +256,20 @@ impl Environment {
         *last_us = at_us;
         self.event_queue.borrow_mut().schedule(at_us, Event::Request(number));
         CallFuture { env: Rc::clone(self), number, timeout: self.sleep(timeout_us) }
+    }
+
+    /// Like [`Environment::send_request`], for a request to a node's Schema Registry on a connection of its own.
+    pub(crate) fn send_registry_request(
+        self: &Rc<Self>,
+        node: NodeId,
+        frame: Bytes,
+        timeout_us: u64,
+    ) -> CallFuture {
+        let connection = self.allocate_id();
+        let response = self.send_request(connection, node, false, frame, timeout_us);
+        self.calls.borrow_mut().entry(response.number).and_modify(|call| call.is_for_registry = true);
+        self.disconnect(connection);
+        response
     }
 
     /// Forgets a closed connection.

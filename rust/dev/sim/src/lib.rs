@@ -23,6 +23,7 @@ mod network;
 mod node;
 mod plan;
 mod random;
+mod registry_endpoint;
 mod schedule;
 mod simulation;
 mod timeline;

@@ -174,6 +174,9 @@ pub struct WorkloadPlan {
     /// Whether there are authenticated users whose passwords and ACLs change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub users: bool,
+    /// Number of clients that register, delete and read schemas.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub registry_clients: usize,
 }
 
 fn is_none(count: &usize) -> bool {

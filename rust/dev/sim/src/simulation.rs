@@ -39,6 +39,7 @@ use crate::network::{Link, Network};
 use crate::node::Timers;
 use crate::plan::Plan;
 use crate::random::{Random, SharedRandom};
+use crate::registry_endpoint::RegistryEndpoint;
 use crate::schedule::OutputMode;
 use faults::FaultState;
 use links::Links;
@@ -398,12 +399,10 @@ impl Simulation {
     }
 
     fn serve_request(&mut self, number: u64) {
-        let Some((id, connection, pinned, frame)) = self
-            .env
-            .calls
-            .borrow()
-            .get(&number)
-            .map(|call| (call.node, call.connection, call.pinned, call.frame.clone()))
+        let Some((id, connection, pinned, is_for_registry, frame)) =
+            self.env.calls.borrow().get(&number).map(|call| {
+                (call.node, call.connection, call.pinned, call.is_for_registry, call.frame.clone())
+            })
         else {
             return;
         };
@@ -434,6 +433,15 @@ impl Simulation {
         }
         let (broker, env, disk) =
             (Rc::clone(&node.broker), Rc::clone(&self.env), server.disk.files().clone());
+        if is_for_registry {
+            let serve = async move {
+                let response = RegistryEndpoint { id, broker, env: Rc::clone(&env) }.serve(&frame).await;
+                if !disk.is_power_cut() {
+                    env.schedule_response(number, Ok(Some(response)));
+                }
+            };
+            return self.env.tasks.borrow().spawn(TaskOwner::Node(id), Box::pin(serve));
+        }
         let connection = node.get_or_accept_connection(connection, pinned, accepted_by.is_some());
         self.env.tasks.borrow().spawn(
             TaskOwner::Node(id),

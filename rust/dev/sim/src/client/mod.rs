@@ -19,6 +19,8 @@ mod producer;
 mod readers;
 mod reads;
 mod requests;
+mod schema_ledger;
+mod schemas;
 mod sessions;
 mod transactions;
 mod users;

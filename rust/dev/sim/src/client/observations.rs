@@ -8,6 +8,7 @@ use std::rc::Rc;
 use chronik_history::{Event, History, Operation, Status, Text};
 use chronik_wire::types::NodeId;
 
+use super::schema_ledger::SchemaLedger;
 use super::{TopicPartition, admin};
 use crate::coverage::CoverageCounters;
 use crate::environment::Environment;
@@ -22,6 +23,7 @@ pub(crate) struct Observations {
     /// The highest end offset that any response has shown, by partition key.
     observed_end_offsets: RefCell<BTreeMap<Text, i64>>,
     acknowledged: Cell<u64>,
+    pub(super) schemas: RefCell<SchemaLedger>,
     violations: RefCell<Vec<String>>,
     /// The rare paths that clients have encountered.
     coverage: CoverageCounters,
@@ -39,6 +41,7 @@ pub(crate) struct HistoryCheckpoint {
     event_count: usize,
     at_ns: u64,
     observed_end_offsets: BTreeMap<Text, i64>,
+    schemas: SchemaLedger,
 }
 
 impl Observations {
@@ -49,6 +52,7 @@ impl Observations {
             history: RefCell::default(),
             observed_end_offsets: RefCell::default(),
             acknowledged: Cell::new(0),
+            schemas: RefCell::default(),
             violations: RefCell::default(),
             coverage: CoverageCounters::default(),
         }
@@ -157,6 +161,7 @@ impl Observations {
             event_count,
             at_ns: self.env.next_timestamp_ns(),
             observed_end_offsets: self.observed_end_offsets.borrow().clone(),
+            schemas: self.schemas.borrow().clone(),
         }
     }
 
@@ -164,6 +169,7 @@ impl Observations {
     /// that it can be checked.
     pub(super) fn rewind_to(&self, checkpoint: &HistoryCheckpoint) -> History {
         self.observed_end_offsets.replace(checkpoint.observed_end_offsets.clone());
+        self.schemas.borrow_mut().rewind_to(&checkpoint.schemas);
         let full_history = self.history.take();
         let mut kept = full_history.events.get(..checkpoint.event_count).unwrap_or_default().to_vec();
         // Responses that arrived after the checkpoint are discarded, so the outcome of these operations is

@@ -14,7 +14,7 @@ use super::members::GroupMember;
 use super::observations::{HistoryCheckpoint, Observations};
 use super::transactions::{self, TransactionalProducer};
 use super::users::{self, User, UserWrites};
-use super::{Client, Topic, TopicPartition, admin, consumer, producer, readers, sessions};
+use super::{Client, Topic, TopicPartition, admin, consumer, producer, readers, schemas, sessions};
 use crate::environment::Environment;
 use crate::plan::WorkloadPlan;
 use crate::random::Random;
@@ -174,6 +174,9 @@ impl Workload {
             }
             self.spawn_client(users::churn_password_and_acls(client("operator", None)));
             self.spawn_client(users::audit_user_writes(client("user-reader", None), writes));
+        }
+        for _ in 0..self.plan.registry_clients {
+            self.spawn_client(schemas::use_registry(client("registry-client", None)));
         }
     }
 

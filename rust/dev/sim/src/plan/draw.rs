@@ -27,6 +27,8 @@ pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
         &cluster,
         duration_ms,
     );
+    // A generator of its own leaves the rest of every seed's plan as it is.
+    workload.registry_clients = if Random::new(!seed).chance(250) { 3 } else { 0 };
     workload.users = random.fork(10).chance(250);
     conditions::maybe_limit_memory(&mut cluster, &mut random.fork(11));
     let faults = operators::with_operator_actions(faults, &mut random.fork(12), &mut cluster, duration_ms);
@@ -122,6 +124,7 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
         copiers: 0,
         newer_copiers: false,
         users: false,
+        registry_clients: 0,
     };
     // Compacted topics get no transactional writers: compaction removes the records of aborted transactions,
     // which the checker would report as lost.

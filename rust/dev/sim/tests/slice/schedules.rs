@@ -82,6 +82,7 @@ fn checker_finds_stale_reads_when_read_gate_is_disabled() {
         .filter_map(|seed| {
             let mut plan = Plan::draw(seed, DURATION_MS);
             plan.cluster.gate_off = true;
+            plan.workload.registry_clients = 0;
             run(&plan, OutputMode::Quiet).findings.first().map(|finding| finding.rule.clone())
         })
         .collect();
@@ -89,4 +90,24 @@ fn checker_finds_stale_reads_when_read_gate_is_disabled() {
     // OFFSET_OUT_OF_RANGE for an offset that another replica has is a stale read too.
     let stale_read_rules = ["stale-read", "false-empty", "end-went-back", "wrong-code"];
     assert!(rules.iter().all(|rule| stale_read_rules.contains(&&**rule)), "unexpected rules: {rules:?}");
+}
+
+#[test]
+fn registry_clients_miss_acknowledged_schemas_only_when_read_gate_is_disabled() {
+    let mut plans = (1..100).map(|seed| Plan::draw(seed, DURATION_MS / 2));
+    let mut plan = plans
+        .find(|plan| plan.cluster.nodes == 3 && !plan.cluster.previous_release)
+        .expect("a plan with three nodes");
+    plan.faults.clear();
+    // Followers learn of a commit long after the client does.
+    plan.network.latency_us = 3_000;
+    (plan.workload.registry_clients, plan.workload.pause_ms, plan.workload.rest_ms) = (3, 20, 0);
+    let outcome = run(&plan, OutputMode::Quiet);
+    assert!(outcome.findings.is_empty(), "{}", describe_findings(&outcome));
+    for path in ["schemas_registered", "schemas_conflicted", "schemas_deleted"] {
+        assert!(outcome.counters.contains_key(path), "{path} was never taken");
+    }
+    plan.cluster.gate_off = true;
+    let findings = run(&plan, OutputMode::Quiet).findings;
+    assert!(findings.iter().any(|finding| finding.text.contains("lacks an acknowledged schema")));
 }
