@@ -26,6 +26,8 @@ pub mod peers;
 pub mod protobuf_descriptors;
 pub mod protobuf_records;
 pub mod protobuf_text;
+pub mod registry_records;
+pub mod registry_requests;
 pub mod requests;
 pub mod samples;
 pub mod schema_frames;
@@ -71,6 +73,8 @@ targets! {
     protobuf_descriptors
     protobuf_records
     protobuf_text
+    registry_records
+    registry_requests
     requests
     samples
     schema_frames

@@ -53,6 +53,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
         NodeMessage::AwaitTopicsReply { call_id: 1 },
         NodeMessage::ForwardRequest { call_id: 1, client: None, frame: bytes.clone() },
         NodeMessage::ForwardReply { call_id: 1, frame: None },
+        NodeMessage::RegistryRead { call_id: 1, from: Offset(3) },
+        NodeMessage::RegistryWrite { call_id: 1, command: bytes.clone() },
+        NodeMessage::RegistryReply { call_id: 1, reply: Some(bytes.clone()) },
     ];
     let position =
         PrefixPosition { up_to: Offset(300), tombstones_below: Offset(7), file: 1, position: 1 << 20 };
