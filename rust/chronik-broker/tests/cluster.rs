@@ -27,6 +27,7 @@ mod reassignments;
 mod record_rules;
 mod restarts;
 mod restored_disks;
+mod schemas;
 mod share_fetches;
 mod share_groups;
 mod share_state;

@@ -410,7 +410,7 @@ fn shutdown_request_is_sent_to_members_until_group_is_empty() {
     );
     broker.streams_heartbeat(heartbeat_request("b", -1));
     let response = broker.streams_heartbeat(join_heartbeat_request("c", stateless_topology(&["t"])));
-    assert_eq!(status_codes(&response), [], "the shutdown request is cleared when the group is empty");
+    assert_eq!(status_codes(&response), [0_i8; 0], "the shutdown request is cleared when the group is empty");
 }
 
 #[test]
