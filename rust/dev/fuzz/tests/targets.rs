@@ -162,6 +162,8 @@ tests! {
     protobuf_descriptors: 300,
     protobuf_records: 2_000,
     protobuf_text: 300,
+    registry_records: 1_000,
+    registry_requests: 1_000,
     requests: 2_000,
     samples: 500,
     schema_frames: 1_000,
