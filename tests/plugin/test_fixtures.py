@@ -532,7 +532,7 @@ def test_unused_plugin_imports_almost_nothing(inner):
             assert not loaded & {"kafka", "asyncio"}
         """
     )
-    inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout").assert_outcomes(passed=1)
+    inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout", "-p", "no:anyio").assert_outcomes(passed=1)
 
 
 def test_missing_extension_module_fails_only_the_tests_that_need_a_cluster(inner, monkeypatch):
