@@ -157,7 +157,7 @@ def test_topics_groups_and_clients_are_on_the_first_screen(show_timeline, page, 
     for name in ("orders", "billing", "shop"):
         expect(page.locator(f'.lane[title="{name}"]')).to_be_in_viewport(ratio=0.9)
     headings = page.locator("#lanes h2").all_text_contents()
-    assert headings == ["Run", "Topics", "Groups", "Clients", "Transactions", "Nodes"]
+    assert headings == ["Run", "Topics", "Groups", "Clients", "Transactions", "Schemas", "Nodes"]
     if more_topics == 500:
         assert "491 other topics" in lane_names(page)
         page.select_option("#topic", "a-499")
