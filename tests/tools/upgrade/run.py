@@ -110,15 +110,21 @@ class Upgrade:
     def _check_old_binary_cannot_join(self, id: int) -> None:
         """Starts the old binary with an empty data directory, first as an initial node and then with --join."""
         servers = self._servers
-        reason = f"the cluster requires level {LATEST_LEVEL}, but node {id} runs release {self._old_version}"
+        requirement = f"the cluster requires level {LATEST_LEVEL}"
+        reason = f"{requirement}, but node {id} runs release {self._old_version}"
         for name, arguments in {"rejoin": [], "join": ["--join", servers.raft_addresses[1]]}.items():
             path, logged = servers.folder / f"{name}.log", servers.log(1).count(reason)
             command = servers.command(self._old, id, "--data-dir", str(servers.folder / name), *arguments)
             with path.open("wb") as log, subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log) as process:
                 try:
-                    wait_for(lambda logged=logged: servers.log(1).count(reason) >= logged + 3, TIMEOUT_SECONDS, reason)
+                    if arguments and self._old_version != "0.1.0":
+                        # A release that knows levels gives up at the handshake, before it sends its join request.
+                        wait_for(lambda path=path: requirement in path.read_text(), TIMEOUT_SECONDS, requirement)
+                    else:
+                        wait_for(lambda n=logged: servers.log(1).count(reason) >= n + 3, TIMEOUT_SECONDS, reason)
                 finally:
                     process.kill()
             assert "is ready" not in path.read_text()
             # Release 0.1 can show the reason only in response to --join.
-            assert not arguments or reason in path.read_text()
+            expected = reason if self._old_version == "0.1.0" else requirement
+            assert not arguments or expected in path.read_text()
