@@ -194,8 +194,8 @@ impl Candidate<'_> {
     }
 }
 
-/// Replaces version -1 with the newest version, and authorizes the references. Whoever may read a schema may read its
-/// references, so a client must not refer to a schema that it may not read.
+/// Replaces version -1 with the newest version, and authorizes the references. A client that may read a schema may also
+/// read its references, so the registering client must be allowed to read each of them.
 fn pin_references(
     state: &RegistryState,
     access: &SubjectAccess,
