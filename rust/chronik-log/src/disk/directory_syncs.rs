@@ -1,14 +1,14 @@
 //! Syncs directories to make file creations, renames and removals durable, where the file system supports it.
 
 use std::fs::File;
-use std::io;
 use std::path::Path;
 
 use parking_lot::Mutex;
 
 use super::DiskError;
-use super::error::{is_directory_sync_unsupported, is_out_of_descriptors};
+use super::error::is_directory_sync_unsupported;
 use super::open_files::open_directory;
+use super::platform::{is_out_of_descriptors, sync_file_system};
 
 /// Syncs the directories under one root directory.
 #[derive(Debug)]
@@ -61,17 +61,6 @@ impl DirectorySyncer {
     /// Closes the descriptor of the root directory.
     pub(super) fn close(&self) {
         *self.root.lock() = None;
-    }
-}
-
-/// Syncs the file system that holds the given file. Returns `None` on platforms without `syncfs`.
-fn sync_file_system(any_of_its_files: &File) -> Option<io::Result<()>> {
-    #[cfg(target_os = "linux")]
-    return Some(rustix::fs::syncfs(any_of_its_files).map_err(io::Error::from));
-    #[cfg(not(target_os = "linux"))]
-    {
-        let _ = any_of_its_files;
-        None
     }
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use rustix::io::Errno;
+use super::platform;
 
 /// A failed disk operation. Every variant names the affected file.
 #[derive(Debug, thiserror::Error)]
@@ -82,57 +82,10 @@ impl DiskFullCause {
                 format!("disk quota exceeded while writing {file}; raise the quota or free space, and retry")
             }
             DiskFullCause::FileSize => {
-                format!("{file} has reached the file size limit; raise the limit (ulimit -f) and retry")
+                format!("{file} has reached the file size limit; {}", platform::FILE_SIZE_REMEDY)
             }
         }
     }
-}
-
-const PERMISSION_REMEDY: &str = "give the user that runs the node read and write permission for this path";
-const UNSUPPORTED_REMEDY: &str =
-    "the file system does not support this operation; use a local file system such as ext4 or XFS";
-const UNREACHABLE_REMEDY: &str =
-    "the file server or FUSE process is not responding; remount the file system and restart the node";
-const DESCRIPTOR_LIMIT_REMEDY: &str = "raise the open file limit (ulimit -n)";
-
-/// The remedy for each error code. `NOTSUP` and `OPNOTSUPP` are the same code on some systems.
-const REMEDIES: &[(Errno, &str)] = &[
-    (Errno::ACCESS, PERMISSION_REMEDY),
-    (Errno::PERM, PERMISSION_REMEDY),
-    (
-        Errno::ROFS,
-        "the file system is read-only, possibly after a disk error; repair it and remount it read-write",
-    ),
-    (
-        Errno::IO,
-        "the disk or its connection is failing; check the kernel log, replace the disk and restart the node",
-    ),
-    (Errno::STALE, "the file handle is stale; remount the file system and restart the node"),
-    (Errno::NOLCK, "the file server does not provide locks; start its lock service or use a local disk"),
-    (Errno::INVAL, UNSUPPORTED_REMEDY),
-    (Errno::NOSYS, UNSUPPORTED_REMEDY),
-    (Errno::NOTSUP, UNSUPPORTED_REMEDY),
-    (Errno::OPNOTSUPP, UNSUPPORTED_REMEDY),
-    (Errno::NOTCONN, UNREACHABLE_REMEDY),
-    (Errno::HOSTDOWN, UNREACHABLE_REMEDY),
-    (Errno::HOSTUNREACH, UNREACHABLE_REMEDY),
-    (Errno::TIMEDOUT, UNREACHABLE_REMEDY),
-    (Errno::NODEV, UNREACHABLE_REMEDY),
-    (Errno::NXIO, UNREACHABLE_REMEDY),
-    // The remedies for `NOSPC` and `DQUOT` apply to failed syncs. For a write these errors become
-    // `DiskError::Full`, and the write is retried when there is space.
-    (Errno::NOSPC, "free space and restart the node"),
-    (Errno::DQUOT, "raise the quota or free space, and restart the node"),
-    (Errno::MFILE, DESCRIPTOR_LIMIT_REMEDY),
-    (Errno::NFILE, DESCRIPTOR_LIMIT_REMEDY),
-    (Errno::NOTDIR, "a file exists where a directory is expected; move or remove the file"),
-];
-
-/// The error codes of file systems that cannot sync directories, such as some network and FUSE file systems.
-const DIRECTORY_SYNC_UNSUPPORTED_CODES: &[Errno] = &[Errno::INVAL, Errno::NOTSUP, Errno::OPNOTSUPP];
-
-fn errno_of(error: &io::Error) -> Option<Errno> {
-    error.raw_os_error().map(Errno::from_raw_os_error)
 }
 
 /// Displays the remedy for an error as a suffix of its message, or nothing if no remedy is known.
@@ -140,28 +93,17 @@ struct Remedy<'a>(&'a io::Error);
 
 impl fmt::Display for Remedy<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let code = errno_of(self.0);
-        match REMEDIES.iter().find(|(known, _)| Some(*known) == code) {
-            Some((_, remedy)) => write!(f, "; {remedy}"),
+        match platform::remedy_for(self.0) {
+            Some(remedy) => write!(f, "; {remedy}"),
             None => Ok(()),
         }
     }
 }
 
-/// Whether the process or the system has run out of file descriptors.
-pub(crate) fn is_out_of_descriptors(error: &io::Error) -> bool {
-    matches!(errno_of(error), Some(Errno::MFILE | Errno::NFILE))
-}
-
-/// Whether the device cannot read a sector, or the file system has found a checksum mismatch.
-pub(crate) fn is_media_error(error: &io::Error) -> bool {
-    matches!(errno_of(error), Some(Errno::IO | Errno::BADMSG))
-}
-
 /// Whether the error from a directory sync means that the file system does not support the operation.
 pub(super) fn is_directory_sync_unsupported(error: &DiskError) -> bool {
     let DiskError::Io { source, .. } = error else { return false };
-    errno_of(source).is_some_and(|code| DIRECTORY_SYNC_UNSUPPORTED_CODES.contains(&code))
+    platform::is_sync_unsupported(source)
 }
 
 impl DiskError {
@@ -186,8 +128,10 @@ impl DiskError {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
+    use rustix::io::Errno;
+
     use super::*;
 
     const PATH: &str = "/data/t-0/state";

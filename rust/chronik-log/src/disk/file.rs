@@ -6,9 +6,8 @@
 //! replica.
 
 use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, ErrorKind, IoSlice};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,8 +23,8 @@ use super::read_only::ReadOnlyDisk;
 use super::reading::{list_directories, list_names, read_file};
 use super::removal::{BackgroundRemover, is_pending_removal};
 use super::reserve::DiskReserve;
-use super::{Disk, DiskError, DiskFile, LinkState, sharing};
-use crate::limits::{LINK_CHECK_INTERVAL_MS, VECTORED_CHUNKS_MAX};
+use super::{Disk, DiskError, DiskFile, LinkState, platform, sharing};
+use crate::limits::LINK_CHECK_INTERVAL_MS;
 
 /// A data directory on the file system, with one subdirectory per partition.
 #[derive(Debug)]
@@ -43,6 +42,8 @@ impl FileDisk {
     /// removals.
     pub fn open(root: &Path) -> Result<FileDisk, DiskError> {
         fs::create_dir_all(root).map_err(|source| DiskError::from_io("create directory", root, source))?;
+        platform::recover_interrupted_operations(root)
+            .map_err(|source| DiskError::from_io("recover the files in", root, source))?;
         let disk = FileDisk {
             root: root.to_path_buf(),
             unsynced_dirs: Mutex::default(),
@@ -70,9 +71,9 @@ impl FileDisk {
         Ok(Arc::new(OsFile::new(descriptor, length)))
     }
 
-    fn file_system_stats(&self) -> Result<rustix::fs::StatVfs, DiskError> {
-        rustix::fs::statvfs(&self.root)
-            .map_err(|error| DiskError::from_io("inspect the file system of", &self.root, error.into()))
+    fn volume_space(&self) -> Result<platform::VolumeSpace, DiskError> {
+        platform::volume_space(&self.root)
+            .map_err(|source| DiskError::from_io("inspect the file system of", &self.root, source))
     }
 }
 
@@ -87,7 +88,7 @@ impl Disk for FileDisk {
 
     fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
         let path = self.root.join(dir);
-        match DirBuilder::new().mode(0o700).create(&path) {
+        match platform::create_private_dir(&path) {
             Ok(()) => {
                 let mut unsynced = self.unsynced_dirs.lock();
                 unsynced.insert(dir.to_string());
@@ -112,7 +113,7 @@ impl Disk for FileDisk {
 
     fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         self.open_path(
-            OpenOptions::new().read(true).write(true).create_new(true).mode(0o600),
+            platform::private_file_options().read(true).write(true).create_new(true),
             self.root.join(dir).join(name),
         )
     }
@@ -132,7 +133,7 @@ impl Disk for FileDisk {
 
     fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError> {
         let path = self.root.join(dir).join(from);
-        fs::rename(&path, self.root.join(dir).join(to))
+        platform::rename(&path, &self.root.join(dir).join(to))
             .map_err(|source| DiskError::from_io("rename", &path, source))
     }
 
@@ -160,8 +161,7 @@ impl Disk for FileDisk {
     }
 
     fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
-        let stat = self.file_system_stats()?;
-        Ok(Some(stat.f_bavail.saturating_mul(stat.f_frsize)))
+        Ok(Some(self.volume_space()?.available_bytes))
     }
 
     fn grow_reserve(&self, bytes: u64) -> Result<(), DiskError> {
@@ -177,8 +177,7 @@ impl Disk for FileDisk {
     }
 
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
-        let stat = self.file_system_stats()?;
-        Ok(Some(stat.f_blocks.saturating_mul(stat.f_frsize)))
+        Ok(Some(self.volume_space()?.total_bytes))
     }
 }
 
@@ -210,7 +209,7 @@ impl OsFile {
         self.check_writable()?;
         let guard = self.in_place_change_lock.lock();
         let file = self.descriptor.get_or_reopen().map_err(|source| self.io_error("open", source))?;
-        if self.has_other_links(&file)? || (truncates && sharing::is_open_elsewhere(&file) == Some(true)) {
+        if self.has_other_links(&file)? || (truncates && platform::is_open_elsewhere(&file) == Some(true)) {
             sharing::replace_by_copy(&self.descriptor, &file)?;
         }
         Ok(guard)
@@ -257,7 +256,7 @@ impl OsFile {
             return None;
         }
         let mut buffer = vec![0; at_most.max(at_least).min(remaining)];
-        let read = read_from_page_cache(file, &mut buffer, position)?;
+        let read = platform::read_from_page_cache(file, &mut buffer, position)?;
         if read >= at_least {
             buffer.truncate(read);
             return Some(Ok(Bytes::from(buffer)));
@@ -268,29 +267,9 @@ impl OsFile {
     }
 
     fn overwrite(&self, file: &File, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
-        file.write_all_at(bytes, position).map_err(|source| self.io_error("write", source))?;
+        platform::write_all_at(file, bytes, position).map_err(|source| self.io_error("write", source))?;
         self.length.fetch_max(position + bytes.len() as u64, Ordering::AcqRel);
         Ok(())
-    }
-
-    fn write_buffers(&self, file: &File, start: u64, buffers: &[Bytes]) -> Result<u64, DiskError> {
-        let mut position = start;
-        for group in buffers.chunks(VECTORED_CHUNKS_MAX) {
-            let mut slices: Vec<IoSlice<'_>> = group.iter().map(|buffer| IoSlice::new(buffer)).collect();
-            let mut remaining = slices.as_mut_slice();
-            IoSlice::advance_slices(&mut remaining, 0);
-            while !remaining.is_empty() {
-                let written = match rustix::io::pwritev(file, remaining, position) {
-                    Ok(0) => return Err(self.io_error("append to", ErrorKind::WriteZero.into())),
-                    Ok(written) => written,
-                    Err(rustix::io::Errno::INTR) => continue,
-                    Err(error) => return Err(self.io_error("append to", error.into())),
-                };
-                position += written as u64;
-                IoSlice::advance_slices(&mut remaining, written);
-            }
-        }
-        Ok(position)
     }
 }
 
@@ -302,7 +281,7 @@ impl DiskFile for OsFile {
     fn append(&self, buffers: &[Bytes]) -> Result<u64, DiskError> {
         self.modify(|file| {
             let start = self.len();
-            match self.write_buffers(file, start, buffers) {
+            match platform::write_buffers_at(file, buffers, start) {
                 Ok(end) => {
                     self.length.store(end, Ordering::Release);
                     Ok(start)
@@ -311,7 +290,7 @@ impl DiskFile for OsFile {
                     // A failed write, for example on a full disk, may have stored some bytes. Remove them, so
                     // that the append is all or nothing.
                     file.set_len(start).map_err(|source| self.io_error("truncate", source))?;
-                    Err(error)
+                    Err(self.io_error("append to", error))
                 }
             }
         })
@@ -375,21 +354,4 @@ impl DiskFile for OsFile {
             .sync()
             .map_err(|source| DiskError::from_sync_failure("sync", self.descriptor.path(), source))
     }
-}
-
-/// Reads only bytes that are in the page cache and returns their number, or `None` if the non-blocking read
-/// is unsupported or fails.
-#[cfg(target_os = "linux")]
-fn read_from_page_cache(file: &File, buffer: &mut [u8], position: u64) -> Option<usize> {
-    let mut slices = [io::IoSliceMut::new(buffer)];
-    match rustix::io::preadv2(file, &mut slices, position, rustix::io::ReadWriteFlags::NOWAIT) {
-        Ok(read) => Some(read),
-        Err(rustix::io::Errno::AGAIN) => Some(0),
-        Err(_) => None,
-    }
-}
-
-#[cfg(not(target_os = "linux"))]
-fn read_from_page_cache(_: &File, _: &mut [u8], _: u64) -> Option<usize> {
-    None
 }

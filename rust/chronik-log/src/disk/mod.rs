@@ -21,6 +21,8 @@ mod non_blocking;
 #[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod open_files;
 #[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
+mod platform;
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod read_only;
 #[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod reading;
@@ -39,11 +41,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 pub use error::{DiskError, DiskFullCause};
-pub(crate) use error::{is_media_error, is_out_of_descriptors};
 pub use file::FileDisk;
 pub use mem::{BitFlip, DiskFault, DiskImage, FaultPlan, FileScope, MemDisk, UnsyncedPolicy};
 pub use non_blocking::{ColdBytes, read_non_blocking};
 pub use open_files::limit_open_files;
+pub(crate) use platform::{is_media_error, is_out_of_descriptors};
 pub use read_only::ReadOnlyDisk;
 
 /// The hard link state of an open file.

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::error::is_out_of_descriptors;
+use super::platform::{directory_options, is_out_of_descriptors};
 
 /// The maximum number of files examined to find one to evict.
 const EVICTION_SCAN_MAX: usize = 1024;
@@ -47,7 +47,7 @@ struct OpenFileTable {
 
 /// Opens a directory so that it can be synced.
 pub(super) fn open_directory(path: &Path) -> io::Result<File> {
-    OPEN_FILES.open(OpenOptions::new().read(true), path)
+    OPEN_FILES.open(&directory_options(), path)
 }
 
 /// Runs an operation that needs a descriptor. If none is available, evicts an idle log file and retries.

@@ -7,9 +7,9 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use super::DiskError;
 use super::open_files::retry_if_out_of_descriptors;
 use super::removal::is_pending_removal;
+use super::{DiskError, platform};
 
 /// Returns the sorted names of the directories in `root`, except those that are being removed.
 pub(super) fn list_directories(root: &Path) -> Result<Vec<String>, DiskError> {
@@ -55,11 +55,11 @@ pub(super) fn read_file(
     let mut buffer = Vec::with_capacity(max_length);
     while buffer.len() < max_length {
         let from = position + buffer.len() as u64;
-        // Read into uninitialized memory, because zeroing it first would cost more than the copy.
-        match rustix::io::pread(file, rustix::buffer::spare_capacity(&mut buffer), from) {
+        match platform::read_into_spare_capacity(file, &mut buffer, from) {
             Ok(0) => return Err(past_end()),
-            Ok(_) | Err(rustix::io::Errno::INTR) => {}
-            Err(source) => return Err(DiskError::from_io("read", path, source.into())),
+            Ok(_) => {}
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(source) => return Err(DiskError::from_io("read", path, source)),
         }
     }
     buffer.truncate(max_length);

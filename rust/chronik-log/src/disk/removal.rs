@@ -7,7 +7,6 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::DiskError;
 use super::open_files::{RemainingHandles, retry_if_out_of_descriptors};
-use super::sharing::is_open_elsewhere;
+use super::platform::{self, is_open_elsewhere};
 
 /// A file, or a set of directories, up to this size is removed on the calling thread.
 const INLINE_REMOVAL_BYTES_MAX: u64 = 16 << 20;
@@ -61,7 +60,7 @@ impl BackgroundRemover {
         let large = fs::metadata(path)?.len() > INLINE_REMOVAL_BYTES_MAX;
         // If the file cannot be opened, it is still removed, on this thread.
         let open = if large { OpenOptions::new().write(true).open(path).ok() } else { None };
-        fs::remove_file(path)?;
+        platform::remove_file(path)?;
         if let Some(file) = open {
             self.enqueue(PendingRemoval::File(file, RemainingHandles::for_path(path)));
         }
@@ -82,7 +81,7 @@ impl BackgroundRemover {
             // may still have the new name.
             if !is_small && fs::rename(path, &removed_path).is_ok() {
                 renamed.push(removed_path.into());
-            } else if let Err(source) = retry_if_out_of_descriptors(|| fs::remove_dir_all(path))
+            } else if let Err(source) = retry_if_out_of_descriptors(|| platform::remove_dir(path))
                 && source.kind() != io::ErrorKind::NotFound
             {
                 failure.get_or_insert(DiskError::from_io("remove directory", path, source));
@@ -143,7 +142,7 @@ impl PendingRemoval {
             }
             PendingRemoval::Directory(path) => {
                 // Anything that cannot be removed now is removed at the next start.
-                let _ = truncate_large_files(&path).and_then(|()| fs::remove_dir_all(&path));
+                let _ = truncate_large_files(&path).and_then(|()| platform::remove_dir(&path));
             }
         }
     }
@@ -160,7 +159,7 @@ fn truncate_large_files(dir: &Path) -> io::Result<()> {
         let entry = entry?;
         if entry.metadata()?.len() > UNTHROTTLED_BYTES_MAX {
             let file = OpenOptions::new().write(true).open(entry.path())?;
-            fs::remove_file(entry.path())?;
+            platform::remove_file(&entry.path())?;
             truncate_in_steps(&file)?;
         }
     }
@@ -171,9 +170,9 @@ fn truncate_large_files(dir: &Path) -> io::Result<()> {
 /// synced, because otherwise the syncs of other files would wait for all the space that the file system has
 /// yet to free.
 fn truncate_in_steps(file: &File) -> io::Result<()> {
-    let metadata = file.metadata()?;
-    let mut length = metadata.len();
-    while length > 0 && metadata.nlink() == 0 && is_open_elsewhere(file) == Some(false) {
+    let is_unlinked = platform::links_of_file(file)?.count == 0;
+    let mut length = file.metadata()?.len();
+    while length > 0 && is_unlinked && is_open_elsewhere(file) == Some(false) {
         length = length.saturating_sub(TRUNCATE_STEP_BYTES);
         file.set_len(length)?;
         file.sync_data()?;

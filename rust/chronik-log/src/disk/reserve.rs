@@ -3,10 +3,10 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use super::DiskError;
+use super::platform::{allocate, links_of_path, private_file_options};
 
 const FILE_NAME: &str = "space.reserved";
 
@@ -24,15 +24,19 @@ impl DiskReserve {
     /// Returns the size of the reserve. A file with other hard links counts as empty, because it must not be
     /// truncated.
     pub(super) fn bytes(&self) -> u64 {
-        fs::metadata(&self.path).map_or(0, |file| if file.nlink() > 1 { 0 } else { file.len() })
+        fs::metadata(&self.path).map_or(0, |file| if self.has_other_links() { 0 } else { file.len() })
+    }
+
+    fn has_other_links(&self) -> bool {
+        links_of_path(&self.path).is_ok_and(|links| links.count > 1)
     }
 
     /// Grows the reserve to `bytes`.
     pub(super) fn grow_to(&self, bytes: u64) -> Result<(), DiskError> {
-        if fs::metadata(&self.path).is_ok_and(|file| file.nlink() > 1) {
+        if self.has_other_links() {
             fs::remove_file(&self.path).map_err(|source| DiskError::from_io("remove", &self.path, source))?;
         }
-        let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&self.path);
+        let file = private_file_options().write(true).create(true).truncate(false).open(&self.path);
         let filled = file.and_then(|file| allocate(&file, bytes).or_else(|_| grow_by_writing(&file, bytes)));
         filled.map_err(|source| DiskError::from_io("reserve space in", &self.path, source))
     }
@@ -45,16 +49,6 @@ impl DiskReserve {
     }
 }
 
-#[cfg(target_os = "linux")]
-fn allocate(file: &File, bytes: u64) -> io::Result<()> {
-    Ok(rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes)?)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn allocate(_: &File, _: u64) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
-}
-
 /// Grows the file to `bytes` by writing to it. This is the fallback where `fallocate` is unavailable, as on
 /// some network file systems.
 fn grow_by_writing(mut file: &File, bytes: u64) -> io::Result<()> {
@@ -64,14 +58,15 @@ fn grow_by_writing(mut file: &File, bytes: u64) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::MetadataExt;
-
     use super::*;
 
     const MIB: u64 = 1 << 20;
 
     #[test]
+    #[cfg(unix)]
     fn reserve_allocates_blocks_and_releases_them_in_steps() {
+        use std::os::unix::fs::MetadataExt;
+
         let folder = tempfile::tempdir().unwrap();
         let reserve = DiskReserve::in_dir(folder.path());
         let allocated = || fs::metadata(&reserve.path).unwrap().blocks() * 512;

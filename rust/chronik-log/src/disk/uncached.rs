@@ -12,6 +12,7 @@ use bytes::Bytes;
 
 use super::DiskError;
 use super::open_files::retry_if_out_of_descriptors;
+use super::platform::read_direct;
 use super::reading::read_file;
 
 /// Works like [`read_file`]. The file is open only during the call, because a log must copy a segment that is
@@ -34,30 +35,6 @@ pub(super) fn read(
     let file = retry_if_out_of_descriptors(|| File::open(path));
     let file = file.map_err(|source| DiskError::from_io("open", path, source))?;
     read_file(&file, path, length, position, requested)
-}
-
-/// Reads up to `length` bytes from the device. The kernel first writes back any dirty pages of the range.
-#[cfg(target_os = "linux")]
-fn read_direct(path: &Path, position: u64, length: usize) -> io::Result<Bytes> {
-    use rustix::fs::{Mode, OFlags};
-
-    use crate::limits::DIRECT_READ_ALIGNMENT_BYTES as ALIGNMENT;
-
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::DIRECT;
-    let file = retry_if_out_of_descriptors(|| Ok(rustix::fs::open(path, flags, Mode::empty())?))?;
-    let skipped = (position % ALIGNMENT as u64) as usize;
-    let aligned_length = (skipped + length).next_multiple_of(ALIGNMENT);
-    let mut buffer = vec![0_u8; aligned_length + ALIGNMENT];
-    let start = buffer.as_ptr().align_offset(ALIGNMENT);
-    let read = rustix::io::retry_on_intr(|| {
-        rustix::io::pread(&file, &mut buffer[start..start + aligned_length], position - skipped as u64)
-    })?;
-    Ok(Bytes::from(buffer).slice(start + skipped..start + read.clamp(skipped, skipped + length)))
-}
-
-#[cfg(not(target_os = "linux"))]
-fn read_direct(_: &Path, _: u64, _: usize) -> io::Result<Bytes> {
-    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::disk::DiskError;
+use crate::disk::{DiskError, platform};
 
 /// The number of open files, and the limit on it.
 #[derive(Debug)]
@@ -58,7 +58,7 @@ impl DescriptorCounter {
             return Ok(());
         }
         self.rejected_opens.fetch_add(1, Ordering::Relaxed);
-        let source = io::Error::from_raw_os_error(rustix::io::Errno::MFILE.raw_os_error());
+        let source = io::Error::from_raw_os_error(platform::OUT_OF_DESCRIPTORS_CODE);
         Err(DiskError::Io { file: path.to_owned(), action, source })
     }
 }

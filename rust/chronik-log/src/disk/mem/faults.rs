@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use chronik_splitmix::SplitMix;
 use parking_lot::Mutex;
 
-use crate::disk::DiskError;
+use crate::disk::{DiskError, platform};
 use crate::limits::FAULT_PLANS_MAX;
 
 /// A kind of injected disk fault.
@@ -217,10 +217,10 @@ impl FaultInjector {
             return Ok(());
         }
         let code = match fault {
-            DiskFault::Open => rustix::io::Errno::MFILE,
-            _ => rustix::io::Errno::IO,
+            DiskFault::Open => platform::OUT_OF_DESCRIPTORS_CODE,
+            _ => platform::DEVICE_ERROR_CODE,
         };
-        let source = io::Error::from_raw_os_error(code.raw_os_error());
+        let source = io::Error::from_raw_os_error(code);
         Err(DiskError::Io { file: path.to_owned(), action, source })
     }
 }
