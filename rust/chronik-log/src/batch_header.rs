@@ -38,7 +38,7 @@ mod tests {
         let header = parse_single_batch(&bytes).unwrap();
         assert_eq!((header.base_offset, header.next_offset()), (Offset(7), Offset(10)));
         assert_eq!(header.max_timestamp, 1_000);
-        assert_eq!(header.crc, crc32c::crc32c(&bytes[BATCH_CRC_START..]));
+        assert_eq!(header.crc, chronik_wire::crc::crc32c(&bytes[BATCH_CRC_START..]));
     }
 
     #[test]

@@ -6,6 +6,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::crc::crc32c;
 
 const MAGIC_BYTES: usize = 8;
 const HEAD_BYTES: usize = MAGIC_BYTES + 4;
@@ -20,7 +21,7 @@ pub(crate) fn begin_blob(magic: [u8; MAGIC_BYTES], bytes: usize) -> BytesMut {
 
 /// Fills in the CRC of the body.
 pub(crate) fn fill_in_crc(out: &mut BytesMut) {
-    let crc = crc32c::crc32c(&out[HEAD_BYTES..]);
+    let crc = crc32c(&out[HEAD_BYTES..]);
     out[MAGIC_BYTES..HEAD_BYTES].copy_from_slice(&crc.to_be_bytes());
 }
 
@@ -38,7 +39,7 @@ pub(crate) fn verify_and_open(
     if found != magic[..] {
         return Err(DecodeError::inconsistent("unexpected magic number"));
     }
-    if crc != crc32c::crc32c(&bytes[HEAD_BYTES..]) {
+    if crc != crc32c(&bytes[HEAD_BYTES..]) {
         return Err(DecodeError::inconsistent("CRC mismatch"));
     }
     Ok(reader)

@@ -19,6 +19,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::batch::BatchHeader;
+use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
 use crate::batch_header::{self, BATCH_CRC_START};
@@ -112,7 +113,7 @@ impl EntryLocation {
         location[8..16].copy_from_slice(&self.first_index.0.to_be_bytes());
         location[16..].copy_from_slice(&self.position.to_be_bytes());
         rest.copy_from_slice(fields);
-        crc32c::crc32c(&covered)
+        crc32c(&covered)
     }
 }
 
@@ -276,7 +277,7 @@ impl EntryHeader {
         }
         if self.kind == EntryKind::Batch {
             let batch = batch_header::parse_single_batch(data)?;
-            if batch.crc != crc32c::crc32c(&data[BATCH_CRC_START..]) {
+            if batch.crc != crc32c(&data[BATCH_CRC_START..]) {
                 return Err("record batch has a CRC mismatch");
             }
             if batch.base_offset != self.base_offset || batch.next_offset() != self.next_offset() {
@@ -297,7 +298,7 @@ fn data_crc(kind: EntryKind, data: &[u8]) -> u32 {
         EntryKind::Batch => data.get(..BATCH_CRC_START).unwrap_or(data),
         EntryKind::Noop | EntryKind::ConfigChange | EntryKind::Control => data,
     };
-    crc32c::crc32c(covered)
+    crc32c(covered)
 }
 
 /// Copies `N` bytes from `position` of a header. Callers pass constant positions that are in bounds.

@@ -10,6 +10,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
+use chronik_wire::crc::crc32c;
 use chronik_wire::types::DirectoryId;
 
 use crate::disk::Disk;
@@ -209,7 +210,7 @@ impl DiskHistory {
             out.put_u128(directory.0);
             epoch.encode(&mut out);
         }
-        let crc = crc32c::crc32c(&out);
+        let crc = crc32c(&out);
         out.put_u32(crc);
         out.resize(out.len().next_multiple_of(SECTOR_BYTES), 0);
         out.freeze()
@@ -227,7 +228,7 @@ impl DiskHistory {
         let count = reader.read_count(HISTORY_PEERS_MAX, 16 + DiskEpoch::BYTES)?;
         let peer = |_| Ok((DirectoryId(reader.read_u128()?), DiskEpoch::decode(&mut reader)?));
         let peers = (0..count).map(peer).collect::<Result<_, DecodeError>>()?;
-        let crc = crc32c::crc32c(&bytes[..bytes.len() - reader.remaining()]);
+        let crc = crc32c(&bytes[..bytes.len() - reader.remaining()]);
         if reader.read_u32()? != crc {
             return Err(DecodeError::inconsistent("history file has a CRC mismatch"));
         }

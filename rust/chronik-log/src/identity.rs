@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::crc::{crc32c, crc32c_append};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -320,13 +321,13 @@ fn encode(record: &IdentityRecord) -> Bytes {
         out.put_slice(&LEVELS_MAGIC);
         out.put_u16(record.levels.required.0);
         out.put_u16(record.levels.active.0);
-        out.put_u32(crc32c::crc32c(&out));
+        out.put_u32(crc32c(&out));
     }
-    out.put_u32(crc32c::crc32c(&body));
+    out.put_u32(crc32c(&body));
     out.put_slice(&body);
     if let Some(owner) = record.owner {
         out.put_slice(&OWNER_MAGIC);
-        out.put_u32(crc32c::crc32c(&owner.0.to_be_bytes()));
+        out.put_u32(crc32c(&owner.0.to_be_bytes()));
         out.put_i32(owner.0);
     }
     out.freeze()
@@ -346,7 +347,7 @@ fn decode(bytes: Bytes) -> Result<IdentityRecord, DecodeError> {
     }
     let member = |_| Ok((NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?)));
     let members = (0..count).map(member).collect::<Result<_, DecodeError>>()?;
-    if crc != crc32c::crc32c(&bytes[body_start..bytes.len() - reader.remaining()]) {
+    if crc != crc32c(&bytes[body_start..bytes.len() - reader.remaining()]) {
         return Err(DecodeError::inconsistent("identity file has a CRC mismatch"));
     }
     Ok(IdentityRecord { directory, members, owner: decode_owner(reader)?, levels })
@@ -362,7 +363,7 @@ fn decode_levels(reader: &mut Reader) -> Result<StoredLevels, DecodeError> {
         return Err(DecodeError::inconsistent("identity file has an invalid magic number"));
     }
     let levels = reader.take(4)?;
-    if reader.read_u32()? != crc32c::crc32c_append(crc32c::crc32c(&magic), &levels) {
+    if reader.read_u32()? != crc32c_append(crc32c(&magic), &levels) {
         return Err(DecodeError::inconsistent("cluster level in the identity file has a CRC mismatch"));
     }
     let mut levels = Reader::new(levels);
@@ -380,7 +381,7 @@ fn decode_owner(mut reader: Reader) -> Result<Option<NodeId>, DecodeError> {
         return Err(DecodeError::inconsistent("identity file has an invalid node id record"));
     }
     let (crc, owner) = (reader.read_u32()?, reader.read_i32()?);
-    if crc != crc32c::crc32c(&owner.to_be_bytes()) {
+    if crc != crc32c(&owner.to_be_bytes()) {
         return Err(DecodeError::inconsistent("node id record in the identity file has a CRC mismatch"));
     }
     Ok(Some(NodeId(owner)))

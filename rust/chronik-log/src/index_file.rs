@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
 use crate::disk::{Disk, DiskError, DiskFile};
@@ -132,7 +133,7 @@ pub(crate) fn encode(summary: &SegmentSummary, points: &[IndexPoint]) -> Bytes {
     for block in blocks {
         let start = out.len();
         block.iter().for_each(|point| put_point(&mut out, point));
-        let crc = crc32c::crc32c(&out[start..]);
+        let crc = crc32c(&out[start..]);
         out.put_u32(crc);
     }
     out.freeze()
@@ -283,7 +284,7 @@ impl IndexFile {
         let length = points * POINT_BYTES;
         let file = self.disk.open(&self.dir, &self.name).ok()?;
         let bytes = file.read_at(position as u64, length + CRC_BYTES, length + CRC_BYTES).ok()?;
-        let crc = crc32c::crc32c(&bytes[..length]);
+        let crc = crc32c(&bytes[..length]);
         let mut reader = Reader::new(bytes);
         let read = read_points(&mut reader, points).ok()?;
         (reader.read_u32() == Ok(crc)).then_some(read)

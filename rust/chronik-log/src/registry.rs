@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use chronik_wire::crc::crc32c;
 use chronik_wire::types::{PartitionIndex, PartitionKey, TopicId};
 use parking_lot::Mutex;
 
@@ -197,14 +198,14 @@ fn encode<'a>(operation: u32, replicas: impl IntoIterator<Item = &'a ReplicaId>)
         out.put_u128(key.topic.0);
         out.put_i32(key.partition.0);
         out.put_u32(*generation);
-        out.put_u32(crc32c::crc32c(&out[start..]));
+        out.put_u32(crc32c(&out[start..]));
     }
     out.freeze()
 }
 
 /// Decodes a record of [`RECORD_BYTES`] bytes into operation and replica. Returns `None` on a CRC mismatch.
 fn decode(mut record: &[u8]) -> Option<(u32, ReplicaId)> {
-    let crc = crc32c::crc32c(&record[..RECORD_BYTES - 4]);
+    let crc = crc32c(&record[..RECORD_BYTES - 4]);
     let operation = record.get_u32();
     let key = PartitionKey::new(TopicId(record.get_u128()), PartitionIndex(record.get_i32()));
     let generation = record.get_u32();

@@ -6,6 +6,7 @@
 //! ```
 
 use bytes::{BufMut, Bytes};
+use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
 use crate::entry::EntryLocation;
@@ -44,7 +45,7 @@ impl SegmentHeader {
         if raw[..8] != MAGIC {
             return Err("segment magic is missing");
         }
-        if raw[8..12] != crc32c::crc32c(&raw[12..]).to_be_bytes() {
+        if raw[8..12] != crc32c(&raw[12..]).to_be_bytes() {
             return Err("segment header has a CRC mismatch");
         }
         let field = |position: usize, length: usize| {

@@ -16,6 +16,7 @@
 
 use std::sync::Arc;
 
+use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
 use crate::disk::{Disk, DiskError, DiskFile};
@@ -281,7 +282,7 @@ fn slot_crc(slot: usize, fields: &[u8]) -> u32 {
     let (number, rest) = covered.split_at_mut(8);
     number.copy_from_slice(&(slot as u64).to_be_bytes());
     rest.copy_from_slice(fields);
-    crc32c::crc32c(&covered)
+    crc32c(&covered)
 }
 
 fn slot_position(slot: usize) -> u64 {

@@ -9,9 +9,9 @@ use bytes::{BufMut, Bytes};
 use chronik_broker::stored::partition_of_directory;
 use chronik_log::{DiskFile, StoredLevels, is_log_file_name};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::crc::crc32c_append;
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
-use crc32c::crc32c_append;
 
 use crate::error::RecoveryError;
 use crate::limits::FRAME_BYTES_MAX;

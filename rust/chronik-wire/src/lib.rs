@@ -43,6 +43,7 @@
 pub mod api;
 pub mod batch;
 pub mod codec;
+pub mod crc;
 pub mod error_code;
 pub mod error_response;
 pub mod frame;

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_wire::crc::crc32c_append;
 use chronik_wire::types::Offset;
-use crc32c::crc32c_append;
 
 use super::manifest::{Manifest, PrefixFileMetadata, file_name, index_file_name, segment_id};
 use super::prefix::{Prefix, PrefixFile, scan_file};

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::crc::crc32c_append;
 use chronik_wire::types::Offset;
-use crc32c::crc32c_append;
 
 use super::CompactedInfo;
 use super::manifest::{Manifest, PrefixFileMetadata, PrefixId, file_name, index_file_name, segment_id};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use chronik_wire::crc::crc32c_append;
 use chronik_wire::types::Offset;
-use crc32c::crc32c_append;
 
 use super::manifest::{PrefixFileMetadata, PrefixId, file_name, segment_id};
 use super::prefix::{PrefixFile, build_file_header};

@@ -69,7 +69,7 @@ impl BatchView {
 /// Computes the CRC32C of a batch, from the attributes to the end.
 pub(super) fn checksum(batch: &[u8]) -> u32 {
     let checked = batch.get(CRC_COVERS_FROM..).unwrap_or_default();
-    crc32c::crc32c(checked)
+    crate::crc::crc32c(checked)
 }
 
 /// Splits a records field into its batches.
