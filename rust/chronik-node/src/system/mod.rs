@@ -8,3 +8,4 @@ pub mod fork;
 pub(crate) mod memory;
 pub(crate) mod permissions;
 pub(crate) mod random;
+pub(crate) mod tuning;
