@@ -24,6 +24,7 @@ pub mod limits;
 mod listeners;
 mod network;
 mod peers;
+mod platform;
 mod security_review;
 mod server;
 mod shard;

@@ -10,7 +10,7 @@
 
 use std::cell::RefCell;
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{BorrowedFd, FromRawFd, OwnedFd, RawFd};
 use std::path::PathBuf;
 use std::sync::Once;
 
@@ -100,6 +100,7 @@ fn is_claimed(fd: RawFd, claims: &Claims) -> bool {
 
 #[cfg(target_os = "linux")]
 fn path_of(descriptor: BorrowedFd<'_>) -> Option<PathBuf> {
+    use std::os::fd::AsRawFd;
     std::fs::read_link(format!("{FD_DIRECTORY}/{}", descriptor.as_raw_fd())).ok()
 }
 

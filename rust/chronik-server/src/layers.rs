@@ -102,7 +102,7 @@ impl Layers<'_> {
     /// Replaces a leading `~/` with the home directory. No shell expands it in a configuration file or in
     /// `--flag=~/path`.
     pub(crate) fn expand_home(&self, path: &str) -> PathBuf {
-        match (path.strip_prefix("~/"), self.environment.get("HOME")) {
+        match (path.strip_prefix("~/"), self.environment.get(crate::platform::HOME_VARIABLE)) {
             (Some(relative), Some(home)) => PathBuf::from(home).join(relative),
             _ => PathBuf::from(path),
         }

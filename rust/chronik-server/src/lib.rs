@@ -30,6 +30,7 @@ mod logging;
 mod misplaced;
 mod notify;
 mod output;
+mod platform;
 mod security;
 mod serve;
 pub mod settings;

@@ -5,8 +5,6 @@
 //! needs no regular expressions. The targets `chronik_server::fetch_handler` and `chronik_raft::read_index`
 //! are documented for operators, so they are fixed names and not module paths.
 
-use std::io::IsTerminal;
-
 use thiserror::Error;
 use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
@@ -40,7 +38,7 @@ pub(crate) fn init(filter: &str) {
     let filter = parse_filter(filter).unwrap_or(default);
     let layer = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal())
+        .with_ansi(crate::platform::stderr_supports_escape_codes())
         .with_filter(filter);
     let _ = tracing_subscriber::registry().with(layer).try_init();
 }

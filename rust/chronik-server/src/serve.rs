@@ -8,10 +8,10 @@ use chronik_node::address::listen_host;
 use chronik_node::{AutoReadmit, HostPort, NodeError, NodeId, NodeOptions, NodeServer, RemovalClient};
 use chronik_wire::level::LevelSupport;
 use thiserror::Error;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 
 use crate::notify;
+use crate::platform::Signals;
 use crate::settings::Settings;
 use crate::settings::replication::{KAFKA_MIN_INSYNC_REPLICAS, KAFKA_REPLICATION_FACTOR};
 use crate::settings::storage::KAFKA_SEGMENT_BYTES;
@@ -289,32 +289,6 @@ async fn wait_and_announce_ready(node: &NodeServer, may_readmit: bool) -> Result
 /// How often readiness is polled. This delays only the log line and the status notification; clients are
 /// served in the meantime.
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-/// The handlers for SIGTERM and SIGINT, which stop the server, and for SIGXFSZ, which is ignored.
-struct Signals {
-    terminate: Signal,
-    interrupt: Signal,
-    /// Handling SIGXFSZ makes a write beyond `ulimit -f` fail with an error, as on a full disk, instead of
-    /// killing the process.
-    _file_too_large: Signal,
-}
-
-impl Signals {
-    fn listen() -> io::Result<Signals> {
-        Ok(Signals {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-            _file_too_large: signal(SignalKind::from_raw(rustix::process::Signal::XFSZ.as_raw()))?,
-        })
-    }
-
-    async fn next(&mut self) -> &'static str {
-        tokio::select! {
-            _ = self.terminate.recv() => "SIGTERM received",
-            _ = self.interrupt.recv() => "SIGINT received",
-        }
-    }
-}
 
 /// Builds the node's options from the settings.
 ///

@@ -85,7 +85,7 @@ impl Snapshot {
 
 fn write_file(snapshot: &Snapshot, path: &Path) -> io::Result<()> {
     let content = encode(snapshot).map_err(io::Error::other)?;
-    let mut file = crate::system::permissions::create_private_file(path)?;
+    let mut file = crate::platform::create_private_file(path)?;
     file.write_all(&[MAGIC, &[VERSION]].concat())?;
     let mut compressor = zstd::Encoder::new(file, zstd::DEFAULT_COMPRESSION_LEVEL)?;
     compressor.set_pledged_src_size(Some(content.len() as u64))?;

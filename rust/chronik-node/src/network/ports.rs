@@ -9,8 +9,8 @@ use std::net::{Shutdown, SocketAddr, ToSocketAddrs};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::limits;
 use crate::system::fork::PortClaim;
+use crate::{limits, platform};
 
 /// A port that is bound on one or more IP addresses but is not listening yet.
 pub(crate) struct BoundPort {
@@ -134,11 +134,7 @@ fn bind(address: SocketAddr) -> io::Result<(Socket, PortClaim)> {
     // claimed would not know that it must close its copy of the socket.
     PortClaim::bind(|| {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-        // Connections of a previous incarnation may still be in TIME_WAIT, and must not prevent a restarted
-        // node from binding its port.
-        #[cfg(unix)]
-        socket.set_reuse_address(true)?;
-        socket.bind(&address.into())?;
+        platform::bind_listener(&socket, address)?;
         let bound = socket.local_addr()?.as_socket();
         Ok((socket, bound.ok_or_else(|| io::Error::from(io::ErrorKind::AddrNotAvailable))?))
     })

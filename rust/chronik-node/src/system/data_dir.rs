@@ -1,18 +1,16 @@
 //! A node's data directory: creating it, locking it against other nodes, and the durability of writes to it.
 
 use std::fmt;
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels};
-use rustix::fs::FlockOperation;
-use rustix::io::Errno;
 
 use super::fork::DirectoryClaim;
-use super::permissions::{create_private_directory, create_private_file};
 use crate::error::NodeError;
+use crate::platform::{create_private_directory, create_private_file};
 
 /// Whether a record is synced to disk before it is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -46,7 +44,7 @@ impl Drop for DataDirLock {
     /// Unlocks explicitly. Merely closing the file would leave the lock held by a recently forked child until
     /// that child has closed its copy of the descriptor.
     fn drop(&mut self) {
-        let _ = rustix::fs::flock(&self.file, FlockOperation::Unlock);
+        let _ = self.file.unlock();
     }
 }
 
@@ -71,14 +69,14 @@ pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirL
     let claim = DirectoryClaim::new(directory).map_err(|source| failed_at("open", directory, source))?;
     let path = directory.join("lock");
     let lock = create_private_file(&path).map_err(|source| failed_at("write", &path, source))?;
-    match rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive) {
+    match lock.try_lock() {
         Ok(()) => {}
-        Err(Errno::WOULDBLOCK) => {
+        Err(TryLockError::WouldBlock) => {
             return Err(failed(
                 "in use by another node; stop that node or choose another directory".to_owned(),
             ));
         }
-        Err(error) => return Err(failed_at("lock", &path, error.into())),
+        Err(TryLockError::Error(error)) => return Err(failed_at("lock", &path, error)),
     }
     let disk = FileDisk::open(directory).map_err(|error| failed(error.to_string()))?;
     if !disk.supports_directory_sync() {

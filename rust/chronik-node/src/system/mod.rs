@@ -1,10 +1,9 @@
-//! Access to the operating system: time, randomness, memory and descriptor limits, the data directory and its
-//! permissions, and `fork` handling.
+//! Access to the operating system: time, randomness, memory and descriptor limits, the data directory, and
+//! `fork` handling. The calls that differ between systems are in `platform`.
 
 pub(crate) mod clock;
 pub(crate) mod data_dir;
 pub(crate) mod descriptors;
 pub mod fork;
 pub(crate) mod memory;
-pub(crate) mod permissions;
 pub(crate) mod random;

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +12,8 @@ use chronik_recovery::{Backup, BackupStart, Progress, RecoveryError};
 
 use super::common::{CommandResult, STANDARD_STREAM, describe_backup, wall_ms};
 use super::progress::with_progress;
-use crate::output;
 use crate::settings::Settings;
+use crate::{output, platform};
 
 pub(super) fn run(settings: &Settings, path: &Path, allow_incomplete: bool) -> CommandResult {
     let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::new(&settings.data_dir.value));
@@ -58,7 +57,7 @@ fn write_file(disk: &Arc<dyn Disk>, path: &Path) -> CommandResult<Backup> {
     });
     let backup = written.inspect_err(|_| drop(fs::remove_file(&partial)))?;
     // Backups often go to network file systems, some of which cannot sync a directory.
-    let _ = File::open(path.with_file_name(".")).and_then(|directory| directory.sync_all());
+    let _ = platform::sync_directory(&path.with_file_name("."));
     Ok(backup)
 }
 
@@ -67,7 +66,7 @@ fn create_locked(path: &Path) -> io::Result<File> {
     if File::open(path).is_ok_and(|leftover| leftover.try_lock().is_ok()) {
         fs::remove_file(path)?;
     }
-    let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+    let file = platform::create_private_file(path)?;
     // On a file system without locks, the check above fails too, so the file is still safe.
     let _ = file.try_lock();
     Ok(file)

@@ -1,13 +1,14 @@
 //! Prints the progress of a command to standard error: as one changing line on a terminal, and otherwise as lines at
 //! growing intervals.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use chronik_recovery::Progress;
 
 use crate::dump::text::format_size;
+use crate::platform::stderr_supports_escape_codes;
 
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
 const INTERVAL_MAX: Duration = Duration::from_secs(10);
@@ -26,16 +27,17 @@ pub(super) fn with_progress<T>(work: impl FnOnce(&Progress) -> T) -> T {
 
 fn print_until(finished: &Receiver<()>, progress: &Progress) -> io::Result<()> {
     let (mut out, mut interval) = (io::stderr(), INTERVAL_MIN);
+    let is_terminal = stderr_supports_escape_codes();
     while finished.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
         let Some((phase, done, total)) = progress.current() else { continue };
         let percent = done.saturating_mul(100).checked_div(total).unwrap_or(100);
         let line = format!("{phase}: {} of {} ({percent}%)", format_size(done), format_size(total));
-        if out.is_terminal() {
+        if is_terminal {
             write!(out, "{CLEAR_LINE}{line}")?;
         } else {
             writeln!(out, "{line}")?;
             interval = INTERVAL_MAX.min(2 * interval);
         }
     }
-    if out.is_terminal() { write!(out, "{CLEAR_LINE}") } else { Ok(()) }
+    if is_terminal { write!(out, "{CLEAR_LINE}") } else { Ok(()) }
 }

@@ -7,6 +7,7 @@ use chronik_broker::stored::partition_of_directory;
 use chronik_log::{Disk, LogError, ReadOnlyDisk, read_identity};
 
 use super::DumpError;
+use crate::platform::resolve_path;
 
 /// The maximum number of data directories that the error message suggests when the user specifies their
 /// parent directory.
@@ -21,7 +22,7 @@ pub(super) enum DumpInput {
 
 pub(super) fn classify_path(path: &Path) -> Result<DumpInput, DumpError> {
     let display_path = path.display();
-    let path = path.canonicalize().map_err(|error| {
+    let path = resolve_path(path).map_err(|error| {
         DumpError::NotFound(format!(
             "cannot open {display_path}: {error}; specify the data directory of a node"
         ))

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 use super::PeerSecurity;
 use super::handshake::{Handshake, HandshakeError};
 use super::stream::PeerStream;
-use crate::limits;
+use crate::{limits, platform};
 
 /// Connects to `address`, authenticates and exchanges handshakes. Returns the stream and the remote node's
 /// handshake.
@@ -113,23 +113,19 @@ pub(super) fn set_dead_peer_timeout(stream: &TcpStream, limit: Duration) {
     if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
         tracing::debug!(%error, "cannot enable TCP keepalive on a peer connection");
     }
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    if let Err(error) = SockRef::from(stream).set_tcp_user_timeout(Some(limit)) {
+    if let Err(error) = platform::set_unacknowledged_timeout(&SockRef::from(stream), limit) {
         tracing::debug!(%error, "cannot set TCP_USER_TIMEOUT on a peer connection");
     }
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    let _ = (stream, limit);
 }
 
 /// Limits the unsent bytes in the kernel's send buffer (`TCP_NOTSENT_LOWAT`), because urgent messages cannot
 /// overtake bytes that are already there.
 pub(super) fn limit_unsent_bytes(stream: &TcpStream) {
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    if let Err(error) = SockRef::from(stream).set_tcp_notsent_lowat(limits::PEER_WRITE_BYTES as u32) {
+    if let Err(error) =
+        platform::set_unsent_bytes_limit(&SockRef::from(stream), limits::PEER_WRITE_BYTES as u32)
+    {
         tracing::debug!(%error, "cannot set TCP_NOTSENT_LOWAT on a peer connection");
     }
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    let _ = stream;
 }
 
 static LOOKUPS_IN_FLIGHT: AtomicUsize = AtomicUsize::new(0);
