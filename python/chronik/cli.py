@@ -14,6 +14,7 @@ from typing import TextIO
 from . import _chronik
 from ._cli.failures import USAGE_ERRORS, format_error
 from ._cli.terminal import print_notice
+from ._platform import system
 from .errors import ChronikError
 
 # The status that shells report for a process killed by SIGPIPE.
@@ -24,10 +25,10 @@ def main(args: Sequence[str] | None = None) -> int:
     """Runs the ``chronik`` command and returns its exit code."""
     try:
         return _main(args)
-    except BrokenPipeError:
-        # As in `chronik demo | head -1`: the reader has closed the pipe.
-        return EXIT_UNREAD
     except OSError as error:
+        if system.is_broken_pipe(error):
+            # As in `chronik demo | head -1`: the reader has closed the pipe.
+            return EXIT_UNREAD
         if error.errno not in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO):
             raise
         _discard_stream(sys.stdout, error)
@@ -47,7 +48,7 @@ def _flush() -> None:
 
 def _discard_stream(stream: TextIO, error: OSError) -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())
-    if not isinstance(error, BrokenPipeError):
+    if not system.is_broken_pipe(error):
         _print_error(f"cannot write the output: {error}; redirect it to another file or device")
 
 

@@ -11,6 +11,7 @@ from collections import Counter
 
 from .._kafka.client.brokers import Brokers
 from .._kafka.protocol.messages import FieldDict
+from .._platform import system
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
 from . import limits
 from .background_tasks import NodeStorage, collect_tasks, fetch_tasks_over_http, read_storage
@@ -168,7 +169,7 @@ def _format_tasks(tasks: list[FieldDict], total: int) -> list[str]:
 
 
 def _format_truncated_table(rows: list[FieldDict], total: int, *names: str) -> list[str]:
-    shown = rows[: limits.SHOWN_ROWS_MAX] if sys.stdout.isatty() else rows
+    shown = rows[: limits.SHOWN_ROWS_MAX] if system.is_terminal(sys.stdout) else rows
     lines = format_table(shown, *names)
     if len(shown) < total:
         lines.append(f"({total - len(shown):,} more{' with --json' if len(rows) == total else ''})")

@@ -16,6 +16,7 @@ from .._kafka.client.consumer import NO_END, Consumer, Cursor, FetchedBatch
 from .._kafka.client.coordinator import GroupState, commit, read_group
 from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve_position
 from .._kafka.protocol.batch import Record
+from .._platform import system
 from .._schemas.decoding import Decoder
 from ..errors import ChronikError
 from . import limits
@@ -123,7 +124,7 @@ class _Printer:
 
     def __init__(self, brokers: Brokers, decoder: Decoder | None, options: Namespace) -> None:
         self._brokers, self._decoder, self._options = brokers, decoder, options
-        self._is_terminal = sys.stdout.isatty()
+        self._is_terminal = system.is_terminal(sys.stdout)
         self.counts: Counter[str] = Counter()
 
     def show(self, batch: FetchedBatch) -> None:

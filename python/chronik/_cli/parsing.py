@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from . import limits
-from .terminal import escape_unprintable
+from .terminal import escape_unprintable, ignoring_broken_pipe
 
 if TYPE_CHECKING:
     from _typeshed import SupportsWrite
@@ -107,7 +107,7 @@ class Parser(argparse.ArgumentParser):
 
     def _print_message(self, message: str, file: SupportsWrite[str] | None = None) -> None:
         # Before Python 3.11, argparse raises on a closed pipe, which would change the exit status.
-        with contextlib.suppress(BrokenPipeError):
+        with ignoring_broken_pipe():
             super()._print_message(message, file)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
 import stat
 import sys
 from argparse import Namespace
@@ -17,6 +16,7 @@ from .._formats.lines import LineError
 from .._formats.records import InputOptions, looks_like_header, read_records
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.producer import NewRecord, Producer
+from .._platform import system
 from ..errors import ChronikError
 from .terminal import Progress, format_count, print_notice, print_result
 
@@ -38,9 +38,9 @@ def produce(brokers: Brokers, options: Namespace) -> None:
     if is_new and not options.quiet:
         others = [topic["name"] for topic in brokers.retry(brokers.metadata)["topics"] if not topic["is_internal"]]
         print_notice(f"created topic {options.topic!r}, which did not exist{did_you_mean(options.topic, others)}")
-    is_interactive = _STANDARD_INPUT in paths and sys.stdin.isatty()
+    is_interactive = _STANDARD_INPUT in paths and system.is_terminal(sys.stdin)
     if is_interactive and not options.quiet:
-        print_notice("Type one record per line. Press Ctrl-D to finish.")
+        print_notice(f"Type one record per line. Press {system.END_OF_INPUT_KEYS} to finish.")
     try:
         with Progress("writing", "record", total, enabled=not (is_interactive or options.quiet)) as progress:
             _write_inputs(producer, paths, options, progress)
@@ -137,10 +137,5 @@ def _read_chunks(descriptor: int, before_waiting: Callable[[], None]) -> Iterato
     Calls ``before_waiting`` before a read that would block. The caller flushes its records there, because a source
     such as ``tail -f`` may stay idle for hours.
     """
-    while True:
-        if not select.select([descriptor], [], [], 0)[0]:
-            before_waiting()
-            select.select([descriptor], [], [])
-        if not (chunk := os.read(descriptor, limits.READ_BYTES)):
-            return
+    while chunk := system.read_input(descriptor, limits.READ_BYTES, before_waiting):
         yield chunk

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from .._cluster import launch
 from .._cluster.base import runtime_of
+from .._platform import system
 from ..errors import AddressError, ChronikWarning
 from .failures import UsageError
 from .terminal import print_lines, print_notice
@@ -36,7 +37,7 @@ def run_cluster(options: Namespace) -> None:
     if "ports" in kwargs:
         kwargs["ports"] = _parse_ports(options.ports) if options.ports else None
     terminated = threading.Event()
-    signal.signal(signal.SIGTERM, lambda *_: terminated.set())
+    signal.signal(system.STOP_SIGNAL, lambda *_: terminated.set())
     cluster = Cluster(**kwargs) if options.open is None else Cluster.open(options.open, **kwargs)
     with running_cluster(cluster, "--ports"):
         print_lines(f"bootstrap servers: {cluster.bootstrap_servers}")
@@ -51,7 +52,7 @@ def run_cluster(options: Namespace) -> None:
         with contextlib.suppress(KeyboardInterrupt):
             print_lines("Press Ctrl-C to stop the cluster.")
             sys.stdout.flush()
-            terminated.wait()
+            system.wait_interruptibly(terminated)
 
 
 @contextlib.contextmanager

@@ -11,10 +11,11 @@ import os
 import stat
 import sys
 import unicodedata
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TextIO
 
 from .._common import clock
+from .._platform import system
 from . import limits
 
 _GAP = "  "
@@ -35,9 +36,19 @@ def print_lines(*lines: str) -> None:
     sys.stdout.writelines(f"{escape_unprintable(line)}\n" for line in lines)
 
 
+@contextlib.contextmanager
+def ignoring_broken_pipe() -> Iterator[None]:
+    """Suppresses the error of a write to a pipe that the reader has closed."""
+    try:
+        yield
+    except OSError as error:
+        if not system.is_broken_pipe(error):
+            raise
+
+
 def print_notice(text: str) -> None:
     """Prints a message to standard error. The command continues if that pipe is closed."""
-    with contextlib.suppress(BrokenPipeError):
+    with ignoring_broken_pipe():
         sys.stderr.write(f"{_CLEAR_LINE if can_redraw(sys.stderr) else ''}{escape_unprintable(text)}\n")
 
 
@@ -57,7 +68,7 @@ def print_result(as_json: bool, value: object, lines: Iterable[str]) -> None:
 
 def confirm(prompt: str) -> bool:
     """Asks for confirmation in a terminal. Without a terminal, returns True."""
-    if not (sys.stdin.isatty() and sys.stderr.isatty()):
+    if not (system.is_terminal(sys.stdin) and system.is_terminal(sys.stderr)):
         return True
     sys.stderr.write(f"{escape_unprintable(prompt)} [y/N] ")
     sys.stderr.flush()
@@ -66,7 +77,7 @@ def confirm(prompt: str) -> bool:
 
 def can_redraw(stream: TextIO) -> bool:
     """Whether the stream is a terminal that supports cursor movement."""
-    return stream.isatty() and os.environ.get("TERM") != "dumb"
+    return system.supports_escape_codes(stream) and os.environ.get("TERM") != "dumb"
 
 
 def is_file(stream: TextIO) -> bool:
@@ -75,7 +86,7 @@ def is_file(stream: TextIO) -> bool:
 
 
 def _terminal_width(stream: TextIO) -> int:
-    return (os.get_terminal_size(stream.fileno()).columns or 80) if stream.isatty() else sys.maxsize
+    return (os.get_terminal_size(stream.fileno()).columns or 80) if system.is_terminal(stream) else sys.maxsize
 
 
 def format_count(count: int, noun: str) -> str:

@@ -13,6 +13,7 @@ import atexit
 import os
 
 from .. import _chronik
+from .._platform import system
 from ..errors import ForkError
 from . import logs
 
@@ -30,7 +31,7 @@ def install_hooks() -> None:
         _installed = True
         atexit.register(_at_exit)
         _chronik.install_fork_handlers()
-        os.register_at_fork(after_in_child=_after_fork_in_child)
+        system.call_after_fork(_after_fork_in_child)
 
 
 def check_process(pid: int) -> None:
