@@ -82,7 +82,17 @@ pub(crate) const PENDING_SNAPSHOTS_MAX: usize = 16;
 pub(crate) const SLAB_BYTES: usize = 64 << 10;
 
 /// Maximum number of buffers in one vectored write, which is `IOV_MAX` on Linux.
+#[cfg(unix)]
 pub(crate) const VECTORED_CHUNKS_MAX: usize = 1024;
+
+/// Size of the buffer in which small writes are joined, and files are copied, on Windows.
+#[cfg(windows)]
+pub(crate) const WRITE_BUFFER_BYTES: usize = 256 << 10;
+
+/// The pauses between attempts to rename or remove a file that another Windows program, such as a virus
+/// scanner, has opened exclusively.
+#[cfg(windows)]
+pub(crate) const SHARING_RETRY_PAUSES_MS: [u64; 7] = [1, 4, 15, 30, 100, 250, 600];
 
 /// Maximum number of fault plans that a `MemDisk` holds at a time.
 pub(crate) const FAULT_PLANS_MAX: usize = 256;
