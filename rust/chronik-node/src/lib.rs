@@ -12,8 +12,8 @@
 //! - [`NodeServer`] (`server`): one node per process, for `chronik-server`.
 //!
 //! Both start a node through `launch`, which opens it on each `shard`, connects its `peers` and opens its
-//! `listeners`. These modules build on `security_review`, `client_security`, `tls`, `network`, `system` and
-//! `telemetry`.
+//! `listeners`. These modules build on `security_review`, `client_security`, `tls`, `network`, `system`,
+//! `platform` and `telemetry`.
 
 mod client_security;
 mod embedded;

@@ -65,11 +65,13 @@ fn malformed_input_closes_only_its_own_connection() {
     produce_acked(&cluster, "t", b"still works");
 }
 
+#[cfg(unix)]
 #[test]
 fn two_thousand_idle_connections_do_not_block_other_clients() {
     let limit = rustix::process::Resource::Nofile;
     let mut descriptors = rustix::process::getrlimit(limit);
-    descriptors.current = descriptors.maximum;
+    // macOS reports no hard limit, but rejects an unlimited soft limit.
+    descriptors.current = descriptors.maximum.or(Some(10_240));
     rustix::process::setrlimit(limit, descriptors).unwrap();
     let connection_count =
         2_000.min(descriptors.current.map_or(2_000, |descriptor_limit| descriptor_limit as usize / 3));

@@ -1,5 +1,6 @@
 //! Tests of a cluster's lifecycle: it starts without warnings, and stops without leaking threads, descriptors
-//! or memory.
+//! or memory. They read these figures from `/proc`.
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
 mod support;

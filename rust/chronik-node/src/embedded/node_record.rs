@@ -48,16 +48,16 @@ impl NodeAddresses {
     pub(crate) fn rebind(&self) -> std::io::Result<ReservedPorts> {
         Ok(ReservedPorts {
             listeners: BoundListeners {
-                default_listener: BoundPort::bind_address(self.default_listener)?,
+                default_listener: BoundPort::reserve(self.default_listener)?,
                 default_listener_name: None,
-                pinned: Some(BoundPort::bind_address(self.pinned)?),
+                pinned: Some(BoundPort::reserve(self.pinned)?),
                 named: self
                     .named
                     .iter()
-                    .map(|(name, address)| Ok((Arc::clone(name), BoundPort::bind_address(*address)?)))
+                    .map(|(name, address)| Ok((Arc::clone(name), BoundPort::reserve(*address)?)))
                     .collect::<std::io::Result<_>>()?,
             },
-            peer: self.peer.map(BoundPort::bind_address).transpose()?,
+            peer: self.peer.map(BoundPort::reserve).transpose()?,
         })
     }
 }

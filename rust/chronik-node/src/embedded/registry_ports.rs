@@ -45,7 +45,7 @@ struct NodePort {
 }
 
 enum PortState {
-    /// The port is bound but not listening, so it refuses connections.
+    /// The port is bound, but connections to it fail.
     Reserved(BoundPort),
     Served(ServedPort),
 }
@@ -125,7 +125,7 @@ impl RegistryPorts {
             if let Some(PortState::Served(_)) = port.state {
                 port.state = None;
                 // If another socket has taken the port in the meantime, the restart reports the error.
-                port.state = BoundPort::bind_address(port.address).ok().map(PortState::Reserved);
+                port.state = BoundPort::reserve(port.address).ok().map(PortState::Reserved);
             }
         });
     }

@@ -8,3 +8,4 @@ pub(crate) mod connection;
 pub(crate) mod kafka_listeners;
 pub(crate) mod open_connections;
 pub(crate) mod ports;
+mod rejector;

@@ -1,19 +1,23 @@
 //! Listening sockets. They are bound before anything else starts, and stay reserved while a node is down.
 //!
 //! The port of a killed node must refuse connections, like that of a dead process, and must still be
-//! available when the node restarts. A socket that is bound but not listening does both.
+//! available when the node restarts. On Linux, a socket that is bound but not listening does both. Other
+//! systems also need a [`Rejector`].
 
 use std::io;
-use std::net::{Shutdown, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, ToSocketAddrs};
 
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
 
+use super::rejector::Rejector;
 use crate::system::fork::PortClaim;
 use crate::{limits, platform};
 
-/// A port that is bound on one or more IP addresses but is not listening yet.
+/// A port that is bound on one or more IP addresses but serves no connections yet.
 pub(crate) struct BoundPort {
+    /// Declared first, so that its copy of the socket is closed while the port is still claimed.
+    rejector: Option<Rejector>,
     sockets: Vec<(Socket, PortClaim)>,
     address: SocketAddr,
 }
@@ -50,6 +54,7 @@ impl BoundPort {
                 addresses.push(address);
             }
         }
+        addresses.iter().copied().try_for_each(check_no_overlap)?;
         BoundPort::bind_all(&addresses)
     }
 
@@ -57,7 +62,22 @@ impl BoundPort {
     pub(crate) fn bind_address(address: SocketAddr) -> io::Result<BoundPort> {
         let bound = bind(address)?;
         let address = bound.1.address();
-        Ok(BoundPort { sockets: vec![bound], address })
+        Ok(BoundPort { rejector: None, sockets: vec![bound], address })
+    }
+
+    /// Binds the address of a node that is down. Connections fail immediately until the port listens.
+    pub(crate) fn reserve(address: SocketAddr) -> io::Result<BoundPort> {
+        if platform::BOUND_PORT_REFUSES_CONNECTIONS {
+            BoundPort::bind_address(address)
+        } else {
+            BoundPort::reserve_with_rejector(address)
+        }
+    }
+
+    fn reserve_with_rejector(address: SocketAddr) -> io::Result<BoundPort> {
+        let (socket, claim) = bind(address)?;
+        let rejector = Some(Rejector::start(&socket)?);
+        Ok(BoundPort { rejector, address: claim.address(), sockets: vec![(socket, claim)] })
     }
 
     /// Binds one port on those of `addresses` that are local to this machine.
@@ -88,6 +108,7 @@ impl BoundPort {
     pub(crate) fn bind_first(host: &str, port: u16) -> io::Result<BoundPort> {
         let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
         for address in (host, port).to_socket_addrs()? {
+            check_no_overlap(address)?;
             match BoundPort::bind_address(address) {
                 Err(error) if !is_address_in_use(&error) => failure = error,
                 bound => return bound,
@@ -98,6 +119,7 @@ impl BoundPort {
 
     /// Starts listening, and returns one listener per bound address.
     pub(crate) fn listen(self) -> io::Result<Vec<ListeningPort>> {
+        drop(self.rejector);
         let listen = |(socket, claim): (Socket, PortClaim)| {
             socket.listen(limits::ACCEPT_BACKLOG)?;
             socket.set_nonblocking(true)?;
@@ -116,7 +138,7 @@ fn try_bind_all(addresses: &[SocketAddr]) -> io::Result<BoundPort> {
         match bind(address) {
             Ok((socket, claim)) => {
                 let address = claim.address();
-                let bound = bound.get_or_insert(BoundPort { sockets: Vec::new(), address });
+                let bound = bound.get_or_insert(BoundPort { rejector: None, sockets: Vec::new(), address });
                 bound.sockets.push((socket, claim));
             }
             // Fail rather than bind partially: clients of this host name could otherwise reach another
@@ -140,6 +162,32 @@ fn bind(address: SocketAddr) -> io::Result<(Socket, PortClaim)> {
     })
 }
 
+/// Fails if another program holds the port on an overlapping address. macOS and Windows would let a node bind
+/// `127.0.0.1:9092` while another broker listens on `0.0.0.0:9092`, and take over that broker's local clients.
+fn check_no_overlap(address: SocketAddr) -> io::Result<()> {
+    if platform::BIND_DETECTS_OVERLAP || address.port() == 0 {
+        return Ok(());
+    }
+    probe_overlapping_addresses(address)
+}
+
+/// Briefly binds each overlapping address, because every system detects a conflict on the same address. The probe
+/// does not listen, so it is not reachable from the network.
+fn probe_overlapping_addresses(address: SocketAddr) -> io::Result<()> {
+    let (any_v4, any_v6) = (Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into());
+    // A listener on the IPv6 wildcard address, which is Java's default, receives IPv4 connections too.
+    let overlapping: &[IpAddr] = match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => &[Ipv4Addr::LOCALHOST.into(), any_v6],
+        IpAddr::V4(_) => &[any_v4, any_v6],
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => {
+            &[Ipv6Addr::LOCALHOST.into(), Ipv4Addr::LOCALHOST.into(), any_v4]
+        }
+        IpAddr::V6(_) => &[any_v6],
+    };
+    let errors = overlapping.iter().filter_map(|ip| bind(SocketAddr::new(*ip, address.port())).err());
+    errors.filter(is_address_in_use).try_for_each(Err)
+}
+
 fn is_address_in_use(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrInUse
 }
@@ -152,26 +200,50 @@ fn is_ephemeral(addresses: &[SocketAddr]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io::Read;
     use std::net::TcpStream;
+    use std::time::Duration;
+
+    /// Asserts that a connection is refused or reset. Without either, the read times out.
+    fn assert_connection_fails(address: SocketAddr) {
+        const TIMEOUT: Duration = Duration::from_secs(30);
+        let read = TcpStream::connect_timeout(&address, TIMEOUT).and_then(|mut client| {
+            // macOS rejects this call if the reset has already arrived.
+            let _ = client.set_read_timeout(Some(TIMEOUT));
+            client.read(&mut [0])
+        });
+        let kind = read.unwrap_err().kind();
+        assert!(matches!(kind, io::ErrorKind::ConnectionRefused | io::ErrorKind::ConnectionReset), "{kind}");
+    }
+
+    #[tokio::test]
+    async fn reserved_port_fails_connections_until_it_listens() {
+        let mut address = SocketAddr::from(([127, 0, 0, 1], 0));
+        // Each round binds the port while a connection of the previous round is closing.
+        for reserve in [BoundPort::reserve, BoundPort::reserve_with_rejector, BoundPort::reserve] {
+            let reserved = reserve(address).unwrap();
+            address = reserved.address();
+            assert_connection_fails(address);
+            assert_connection_fails(address);
+            let listener = reserved.listen().unwrap().pop().unwrap();
+            let client = TcpStream::connect(address).unwrap();
+            assert_eq!(listener.accept().await.unwrap().1, client.local_addr().unwrap());
+        }
+    }
 
     #[test]
-    fn bound_port_refuses_connections_until_it_listens() {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async {
-            let first = BoundPort::bind("127.0.0.1", 0).unwrap();
-            let address = first.address();
-            let error = TcpStream::connect(address).unwrap_err();
-            assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused);
-            let listener = first.listen().unwrap().pop().unwrap();
-            let client = TcpStream::connect(address).unwrap();
-            let (accepted, _) = listener.accept().await.unwrap();
-            drop(accepted);
-            drop(listener);
-            let again = BoundPort::bind_address(address).unwrap();
-            assert!(TcpStream::connect(address).is_err());
-            drop(client);
-            drop(again.listen().unwrap());
-        });
+    fn port_that_is_held_on_an_overlapping_address_is_in_use() {
+        for (held, requested) in [("0.0.0.0", "127.0.0.1"), ("127.0.0.1", "0.0.0.0")] {
+            let other = std::net::TcpListener::bind((held, 0)).unwrap();
+            let port = other.local_addr().unwrap().port();
+            let address = SocketAddr::new(requested.parse().unwrap(), port);
+            assert!(is_address_in_use(&probe_overlapping_addresses(address).unwrap_err()));
+            for bind in [BoundPort::bind, BoundPort::bind_first] {
+                assert!(bind(requested, port).is_err_and(|error| is_address_in_use(&error)));
+            }
+            drop(other);
+            probe_overlapping_addresses(address).unwrap();
+        }
     }
 
     #[cfg(target_os = "linux")]
@@ -189,6 +261,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(target_os = "macos", ignore = "macOS has only one IPv4 loopback address")]
     fn host_name_is_bound_on_all_of_its_local_addresses() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {

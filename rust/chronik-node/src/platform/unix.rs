@@ -4,10 +4,17 @@ use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
 use std::net::SocketAddr;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use socket2::Socket;
+use tokio::net::TcpStream;
+
+/// Whether a connection to a port that is bound but not listening fails immediately. macOS does not respond.
+pub(crate) const BOUND_PORT_REFUSES_CONNECTIONS: bool = cfg!(target_os = "linux");
+/// Whether a specific address and the wildcard address conflict when both are bound on the same port. With
+/// `SO_REUSEADDR`, macOS allows both.
+pub(crate) const BIND_DETECTS_OVERLAP: bool = cfg!(target_os = "linux");
 
 // Data directories and snapshot files hold records and SCRAM keys, so only their owner may read them.
 const PRIVATE_DIRECTORY: u32 = 0o700;
@@ -100,4 +107,30 @@ pub(crate) fn set_unsent_bytes_limit(socket: &Socket, bytes: u32) -> io::Result<
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 pub(crate) fn set_unsent_bytes_limit(_: &Socket, _: u32) -> io::Result<()> {
     Ok(())
+}
+
+pub(crate) async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
+    TcpStream::connect(address).await
+}
+
+/// Returns the size of the machine's memory. On macOS, this is the value of `hw.memsize`.
+#[expect(unsafe_code, reason = "neither std nor rustix wraps sysconf")]
+pub(crate) fn physical_memory_bytes() -> Option<u64> {
+    // SAFETY: the call takes an integer and accesses no memory of the caller.
+    let read = |name| u64::try_from(unsafe { libc::sysconf(name) }).ok();
+    read(libc::_SC_PHYS_PAGES)?.checked_mul(read(libc::_SC_PAGESIZE)?)
+}
+
+/// Converts the path component of a `file:` URL.
+pub(crate) fn path_from_url(path: &str) -> PathBuf {
+    path.into()
+}
+
+/// Keeps timers accurate to a millisecond until it is dropped. On Unix, they always are.
+pub(crate) struct PreciseTimers;
+
+impl PreciseTimers {
+    pub(crate) fn request() -> PreciseTimers {
+        PreciseTimers
+    }
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, iter};
 
-use crate::limits;
+use crate::{limits, platform};
 
 /// The memory limits of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,13 +27,15 @@ impl MemoryBudget {
 
     /// Returns the budget of each node, if `nodes` nodes share this process's memory equally.
     pub(crate) fn per_node(nodes: usize) -> MemoryBudget {
-        let process_bytes = read_memory_limit(Path::new("/")).unwrap_or(limits::MEMORY_BYTES_ASSUMED);
+        let process_bytes = read_memory_limit(Path::new("/"))
+            .or_else(platform::physical_memory_bytes)
+            .unwrap_or(limits::MEMORY_BYTES_ASSUMED);
         MemoryBudget::from_limit(process_bytes / nodes.max(1) as u64)
     }
 }
 
 /// Returns the machine's memory in bytes, or the lowest cgroup limit of this process if that is smaller.
-/// Returns `None` if the system reports neither. `root` is the root of the file system, which tests replace.
+/// Returns `None` without Linux's `/proc`. `root` is the root of the file system, which tests replace.
 fn read_memory_limit(root: &Path) -> Option<u64> {
     let physical_bytes = fs::read_to_string(root.join("proc/meminfo")).ok().and_then(|text| {
         let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
@@ -102,6 +104,12 @@ mod tests {
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "536870912\n"),
         ];
         assert_eq!(memory_limit_from_files(&version_1), Some(512 << 20));
+    }
+
+    #[test]
+    fn system_reports_the_memory_size() {
+        let bytes = platform::physical_memory_bytes().expect("a memory size");
+        assert!(bytes >= read_memory_limit(Path::new("/")).unwrap_or(256 << 20), "{bytes}");
     }
 
     #[test]

@@ -97,7 +97,7 @@ fn timeout_error(_: tokio::time::error::Elapsed) -> io::Error {
 }
 
 async fn connect_tcp(socket_address: SocketAddr) -> io::Result<TcpStream> {
-    let stream = timeout(limits::PEER_CONNECT_TIMEOUT, TcpStream::connect(socket_address))
+    let stream = timeout(limits::PEER_CONNECT_TIMEOUT, platform::connect(socket_address))
         .await
         .map_err(timeout_error)??;
     stream.set_nodelay(true)?;
@@ -188,7 +188,8 @@ mod tests {
     async fn black_hole() -> (Socket, Vec<TcpStream>) {
         let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
         socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
-        socket.listen(0).unwrap();
+        // macOS replaces a backlog of 0 with its default.
+        socket.listen(1).unwrap();
         let address = socket.local_addr().unwrap().as_socket().unwrap();
         let mut queued = Vec::new();
         for _ in 0..16 {
