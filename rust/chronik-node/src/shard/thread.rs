@@ -65,6 +65,7 @@ fn run(
     startup_sender: &SyncSender<io::Result<()>>,
     exit_sender: &SyncSender<()>,
 ) {
+    let _timers = crate::platform::PreciseTimers::request();
     let port = Arc::clone(&config.ports[index]);
     let runtime = Builder::new_current_thread()
         .enable_all()
