@@ -29,6 +29,7 @@ struct TrackerState {
 }
 
 /// A lock on a [`CallTracker`]. No call can begin or finish while it is held.
+#[cfg(unix)]
 pub(crate) struct CallTrackerGuard<'a>(MutexGuard<'a, TrackerState>);
 
 /// Returns the process-wide tracker of cluster starts and stops.
@@ -70,6 +71,7 @@ impl CallTracker {
     }
 
     /// Locks the tracker. The forking thread holds this lock across a `fork`.
+    #[cfg(unix)]
     pub(crate) fn lock(&self) -> CallTrackerGuard<'_> {
         CallTrackerGuard(self.lock_state())
     }
@@ -92,6 +94,7 @@ impl CallTracker {
     }
 }
 
+#[cfg(unix)]
 impl CallTrackerGuard<'_> {
     /// Forgets all calls. Used in the child of a `fork`, because the threads that run the calls exist only in
     /// the parent.

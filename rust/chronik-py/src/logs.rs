@@ -89,6 +89,7 @@ pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogR
 pub(crate) type LogReceiverGuard = MutexGuard<'static, Option<Receiver<LogLine>>>;
 
 /// Locks the receiver. The forking thread holds this lock across a `fork`.
+#[cfg(unix)]
 pub(crate) fn lock_receiver_for_fork() -> LogReceiverGuard {
     lock_receiver()
 }

@@ -102,7 +102,8 @@ impl Layers<'_> {
     /// Replaces a leading `~/` with the home directory. No shell expands it in a configuration file or in
     /// `--flag=~/path`.
     pub(crate) fn expand_home(&self, path: &str) -> PathBuf {
-        match (path.strip_prefix("~/"), self.environment.get(crate::platform::HOME_VARIABLE)) {
+        let relative = path.strip_prefix('~').and_then(|rest| rest.strip_prefix(std::path::is_separator));
+        match (relative, self.environment.get(crate::platform::HOME_VARIABLE)) {
             (Some(relative), Some(home)) => PathBuf::from(home).join(relative),
             _ => PathBuf::from(path),
         }

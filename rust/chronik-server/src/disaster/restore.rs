@@ -41,7 +41,7 @@ pub(super) fn run(settings: &Settings, path: &Path, dry_run: bool) -> CommandRes
     let restored = check_free_space(&locked, header.data_bytes)
         .and_then(|()| Ok(with_progress(|progress| restore(backup, &locked.disk, &cluster, progress))?));
     locked.disk.wait_for_removals();
-    let report = restored.inspect_err(|_| remove_restored_files(directory, &created))?;
+    let report = restored.inspect_err(|_| remove_restored_files(locked, directory, &created))?;
     print_outcome(&format!("Restored {}.\n\n{report}", describe_backup(&header)), header.node, &cluster)
 }
 
@@ -88,9 +88,11 @@ fn check_free_space(directory: &LockedDirectory, needed: u64) -> CommandResult {
 /// Empties the data directory again, and removes the directories that were `created` for it. Errors are ignored,
 /// because the restore's own error matters more. The directory `node`, whose marker keeps a node from starting on
 /// the rest, sorts last.
-fn remove_restored_files(directory: &Path, created: &[&Path]) {
-    let _ = list_contents(directory)
+fn remove_restored_files(locked: LockedDirectory, directory: &Path, created: &[&Path]) {
+    let emptied = list_contents(directory)
         .and_then(|contents| contents.iter().try_for_each(fs::remove_dir_all))
-        .and_then(|()| fs::remove_file(directory.join("lock")))
-        .and_then(|()| created.iter().try_for_each(fs::remove_dir));
+        .and_then(|()| fs::remove_file(directory.join("lock")));
+    // Windows may not remove a directory while it or its lock file is open.
+    drop(locked);
+    let _ = emptied.and_then(|()| created.iter().try_for_each(fs::remove_dir));
 }

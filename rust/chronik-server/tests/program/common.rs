@@ -40,10 +40,11 @@ pub(crate) fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T 
 }
 
 /// A port that is reserved until the test ends. Its socket is bound but not listening, so a server can still
-/// bind the port, but the OS does not assign it to another process.
+/// bind the port, but the OS does not assign it to another process. Only Linux allows that second bind, so
+/// other systems release the port immediately.
 pub(crate) struct FreePort {
     port: u16,
-    _socket: Socket,
+    _socket: Option<Socket>,
 }
 
 impl FreePort {
@@ -52,7 +53,7 @@ impl FreePort {
         socket.set_reuse_address(true).expect("a shared port");
         socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).expect("a free port");
         let address = socket.local_addr().expect("its address").as_socket().expect("an internet address");
-        FreePort { port: address.port(), _socket: socket }
+        FreePort { port: address.port(), _socket: cfg!(target_os = "linux").then_some(socket) }
     }
 
     pub(crate) fn number(&self) -> u16 {

@@ -15,7 +15,6 @@ use std::path::PathBuf;
 use std::sync::Once;
 
 use chronik_node::fork::{Claims, ForkGuard, lock_for_fork, take_inherited_claims};
-use pyo3::prelude::*;
 use rustix::net::sockopt::socket_type;
 use rustix::net::{SocketType, getsockname};
 
@@ -26,9 +25,7 @@ thread_local! {
     static FORK_LOCKS: RefCell<Option<(ForkGuard, LogReceiverGuard, CallTrackerGuard<'static>)>> = const { RefCell::new(None) };
 }
 
-/// Installs the `fork` handlers. Must be called before the first cluster starts.
-#[pyfunction]
-pub(crate) fn install_fork_handlers() {
+pub(super) fn install_fork_handlers() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
         // SAFETY: the handlers live as long as the process, and they only acquire and release locks.
@@ -56,10 +53,7 @@ extern "C" fn unlock_after_fork() {
     let _ = FORK_LOCKS.try_with(RefCell::take);
 }
 
-/// Closes the descriptors of the parent's clusters, and forgets their calls and log queue. Called in the
-/// child of a `fork`.
-#[pyfunction]
-pub(crate) fn reset_after_fork() {
+pub(super) fn reset_after_fork() {
     lifecycle_call_tracker().lock().clear();
     // Leak the receiver, as `take_inherited_claims` leaks the sender: the channel has internal locks that another
     // thread may have held during the fork.
