@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import threading
+import time
 
 import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 import chronik
+from chronik._common import clock
 from chronik.errors import HistoryError, InvalidTypeError, InvalidValueError
 from chronik.testing import ClusterRecording, History
 
@@ -136,6 +138,17 @@ def test_loaded_history_gets_the_same_verdict_as_the_original(tmp_path):
         loaded.check()
     assert caught.value.verdict == history.check(raise_on_anomaly=False)
     assert set(caught.value.verdict.anomalies) & STALE_READ_ANOMALIES
+
+
+def test_every_stale_read_is_found_although_the_monotonic_clock_is_coarse(monkeypatch):
+    # The steps of `time.monotonic_ns()` on Windows before Python 3.13.
+    step_ns = 15_625_000
+    monkeypatch.setattr(clock._time, "monotonic_ns", lambda: time.monotonic_ns() // step_ns * step_ns)
+    for _ in range(20):
+        history = History()
+        history.begin("send", client="a", key="t/0", args={"values": ["x"]}).ok({"offset": 0})
+        history.begin("fetch", client="b", key="t/0", node=1, args={"offset": 0}).ok({"hw": 0, "records": []})
+        assert set(history.check(raise_on_anomaly=False).anomalies) & STALE_READ_ANOMALIES
 
 
 def test_record_of_an_unacknowledged_send_may_be_read():

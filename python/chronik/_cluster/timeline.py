@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from ..cluster import Cluster
 
 Note = tuple[int, Mapping[str, Any]]
-"""A ``time.monotonic_ns()`` timestamp and an event from outside the cluster, such as the failure of a test."""
+"""A ``clock.monotonic_ns()`` timestamp and an event from outside the cluster, such as the failure of a test."""
 
 
 class Events(NamedTuple):
@@ -26,7 +26,7 @@ class Events(NamedTuple):
     lines: str
     """One JSON object per line."""
     began_ns: int
-    """The start of the timeline, as ``time.monotonic_ns()``. The times of the events are relative to it."""
+    """The start of the timeline, as ``clock.monotonic_ns()``. The times of the events are relative to it."""
 
 
 def events_of(cluster: Cluster) -> Events:

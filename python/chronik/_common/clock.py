@@ -29,13 +29,17 @@ _time = _private_time_module()
 
 
 def monotonic() -> float:
-    """Returns the real ``time.monotonic()``, for deadlines and durations."""
-    return float(_time.monotonic())
+    """Returns the real ``time.perf_counter()``, for deadlines and durations."""
+    return float(_time.perf_counter())
 
 
 def monotonic_ns() -> int:
-    """Returns the real ``time.monotonic_ns()``."""
-    return int(_time.monotonic_ns())
+    """Returns the real ``time.perf_counter_ns()``, which is monotonic and the same in all processes.
+
+    On Windows before Python 3.13, ``time.monotonic_ns()`` advances in steps of 15.6 ms. Consecutive operations would
+    appear to be concurrent, and the history checker would miss stale reads.
+    """
+    return int(_time.perf_counter_ns())
 
 
 def unix_time() -> float:

@@ -177,7 +177,7 @@ class History:
 
     @staticmethod
     def now() -> int:
-        """Returns the current time on the clock of all events: the machine's monotonic clock, in nanoseconds."""
+        """Returns the current time on the clock of all events: ``time.perf_counter_ns()``."""
         return clock.monotonic_ns()
 
     def wrap(self, client: Any, *, client_name: str | None = None, node: int | None = None) -> Any:
@@ -229,7 +229,7 @@ class History:
 
     def save(self, path: str | os.PathLike[str]) -> None:
         """Writes the events to the file ``path`` in JSON Lines format."""
-        with open(path, "w", encoding="utf-8") as file:
+        with open(path, "w", encoding="utf-8", newline="\n") as file:
             file.write(self._log.text())
 
     @classmethod
