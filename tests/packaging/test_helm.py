@@ -242,3 +242,12 @@ def test_pods_pass_their_probes_with_tls_and_sasl(pods, tmp_path):
     level = pods.execute(0, "chronik-server", "level", "--raise")
     assert level.returncode == 0, level.stderr
     pods.terminate(2)
+
+
+def test_checkout_without_symbolic_links_is_reported(tmp_path):
+    chart = shutil.copytree(ROOT / CHART, tmp_path / "chronik")
+    for link in (ROOT / CHART / "files").iterdir():
+        (chart / "files" / link.name).write_text(str(link.readlink()))
+    command = ["template", "chronik", str(chart), "--set=image.repository=chronik"]
+    assert helm(*command).returncode == 0
+    assert "checked out without symbolic links" in helm(*command, MONITORING).stderr

@@ -1,5 +1,9 @@
 {{- $name := include "chronik.name" . }}
 {{- $labels := merge (include "chronik.labels" . | fromYaml) .Values.monitoring.labels }}
+{{- /* Without symbolic links, which is the default on Windows, Git writes the link's target into the file. */}}
+{{- if and (or .Values.monitoring.alerts .Values.monitoring.dashboard) (hasPrefix "../" (.Files.Get "files/alerts.yml")) }}
+{{- fail "the chart was checked out without symbolic links; copy alerts.yml and dashboard.json from examples/monitoring to its folder files/" }}
+{{- end }}
 {{- if .Values.monitoring.podMonitor }}
 {{- /* The alerts and the dashboard expect one job per cluster, with a name that starts with "chronik". */}}
 {{- $job := dict "action" "replace" "targetLabel" "job" "replacement" (printf "chronik/%s/%s" .Release.Namespace .Release.Name) }}
