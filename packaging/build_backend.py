@@ -41,7 +41,8 @@ def get_requires_for_build_wheel(config_settings: Mapping[str, Any] | None = Non
     """Returns the extra build requirements, or exits if a build tool is missing. pip calls this hook first."""
     # If Rust is not installed, maturin installs a temporary toolchain for the build.
     installs_rust = not os.environ.get("MATURIN_NO_INSTALL_RUST") and shutil.which("cargo") is None
-    if not installs_rust and shutil.which("bash") is not None:
+    # On Windows, `bash` may start WSL, which has other tools. rustc itself reports missing Visual Studio build tools.
+    if sys.platform != "win32" and not installs_rust and shutil.which("bash") is not None:
         result = subprocess.run(["bash", str(_CHECK_TOOLS_SCRIPT), "build"], check=False)
         if result.returncode != 0:
             sys.exit(result.returncode)

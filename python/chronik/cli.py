@@ -77,6 +77,8 @@ def _prepare_streams() -> None:
         # Python sets a stream to None if the caller has closed it.
         if getattr(sys, name) is None:
             setattr(sys, name, open(os.devnull, mode))  # noqa: SIM115
+    system.configure_output(sys.stdout)
+    system.configure_output(sys.stderr)
     if isinstance(sys.stdout, io.TextIOWrapper):
         # Records may contain characters that the locale cannot encode.
         sys.stdout.reconfigure(errors="backslashreplace")

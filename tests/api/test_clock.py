@@ -5,8 +5,11 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
+from datetime import datetime
 
+from chronik._cluster.serialization import to_timestamp_ms
 from chronik._common import clock
+from chronik._formats.times import parse_timestamp
 
 MOCKED_BEFORE_THE_IMPORT = """
 from unittest import mock
@@ -26,6 +29,11 @@ def test_a_wait_times_out_although_the_clock_was_mocked_before_the_import():
     assert output == "timed out after 0 calls of the mock\n"
 
 
-def test_clock_agrees_with_time_monotonic():
-    assert time.monotonic_ns() <= clock.monotonic_ns() <= time.monotonic_ns()
-    assert time.monotonic() <= clock.monotonic() <= time.monotonic()
+def test_clock_agrees_with_time_perf_counter():
+    assert time.perf_counter_ns() <= clock.monotonic_ns() <= time.perf_counter_ns()
+    assert time.perf_counter() <= clock.monotonic() <= time.perf_counter()
+
+
+def test_local_time_on_the_first_day_of_1970_is_converted():
+    expected = round(datetime(1970, 1, 5, 15).timestamp() - 4 * 86_400) * 1000
+    assert parse_timestamp("1970-01-01 15:00") == to_timestamp_ms(datetime(1970, 1, 1, 15)) == expected

@@ -6,7 +6,6 @@ chronik raises the soft limit at startup. If the hard limit is low too, idle par
 from __future__ import annotations
 
 import json
-import resource
 import subprocess
 import sys
 from pathlib import Path
@@ -17,6 +16,8 @@ from kafka.admin import NewTopic
 
 from chronik.testing import wait_for
 from tests.support.ports import free_ports, is_listening
+
+resource = pytest.importorskip("resource", reason="Windows has no limit on open files")
 
 LOW_LIMIT = 256
 _, HARD_LIMIT = resource.getrlimit(resource.RLIMIT_NOFILE)

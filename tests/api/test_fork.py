@@ -16,7 +16,12 @@ import pytest
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.interpreter import run_python
+from tests.support.platforms import (
+    needs_fork,
+)
 from tests.support.ports import free_ports, is_free
+
+pytestmark = needs_fork
 
 # Starts a cluster with every kind of descriptor that a child could inherit: listeners, the reserved port of a stopped
 # node, connections and files.

@@ -12,6 +12,9 @@ from chronik._cluster.base import runtime_of
 from chronik._cluster.timeline import events_of
 from chronik.testing import Connection
 from tests.support.interpreter import run_python
+from tests.support.platforms import (
+    needs_fork,
+)
 
 
 def call_every_method(cluster: chronik.Cluster) -> None:
@@ -73,6 +76,7 @@ def test_internal_requests_fail_immediately_when_all_nodes_are_frozen(chronik_cl
         chronik_cluster.topics()
 
 
+@needs_fork
 def test_the_child_of_a_fork_uses_sockets_and_its_own_producer_id():
     done = run_python(
         """

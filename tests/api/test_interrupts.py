@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import threading
-import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -14,6 +12,9 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
+from tests.support.platforms import (
+    signal_this_process,
+)
 from tests.support.ports import free_ports, is_free
 from tests.support.resources import os_thread_count
 
@@ -30,7 +31,7 @@ def ctrl_c_raises() -> Iterator[None]:
 
 def call_and_interrupt(call: Callable[[], object], after: float) -> None:
     """Sends SIGINT after `after` seconds, and expects KeyboardInterrupt during or after the call."""
-    timer = threading.Timer(after, os.kill, (os.getpid(), signal.SIGINT))
+    timer = threading.Timer(after, signal_this_process, [signal.SIGINT])
     with pytest.raises(KeyboardInterrupt):
         timer.start()
         call()
@@ -57,7 +58,7 @@ WAITS: dict[str, Callable[[chronik.Cluster], object]] = {
 
 def assert_interrupted_before_it_fails(call: Callable[[], object]) -> None:
     """A call that ignored signals would raise its timeout error first, which becomes the context of the interrupt."""
-    timer = threading.Timer(0.1, os.kill, (os.getpid(), signal.SIGINT))
+    timer = threading.Timer(0.1, signal_this_process, [signal.SIGINT])
     with pytest.raises(KeyboardInterrupt) as caught:
         timer.start()
         try:
@@ -148,9 +149,9 @@ def test_a_signal_handler_may_stop_the_cluster_that_is_starting():
 
     before = signal.signal(signal.SIGTERM, stop_and_exit)
     try:
-        threading.Timer(0.02, os.kill, (os.getpid(), signal.SIGTERM)).start()
+        threading.Timer(0.02, signal_this_process, [signal.SIGTERM]).start()
         with pytest.raises(SystemExit), cluster:
-            time.sleep(60)
+            wait_for(lambda: False, 60)
     finally:
         signal.signal(signal.SIGTERM, before)
     assert not cluster.is_running

@@ -14,11 +14,15 @@ import pytest
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.interpreter import run_python
+from tests.support.platforms import (
+    needs_fork,
+    needs_proc,
+)
 
 CLUSTERS = 200
 
 
-@pytest.mark.skipif(not Path("/proc/self/task").is_dir(), reason="counts threads and descriptors in /proc")
+@needs_proc
 def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
     """Runs in a separate process, because the counts cover the whole process."""
     done = run_python(
@@ -48,7 +52,7 @@ def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-@pytest.mark.skipif(not Path("/proc/self/fd").is_dir(), reason="lists descriptors in /proc")
+@needs_proc
 def test_stopped_cluster_has_no_open_files_in_its_data_directory(tmp_path: Path):
     def open_data_files() -> list[Path]:
         targets = (Path(os.path.realpath(link)) for link in Path("/proc/self/fd").iterdir())
@@ -60,14 +64,25 @@ def test_stopped_cluster_has_no_open_files_in_its_data_directory(tmp_path: Path)
     assert open_data_files() == []
 
 
-def test_import_starts_no_threads_opens_no_files_and_loads_no_heavy_modules():
+@needs_proc
+def test_import_starts_no_native_threads_and_opens_no_files():
     done = run_python(
         """
-        import os, sys, threading
+        import os
         threads, descriptors = len(os.listdir("/proc/self/task")), len(os.listdir("/proc/self/fd"))
         import chronik
         assert len(os.listdir("/proc/self/task")) == threads
         assert len(os.listdir("/proc/self/fd")) == descriptors
+        """
+    )
+    assert done.returncode == 0, done.stderr
+
+
+def test_import_starts_no_python_threads_and_loads_no_heavy_modules():
+    done = run_python(
+        """
+        import sys, threading
+        import chronik
         assert threading.active_count() == 1
         assert not {"asyncio", "dataclasses", "inspect", "kafka", "logging", "socket"} & set(sys.modules)
         """
@@ -106,6 +121,26 @@ def test_requested_ports_are_used_and_the_error_names_a_busy_port():
             chronik.Cluster(3, ports=ports).start()
         assert isinstance(caught.value, OSError)
         assert "ports=None" in str(caught.value)
+
+
+@pytest.mark.parametrize("held", ["0.0.0.0", "127.0.0.1"])
+def test_port_that_another_program_holds_is_reported_as_in_use(held):
+    with socket.create_server((held, 0)) as other, pytest.raises(chronik.AddressError, match="in use"):
+        chronik.Cluster(1, ports=[other.getsockname()[1]]).start()
+
+
+def test_ports_of_a_killed_node_fail_connections_until_it_restarts():
+    with chronik.Cluster(3) as cluster:
+        node = cluster.nodes[0]
+        for address in (node.bootstrap_servers, node.pinned_bootstrap_servers):
+            node.kill()
+            host, _, port = address.rpartition(":")
+            # A port that does not respond causes a TimeoutError instead.
+            with pytest.raises(ConnectionError), socket.create_connection((host, int(port)), timeout=30) as client:
+                client.recv(1)
+            node.restart()
+            with Connection(address) as connection:
+                assert connection.metadata().brokers
 
 
 def free_ports(count: int) -> list[int]:
@@ -193,6 +228,7 @@ def test_the_other_threads_run_while_a_call_waits(chronik_cluster: chronik.Clust
     assert not waiting.is_alive()
 
 
+@needs_fork
 def test_use_after_fork_raises_in_the_child_and_does_not_affect_the_parent():
     done = run_python(
         """
@@ -372,11 +408,11 @@ def test_a_clean_start_and_stop_logs_no_warning(chronik_cluster_factory):
 
 def test_ctrl_c_interrupts_a_script_that_is_blocked_in_wait_for():
     code = """
-    import chronik, signal, threading, os
+    import chronik, signal, threading
     # A shell starts background jobs with SIGINT ignored.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     with chronik.Cluster(3) as cluster:
-        threading.Timer(0.2, os.kill, (os.getpid(), signal.SIGINT)).start()
+        threading.Timer(0.2, signal.raise_signal, [signal.SIGINT]).start()
         cluster.wait_for(lambda: False, 3600)
     """
     done = run_python(code)

@@ -8,6 +8,9 @@ from chronik._cli import cluster as command
 from chronik._cli.background_tasks import read_storage
 from chronik.testing import Connection, wait_for
 from tests.support.cli import command_arguments, run, run_in_background, run_json, wait_for_text
+from tests.support.platforms import (
+    request_stop,
+)
 
 
 def test_watch_shows_a_failed_node_and_the_under_replicated_partitions(chronik_cluster, topic, tmp_path):
@@ -69,7 +72,7 @@ def test_cluster_with_a_web_ui_reports_background_tasks_over_http(tmp_path):
         assert run_json(servers, f"cluster describe --http {url}") == {"total": 0, "work": []}
         assert "returned HTTP 404" in run(servers, f"cluster describe --http {url}/elsewhere", code=1).errors
         assert "use https://" in run(servers, f"cluster describe --http {url} -X security.protocol=SSL", code=2).errors
-        process.terminate()
+        request_stop(process)
         assert process.wait(60) == 0
 
 

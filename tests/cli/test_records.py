@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import signal
 from datetime import date, datetime, time, timedelta
 
 import pytest
@@ -16,6 +15,9 @@ from chronik._kafka.client.consumer import Consumer
 from chronik.errors import AddressError
 from chronik.testing import Connection
 from tests.support.cli import command_arguments, run, run_in_background, run_json, wait_for_text
+from tests.support.platforms import (
+    interrupt,
+)
 
 HUNDRED_LINES = b"".join(b"%d\n" % number for number in range(100))
 
@@ -104,7 +106,7 @@ def test_produce_from_an_idle_pipe_and_consume_follow_survive_a_leader_failure(c
         wait_for_text(read, "one\ntwo\n")
         run(cluster, f"produce {topic} -p 1", input=b"new")
         wait_for_text(read, "one\ntwo\nnew\n")
-        consumer.send_signal(signal.SIGINT)
+        interrupt(consumer)
         assert consumer.wait(60) == 130
     assert "read 3 records" in read.read_text()
     assert "after writing 2 records" in written.read_text()

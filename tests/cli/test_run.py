@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import pty
 import signal
 import socket
 import subprocess
@@ -15,6 +14,10 @@ import pytest
 from chronik._cli import arguments
 from chronik._cli.run_command import cluster_options
 from tests.support.cli import CHRONIK, ENVIRONMENT
+from tests.support.platforms import (
+    needs_signals,
+    skip_on_windows,
+)
 from tests.support.ports import free_ports, is_listening
 
 UNITTEST_MODULE = """
@@ -63,6 +66,7 @@ def test_a_unittest_module_runs_without_edits(tmp_path):
     assert not is_listening(port)
 
 
+@skip_on_windows("needs bash; tests/windows runs a batch file")
 def test_a_shell_script_reaches_the_cluster_and_sets_the_exit_status():
     # Sends ApiVersions v0 with the correlation id "ping", which the response repeats.
     script = r"""
@@ -77,11 +81,13 @@ def test_a_shell_script_reaches_the_cluster_and_sets_the_exit_status():
     assert (done.returncode, done.stderr, response, servers.count(","), argument) == (5, "", "ping", 1, "--help")
 
 
+@needs_signals
 def test_command_killed_by_a_signal_gives_status_128_plus_the_signal_number():
     done = run("--port", "auto", "sh", "-c", 'test -n "$KAFKA_BOOTSTRAP_SERVERS" && kill -PIPE $$')
     assert done.returncode == 128 + signal.SIGPIPE
 
 
+@needs_signals
 def test_signals_are_forwarded():
     command = [*CHRONIK, "run", "-q", "--port", "auto", "--", sys.executable, "-c", SIGNAL_REPORTER]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, start_new_session=True) as process:
@@ -95,6 +101,7 @@ def test_signals_are_forwarded():
     assert process.returncode == 7
 
 
+@needs_signals
 def test_ctrl_c_is_not_forwarded_because_the_terminal_sends_it_to_the_command():
     # The `SIGNAL_REPORTER` script leaves the terminal's foreground process group, so it receives only the signals that
     # `chronik run` forwards.
@@ -102,7 +109,7 @@ def test_ctrl_c_is_not_forwarded_because_the_terminal_sends_it_to_the_command():
     with_terminal = (
         "import fcntl, os, sys, termios; fcntl.ioctl(0, termios.TIOCSCTTY); os.execv(sys.argv[1], sys.argv[1:])"
     )
-    keyboard, terminal = pty.openpty()
+    keyboard, terminal = os.openpty()
     with (
         open(keyboard, "r+b", buffering=0) as typed,
         open(terminal, "rb") as stdin,
@@ -126,16 +133,17 @@ def test_ctrl_c_is_not_forwarded_because_the_terminal_sends_it_to_the_command():
     [
         ("--port auto", 2, "no command to run"),
         ("--port auto -- no-such-command", 127, "command not found: 'no-such-command'"),
-        (f"--port auto -- {os.devnull}", 126, "check that it is an executable file"),
+        ("--port auto -- ./invalid.exe", 126, "check that it is an executable file"),
         ("--port BUSY -- true", 1, "choose another address with --port"),
         ("--port many -- true", 2, "--port: 'many' is not a port"),
         ("--port auto,auto --nodes 3 -- true", 2, "2 ports for 3 nodes"),
         ("--port auto --set num.partitions -- true", 2, "expected NAME=VALUE"),
     ],
 )
-def test_an_error_is_one_line(words, status, message):
+def test_an_error_is_one_line(words, status, message, tmp_path):
+    (tmp_path / "invalid.exe").write_text("not a program")
     with socket.create_server(("127.0.0.1", 0)) as busy:
-        done = run("-q", *words.replace("BUSY", str(busy.getsockname()[1])).split())
+        done = run("-q", *words.replace("BUSY", str(busy.getsockname()[1])).split(), cwd=tmp_path)
     (line,) = done.stderr.splitlines()
     assert (done.returncode, message in line) == (status, True), line
 

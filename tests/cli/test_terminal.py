@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
 import select
 import shutil
 import struct
 import subprocess
 import sys
-import termios
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -18,6 +16,9 @@ import pytest
 
 from chronik.testing import wait_for
 from tests.support.cli import CHRONIK, ENVIRONMENT, command_arguments, run, run_json
+
+termios = pytest.importorskip("termios", reason="Windows has no POSIX terminals; tests/windows covers its console")
+fcntl = pytest.importorskip("fcntl")
 
 pytestmark = pytest.mark.chronik(nodes=1)
 

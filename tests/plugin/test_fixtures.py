@@ -12,6 +12,10 @@ import pytest
 import chronik
 from chronik import _chronik
 from chronik._cluster.base import runtime_of
+from tests.support.platforms import (
+    OWN_CONSOLE,
+    request_stop,
+)
 from tests.support.ports import free_ports
 
 PASSING = """
@@ -617,12 +621,12 @@ def test_invalid_marker_arguments_are_reported(inner):
 
 
 @pytest.mark.parametrize("command", [["chronik"], ["-m", "chronik"]])
-def test_cluster_command_runs_until_sigterm(command):
-    import signal
-
+def test_cluster_command_runs_until_it_is_stopped(command):
     name = os.path.join(os.path.dirname(sys.executable), "chronik")
     line = [name] if command == ["chronik"] else [sys.executable, *command]
-    with subprocess.Popen([*line, "cluster", "--nodes", "2"], stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        [*line, "cluster", "--nodes", "2"], stdout=subprocess.PIPE, text=True, creationflags=OWN_CONSOLE
+    ) as process:
         assert process.stdout is not None
         first = process.stdout.readline()
         assert first.startswith("bootstrap servers: 127.0.0.1:")
@@ -632,7 +636,7 @@ def test_cluster_command_runs_until_sigterm(command):
             assert len(connection.metadata().brokers) == 2
         while "Ctrl-C" not in process.stdout.readline():
             pass
-        process.send_signal(signal.SIGTERM)
+        request_stop(process)
         assert process.wait(10) == 0
 
 

@@ -27,6 +27,9 @@ from tests.support.backups import (
     values,
 )
 from tests.support.cli import run, wait_for_text
+from tests.support.platforms import (
+    IS_WINDOWS,
+)
 from tests.support.ports import free_ports
 from tests.support.processes import SERVER
 from tests.support.registry import Registry, record
@@ -93,7 +96,8 @@ def test_backup_of_a_running_node_restores_to_a_new_cluster(tmp_path):
     assert "is intact" in command(new, "restore", file, "--dry-run")
     assert not new.exists()
     assert re.search("orders-0 0 3 intact .* Aborted the open transaction", command(new, "restore", file))
-    assert [path for path in [file, new, *new.rglob("*")] if path.stat().st_mode & 0o077] == []
+    if not IS_WINDOWS:
+        assert [path for path in [file, new, *new.rglob("*")] if path.stat().st_mode & 0o077] == []
     with serve(new) as server:
         assert cluster_id(server) != old_id
         check_filled_and_append(server)

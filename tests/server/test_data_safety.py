@@ -17,6 +17,9 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 import chronik
 from chronik.testing import fetch_at, wait_for
 from tests.support.applications import SECONDS, produce
+from tests.support.platforms import (
+    skip_on_windows,
+)
 
 KAFKA_STORAGE_ERROR = 56
 METADATA_DIRECTORY = f"{1:032x}-0"
@@ -141,7 +144,10 @@ def copy_state_last(source: Path, target: Path, acknowledged: list[int]) -> None
             shutil.copy(path, copy)
 
 
-@pytest.mark.parametrize("method", ["copy", "link", "tar", "state-last"])
+UNIX_METHODS = [pytest.param(name, marks=skip_on_windows("runs cp or tar")) for name in ("copy", "link", "tar")]
+
+
+@pytest.mark.parametrize("method", [*UNIX_METHODS, "state-last"])
 def test_copy_of_a_node_under_load_has_all_records_acknowledged_before_the_copy(tmp_path: Path, method: str):
     data, backup = tmp_path / "data", tmp_path / "backup"
     commands = {

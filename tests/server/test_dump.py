@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -15,6 +14,10 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
 from chronik.testing import wait_for
+from tests.support.platforms import (
+    OWN_CONSOLE,
+    request_stop,
+)
 from tests.support.ports import free_ports
 from tests.tools.stored_data import ARCHIVES, archive_id, unpack
 
@@ -29,11 +32,11 @@ def run_node(folder: Path) -> Iterator[str]:
     (port,) = free_ports(1)
     command = [SERVER, "--data-dir", folder / "data", "--kafka-port", str(port)]
     with (folder / "log").open("ab") as log:
-        process = subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log)
+        process = subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log, creationflags=OWN_CONSOLE)
     try:
         wait_for(lambda: "is ready" in (folder / "log").read_text(), 30)
         yield f"127.0.0.1:{port}"
-        process.send_signal(signal.SIGTERM)
+        request_stop(process)
         assert process.wait(15) == 0
     finally:
         process.kill()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import signal
 import subprocess
 import time
 from pathlib import Path
@@ -13,6 +12,10 @@ from kafka.admin import NewTopic
 
 from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.idempotent import BackgroundProducer
+from tests.support.platforms import (
+    OWN_CONSOLE,
+    request_stop,
+)
 from tests.support.ports import free_ports, is_free
 from tests.support.processes import EXAMPLE_PORTS, SERVER, ServerProcesses
 from tests.support.readers import read_with_aiokafka, read_with_confluent, read_with_kafka_python
@@ -234,10 +237,10 @@ def test_sigterm_during_startup_stops_the_server_cleanly(tmp_path):
     ports = ["--kafka-port", "0", "--raft-addr", "127.0.0.1:0", "--join", f"127.0.0.1:{unused_port}"]
     command = [SERVER, "--node-id", "4", "--data-dir", tmp_path / "data", *ports]
     with log.open("wb") as output:
-        process = subprocess.Popen(command, stdout=output, stderr=output)
+        process = subprocess.Popen(command, stdout=output, stderr=output, creationflags=OWN_CONSOLE)
     try:
         wait_for(lambda: "cannot join the cluster yet" in log.read_text())
-        process.send_signal(signal.SIGTERM)
+        request_stop(process)
         assert process.wait(timeout=10) == 0
     finally:
         process.kill()

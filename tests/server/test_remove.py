@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-import signal
 import subprocess
 
 from chronik.testing import Connection, wait_for
+from tests.support.platforms import (
+    OWN_CONSOLE,
+    interrupt,
+)
 from tests.support.processes import SERVER, ServerProcesses
 
 
@@ -27,10 +30,13 @@ def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp
     processes.kill(4)
 
     output = tmp_path / "remove.log"
-    with output.open("wb") as log, subprocess.Popen(remove_command(processes, 3), stderr=log) as waiting:
+    with (
+        output.open("wb") as log,
+        subprocess.Popen(remove_command(processes, 3), stderr=log, creationflags=OWN_CONSOLE) as waiting,
+    ):
         try:
             wait_for(lambda: "waiting for partition orders-0 to move; node 4 is down" in output.read_text(), 30)
-            waiting.send_signal(signal.SIGINT)
+            interrupt(waiting)
             waiting.wait(30)
         finally:
             waiting.kill()

@@ -11,6 +11,9 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
+from tests.support.platforms import (
+    needs_file_modes,
+)
 from tests.support.processes import SERVER
 
 SECRET = "tiger-lily-tiger-lily"
@@ -209,6 +212,7 @@ def start_and_stop_server(data, log):
 
 
 @pytest.mark.parametrize("exists", [False, True])
+@needs_file_modes
 def test_a_new_data_directory_is_private(tmp_path, exists):
     data = tmp_path / "data"
     if exists:
@@ -218,6 +222,7 @@ def test_a_new_data_directory_is_private(tmp_path, exists):
     assert {(path.is_dir(), file_mode(path)) for path in [data, *data.rglob("*")]} == {(True, 0o700), (False, 0o600)}
 
 
+@needs_file_modes
 def test_a_readable_data_directory_still_works_with_a_warning(tmp_path):
     data = tmp_path / "data"
     start_and_stop_server(data, tmp_path / "log")
@@ -228,6 +233,7 @@ def test_a_readable_data_directory_still_works_with_a_warning(tmp_path):
     assert file_mode(data) == 0o700
 
 
+@needs_file_modes
 def test_a_snapshot_file_is_private(tmp_path):
     umask = os.umask(0o022)
     try:

@@ -15,6 +15,9 @@ from unittest import mock
 
 from chronik import cli
 from chronik.testing import wait_for
+from tests.support.platforms import (
+    OWN_CONSOLE,
+)
 
 CHRONIK = [sys.executable, "-m", "chronik"]
 # Runs the command with Python's SIGINT handler, because a shell's background jobs start with SIGINT ignored.
@@ -47,7 +50,8 @@ def run(target: Any, line: str, *extra: object, input: bytes = b"", code: int = 
     """Runs a command and asserts its exit code. It runs in this process, to avoid starting an interpreter."""
     with contextlib.ExitStack() as stack:
         stdin, stdout, stderr = (stack.enter_context(tempfile.TemporaryFile("w+", encoding="utf-8")) for _ in range(3))
-        os.pwrite(stdin.fileno(), input, 0)
+        os.write(stdin.fileno(), input)
+        os.lseek(stdin.fileno(), 0, os.SEEK_SET)
         stack.enter_context(mock.patch.multiple(sys, stdin=stdin, stdout=stdout, stderr=stderr))
         stack.enter_context(mock.patch.dict(os.environ, CHRONIK_COMMAND_CONFIG=""))
         try:
@@ -79,6 +83,7 @@ def run_in_background(arguments: list[str], output: Path) -> Iterator[subprocess
             stdout=file,
             stderr=file,
             env=ENVIRONMENT,
+            creationflags=OWN_CONSOLE,
         ) as process,
     ):
         try:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -14,6 +13,8 @@ FOLDER = ROOT / "target" / "locks"
 @contextmanager
 def locked(name: str) -> Iterator[None]:
     """Prevents the workers of a parallel run from building the same program or environment concurrently."""
+    import fcntl  # Windows lacks this module, and only collects the tests that use the lock.
+
     FOLDER.mkdir(parents=True, exist_ok=True)
     with (FOLDER / f"{name}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

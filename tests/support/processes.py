@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -12,6 +11,10 @@ from pathlib import Path
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
+from tests.support.platforms import (
+    OWN_CONSOLE,
+    request_stop,
+)
 from tests.support.ports import free_ports
 
 EXAMPLE_PORTS = {9092: 9092, 9093: 9093, 9094: 9094, 5001: 5001, 5002: 5002, 5003: 5003}
@@ -49,7 +52,9 @@ class ServerProcesses:
             "RUST_LOG": "info,chronik_server::fetch_handler=debug,chronik_raft::read_index=debug",
         }
         with (self._folder / f"node{id}.log").open("ab") as log:
-            self._running[id] = subprocess.Popen([SERVER, "standalone"], env=environment, stdout=log, stderr=log)
+            self._running[id] = subprocess.Popen(
+                [SERVER, "standalone"], env=environment, stdout=log, stderr=log, creationflags=OWN_CONSOLE
+            )
 
     def start_and_wait(self, id: int) -> None:
         """Starts a node that already has a configuration file, and waits until it logs that it is ready."""
@@ -90,14 +95,16 @@ class ServerProcesses:
     def configure(self, id: int, config: dict[str, object]) -> None:
         """Replaces the Kafka settings in a node's configuration file. They take effect at its next start."""
         file = self._folder / f"node{id}.toml"
-        lines = "".join(f'"{name}" = "{value}"\n' for name, value in config.items())
+        lines = "".join(
+            f'"{name}" = "{value.as_posix() if isinstance(value, Path) else value}"\n' for name, value in config.items()
+        )
         file.write_text(f"{file.read_text().partition('[config]')[0]}\n[config]\n{lines}")
 
     def wipe(self, id: int) -> None:
         shutil.rmtree(self._folder / f"data{id}")
 
     def terminate(self, id: int) -> int:
-        self._running[id].send_signal(signal.SIGTERM)
+        request_stop(self._running[id])
         return self._running[id].wait(15)
 
     def log(self, id: int) -> str:

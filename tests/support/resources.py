@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 import re
+import sys
+import threading
 from pathlib import Path
 
 
 def os_thread_count() -> int:
-    """Returns the number of operating system threads in this process, including those started by Rust."""
-    return len(os.listdir("/proc/self/task"))
+    """Returns the number of threads in this process. Only on Linux does it include those started by Rust."""
+    return len(os.listdir("/proc/self/task")) if sys.platform == "linux" else threading.active_count()
 
 
 def open_descriptors() -> int:

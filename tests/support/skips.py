@@ -22,6 +22,11 @@ class AllowedSkip(NamedTuple):
 
 ALLOWED = [
     AllowedSkip(
+        test="tests/cli/test_powershell.py::*",
+        message="no pwsh",
+        reason="CI does not install PowerShell; the completions themselves are also tested with bash",
+    ),
+    AllowedSkip(
         test="tests/cli/test_terminal.py::test_tab_completes_*",
         message="no zsh",
         reason="CI does not install zsh; the same test runs with bash",

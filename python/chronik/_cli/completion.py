@@ -1,4 +1,4 @@
-"""Shell completion for bash, zsh and fish.
+"""Shell completion for bash, zsh, fish and PowerShell.
 
 Each script passes the command line to ``chronik __complete``, so an installed script never becomes outdated.
 """
@@ -70,6 +70,20 @@ if [[ $funcstack[1] == _chronik ]]; then _chronik; else compdef _chronik chronik
     end
 end
 complete --command chronik --no-files --arguments '(__chronik_complete)'
+""",
+    "powershell": r"""Register-ArgumentCompleter -Native -CommandName chronik -ScriptBlock {
+    param($prefix, $command, $cursor)
+    $length = $cursor - $command.Extent.StartOffset
+    # Backslashes are not escapes here, and Windows PowerShell does not pass double quotes on.
+    $line = $command.Extent.Text.PadRight($length).Substring(0, $length).Replace('\', '/').Replace('"', "'")
+    # Without any result, PowerShell completes file names.
+    chronik __complete $line 2>$null | ForEach-Object {
+        $word = $_.Split("`t")[0]
+        $escaped = [Management.Automation.Language.CodeGeneration]::EscapeSingleQuotedStringContent($word)
+        $text = if ($word -match '^[\w.:=-]+$') { $word } else { "'$escaped'" }
+        [Management.Automation.CompletionResult]::new($text, $word, 'ParameterValue', $_.Split("`t")[-1])
+    }
+}
 """,
 }
 

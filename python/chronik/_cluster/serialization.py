@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any, Final, TypeAlias
 
+from .._common.timestamps import epoch_seconds
 from .._kafka.client.producer import Header
 from ..errors import InvalidTypeError, InvalidValueError
 from . import options
@@ -78,7 +79,7 @@ def to_headers(headers: object) -> list[Header]:
 def to_timestamp_ms(timestamp: object) -> int:
     """Returns milliseconds since the Unix epoch. A naive datetime is local time."""
     if isinstance(timestamp, datetime):
-        timestamp = round(timestamp.timestamp() * 1000)
+        timestamp = round(epoch_seconds(timestamp) * 1000)
     elif isinstance(timestamp, bool) or not isinstance(timestamp, int):
         raise InvalidTypeError(
             f"timestamp={timestamp!r} is invalid; expected a datetime, or an int of milliseconds since the Unix epoch"

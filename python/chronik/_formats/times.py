@@ -7,6 +7,7 @@ import re
 import time
 from datetime import date, datetime, timedelta
 
+from .._common.timestamps import epoch_seconds
 from .._kafka.client.offsets import BEGINNING, END, Position
 
 _UNITS = {"seconds": 1, "secs": 1, "minutes": 60, "mins": 60, "hours": 3600, "days": 86_400, "weeks": 604_800}
@@ -58,7 +59,8 @@ def _parse_epoch_seconds(text: str) -> float | None:
     # In Python 3.10, `fromisoformat` accepts only the format that `isoformat` writes, so the parts are normalized.
     day, clock, second, fraction, zone = parts.groups("")
     zone = "+00:00" if zone in ("z", "utc") else zone and f"{zone[:3]}:{zone[3:].lstrip(':') or '00'}"
-    return datetime.fromisoformat(f"{day}T{clock or '0:00':0>5}{second or ':00'}.{fraction[:3]:0<3}{zone}").timestamp()
+    moment = datetime.fromisoformat(f"{day}T{clock or '0:00':0>5}{second or ':00'}.{fraction[:3]:0<3}{zone}")
+    return epoch_seconds(moment)
 
 
 def format_local_time(timestamp_ms: int) -> str:

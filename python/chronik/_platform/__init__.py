@@ -2,6 +2,9 @@
 
 import sys
 
-from . import posix as system
+if sys.platform == "win32":
+    from . import windows as system
+else:
+    from . import posix as system
 
 __all__ = ["system"]

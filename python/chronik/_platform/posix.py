@@ -35,6 +35,10 @@ def wait_interruptibly(event: threading.Event) -> None:
     event.wait()
 
 
+def configure_output(stream: TextIO) -> None:
+    """Sets the encoding and line endings of an output stream. On Unix, Python's defaults need no change."""
+
+
 def is_terminal(stream: TextIO) -> bool:
     """Whether the stream is connected to a terminal."""
     return stream.isatty()

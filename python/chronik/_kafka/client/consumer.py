@@ -98,11 +98,14 @@ class Consumer:
         if clock.monotonic() >= self._refresh_due:
             self._refresh_metadata()
         self._start_fetches()
+        if not self._fetches:
+            # On Windows, `select` fails without a socket.
+            clock.sleep(limits.BACKOFF_SECONDS_MIN)
+            return
         with selectors.DefaultSelector() as selector:
             for node in self._fetches:
                 selector.register(self._connections[node].socket, selectors.EVENT_READ, node)
-            wait = limits.FETCH_WAIT_MS / 1000 if self._fetches else limits.BACKOFF_SECONDS_MIN
-            ready = {key.data for key, _ in selector.select(wait)}
+            ready = {key.data for key, _ in selector.select(limits.FETCH_WAIT_MS / 1000)}
         # Read the clock before yielding, so that a slow caller does not make a fetch appear to have timed out.
         now = clock.monotonic()
         for node, fetch in list(self._fetches.items()):

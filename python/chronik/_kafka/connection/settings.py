@@ -119,10 +119,11 @@ class Settings:
                 context.load_verify_locations(os.path.expanduser(self._values["ssl.crl.location"]))
                 context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
             if client_pem:
-                # The `ssl` module can load a client certificate only from a file.
-                with tempfile.NamedTemporaryFile(buffering=0) as file:
-                    file.write(client_pem.encode())
-                    context.load_cert_chain(file.name, password=self._values.get("ssl.key.password", ""))
+                # The `ssl` module can load a client certificate only from a file, which must be closed on Windows.
+                with tempfile.TemporaryDirectory() as folder:
+                    path = Path(folder, "client.pem")
+                    path.write_bytes(client_pem.encode())
+                    context.load_cert_chain(path, password=self._values.get("ssl.key.password", ""))
         except ssl.SSLError as error:
             raise SettingsError(
                 f"cannot use the certificates: {error}; check that key, certificate and ssl.key.password match"

@@ -1,0 +1,63 @@
+"""Skip markers and process control for tests that also run on macOS and Windows."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+
+import pytest
+
+IS_WINDOWS = sys.platform == "win32"
+# The `creationflags` of a process that a test interrupts. Windows sends Ctrl-C to all processes of a console.
+OWN_CONSOLE = subprocess.CREATE_NO_WINDOW if IS_WINDOWS else 0
+
+_SEND_CTRL_C = """
+import ctypes, sys
+kernel32 = ctypes.windll.kernel32
+kernel32.FreeConsole()
+assert kernel32.AttachConsole(int(sys.argv[1]))
+kernel32.SetConsoleCtrlHandler(None, True)
+assert kernel32.GenerateConsoleCtrlEvent(0, 0)
+"""
+
+if IS_WINDOWS:
+    import ctypes
+
+    # A CI runner may start the tests with Ctrl-C ignored, which child processes would inherit.
+    ctypes.windll.kernel32.SetConsoleCtrlHandler(None, False)
+
+
+def skip_on_windows(reason: str) -> pytest.MarkDecorator:
+    return pytest.mark.skipif(IS_WINDOWS, reason=reason)
+
+
+needs_fork = skip_on_windows("Windows has no fork")
+needs_signals = skip_on_windows("Windows has no POSIX signals; tests/windows covers Ctrl-C and termination")
+needs_file_modes = skip_on_windows("Windows has inherited access control lists instead of file modes")
+needs_proc = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc, which only Linux has")
+
+
+def interrupt(process: subprocess.Popen) -> None:
+    """Sends Ctrl-C to a process that was started with `OWN_CONSOLE`."""
+    if IS_WINDOWS:
+        subprocess.run([sys.executable, "-S", "-c", _SEND_CTRL_C, str(process.pid)], check=True, timeout=60)
+    else:
+        process.send_signal(signal.SIGINT)
+
+
+def request_stop(process: subprocess.Popen) -> None:
+    """Requests the graceful shutdown of a process that was started with `OWN_CONSOLE`."""
+    if IS_WINDOWS:
+        interrupt(process)
+    else:
+        process.terminate()
+
+
+def signal_this_process(number: int) -> None:
+    """Delivers a signal to the current process. On Windows, `os.kill` would terminate it instead."""
+    if IS_WINDOWS:
+        signal.raise_signal(number)
+    else:
+        os.kill(os.getpid(), number)
