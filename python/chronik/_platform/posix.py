@@ -9,7 +9,10 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from typing import TextIO
+from typing import TYPE_CHECKING, TextIO
+
+if TYPE_CHECKING:
+    import socket
 
 assert sys.platform != "win32"
 
@@ -33,6 +36,16 @@ def call_after_fork(hook: Callable[[], None]) -> None:
 def wait_interruptibly(event: threading.Event) -> None:
     """Waits for the event. Signal handlers run in the meantime."""
     event.wait()
+
+
+def abort_socket(connection: socket.socket) -> None:
+    """Wakes a thread that is reading from the socket."""
+    import socket
+
+    # The socket is shut down and not closed. Closing it would leave a blocked reader waiting, and its file
+    # descriptor could be reused.
+    with contextlib.suppress(OSError):
+        connection.shutdown(socket.SHUT_RDWR)
 
 
 def configure_output(stream: TextIO) -> None:

@@ -13,10 +13,13 @@ import sys
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from ctypes import wintypes
-from typing import TextIO
+from typing import TYPE_CHECKING, TextIO
 
 from .._common import clock
 from . import limits
+
+if TYPE_CHECKING:
+    import socket
 
 assert sys.platform == "win32"
 
@@ -43,6 +46,12 @@ def wait_interruptibly(event: threading.Event) -> None:
     """Waits for the event in slices, because signal handlers do not run during a wait for a lock."""
     while not event.wait(limits.EVENT_POLL_SECONDS):
         pass
+
+
+def abort_socket(connection: socket.socket) -> None:
+    """Wakes a thread that is reading from the socket. After `shutdown`, it would still wait for the peer."""
+    with contextlib.suppress(OSError):
+        connection.close()
 
 
 def configure_output(stream: TextIO) -> None:

@@ -7,7 +7,6 @@ broker since Kafka 2.3 offers, and older ones at a cluster of this process whose
 
 from __future__ import annotations
 
-import contextlib
 import socket
 import struct
 from collections.abc import Mapping, Sequence
@@ -16,6 +15,7 @@ from types import TracebackType
 
 from ... import _chronik
 from ..._common.durations import Duration, duration, milliseconds
+from ..._platform import system
 from ...errors import AddressError, ClusterTimeoutError, DecodeError
 from ..exceptions import raise_for_error
 from ..protocol.batch import encode_batch
@@ -126,10 +126,7 @@ class Connection:
 
     def abort(self) -> None:
         """Shuts the connection down from any thread. A thread that waits for a response gets ``AddressError``."""
-        # The socket is shut down and not closed. Closing it would leave a blocked reader waiting, and its file
-        # descriptor could be reused.
-        with contextlib.suppress(OSError):
-            self.socket.shutdown(socket.SHUT_RDWR)
+        system.abort_socket(self.socket)
 
     def send(self, key: int, version: int, body: bytes) -> int:
         """Sends an encoded request body with the given API key and version, and returns its correlation ID."""
