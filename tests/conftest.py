@@ -7,9 +7,7 @@ from collections.abc import Generator
 import pytest
 
 import chronik
-from tests.support.platforms import (
-    IS_WINDOWS,
-)
+from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports
 from tests.support.processes import EXAMPLE_PORTS, ServerProcesses
 from tests.support.replicas import Replicas

@@ -16,9 +16,7 @@ import pytest
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.interpreter import run_python
-from tests.support.platforms import (
-    needs_fork,
-)
+from tests.support.platforms import needs_fork
 from tests.support.ports import free_ports, is_free
 
 pytestmark = needs_fork

@@ -22,6 +22,10 @@ def events(history: History, tmp_path) -> list[dict]:
     return [json.loads(line) for line in (tmp_path / "history.jsonl").read_text().splitlines()]
 
 
+def client_threads() -> list[str]:
+    return [thread.name for thread in threading.enumerate() if thread.name.startswith("chronik-history")]
+
+
 def crash(cluster: chronik.Cluster, history: ClusterRecording) -> None:
     cluster.leader("history").crash()
     history.wait_for_writes(50)
@@ -72,7 +76,7 @@ def test_history_under_faults_has_no_anomalies_and_heals_the_cluster(chronik_clu
     assert len(ends) == 3
     assert len(set(ends.values())) == 1
     # No client thread is still running.
-    assert [thread.name for thread in threading.enumerate() if "history" in thread.name] == []
+    assert client_threads() == []
 
 
 def test_every_partition_and_every_address_is_used(chronik_cluster, chronik_topic, tmp_path):
@@ -170,7 +174,7 @@ def test_exception_in_the_block_propagates_and_stops_the_clients(chronik_cluster
     with pytest.raises(ZeroDivisionError), chronik_cluster.history(chronik_topic) as history:
         history.wait_for_writes(1)
         raise ZeroDivisionError
-    assert [thread.name for thread in threading.enumerate() if "history" in thread.name] == []
+    assert client_threads() == []
 
 
 def test_an_error_stops_clients_that_wait_for_a_frozen_node(chronik_cluster, chronik_topic):
@@ -180,7 +184,7 @@ def test_an_error_stops_clients_that_wait_for_a_frozen_node(chronik_cluster, chr
         frozen.freeze()
         history.wait_for_reads(20, others)
         raise ZeroDivisionError
-    assert [thread.name for thread in threading.enumerate() if "history" in thread.name] == []
+    assert client_threads() == []
 
 
 def test_wrapped_kafka_python_clients_are_recorded_and_behave_normally(chronik_cluster, topic, tmp_path):

@@ -12,9 +12,7 @@ from chronik._cluster.base import runtime_of
 from chronik._cluster.timeline import events_of
 from chronik.testing import Connection
 from tests.support.interpreter import run_python
-from tests.support.platforms import (
-    needs_fork,
-)
+from tests.support.platforms import needs_fork
 
 
 def call_every_method(cluster: chronik.Cluster) -> None:

@@ -12,9 +12,7 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.platforms import (
-    signal_this_process,
-)
+from tests.support.platforms import signal_this_process
 from tests.support.ports import free_ports, is_free
 from tests.support.resources import os_thread_count
 

@@ -14,10 +14,7 @@ import pytest
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.interpreter import run_python
-from tests.support.platforms import (
-    needs_fork,
-    needs_proc,
-)
+from tests.support.platforms import needs_fork, needs_proc
 
 CLUSTERS = 200
 

@@ -273,7 +273,7 @@ def test_corrupt_content_in_a_valid_frame_does_not_crash_the_reader(saved):
 
 
 def test_open_and_save_errors_name_the_cause_and_leave_no_file(saved, tmp_path):
-    with pytest.raises(OSError, match=r"cannot read the snapshot .*missing: No such file"):
+    with pytest.raises(OSError, match=r"cannot read the snapshot .*missing: .*\(os error 2\)"):
         chronik.Cluster.open(tmp_path / "missing")
     with pytest.raises(chronik.InvalidValueError, match="nodes= cannot be used with a snapshot"):
         chronik.Cluster.open(saved, nodes=5)

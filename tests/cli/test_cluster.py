@@ -8,9 +8,7 @@ from chronik._cli import cluster as command
 from chronik._cli.background_tasks import read_storage
 from chronik.testing import Connection, wait_for
 from tests.support.cli import command_arguments, run, run_in_background, run_json, wait_for_text
-from tests.support.platforms import (
-    request_stop,
-)
+from tests.support.platforms import request_stop
 
 
 def test_watch_shows_a_failed_node_and_the_under_replicated_partitions(chronik_cluster, topic, tmp_path):

@@ -15,9 +15,7 @@ from chronik._kafka.client.consumer import Consumer
 from chronik.errors import AddressError
 from chronik.testing import Connection
 from tests.support.cli import command_arguments, run, run_in_background, run_json, wait_for_text
-from tests.support.platforms import (
-    interrupt,
-)
+from tests.support.platforms import interrupt
 
 HUNDRED_LINES = b"".join(b"%d\n" % number for number in range(100))
 

@@ -12,10 +12,7 @@ import pytest
 import chronik
 from chronik import _chronik
 from chronik._cluster.base import runtime_of
-from tests.support.platforms import (
-    OWN_CONSOLE,
-    request_stop,
-)
+from tests.support.platforms import OWN_CONSOLE, request_stop
 from tests.support.ports import free_ports
 
 PASSING = """

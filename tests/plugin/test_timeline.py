@@ -79,7 +79,7 @@ def test_a_failed_test_leaves_a_timeline_of_each_of_its_clusters(pytester, argum
         link = path.as_uri()
         result.stdout.fnmatch_lines(["*- chronik timeline -*", link, "*= chronik timelines =*", link])
         assert path.relative_to(pytester.path).parts[0].startswith("runpytest"), "not in the temporary directory"
-        page = path.read_text()
+        page = path.read_text(encoding="utf-8")
         assert "of an earlier test" not in page
         assert name == "setup" or f'"step of {name}"' in page
         assert (f"{name} failed: OSError" if name in ("setup", "teardown") else "test failed: assert 1 == 2") in page

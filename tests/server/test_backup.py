@@ -27,9 +27,7 @@ from tests.support.backups import (
     values,
 )
 from tests.support.cli import run, wait_for_text
-from tests.support.platforms import (
-    IS_WINDOWS,
-)
+from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports
 from tests.support.processes import SERVER
 from tests.support.registry import Registry, record

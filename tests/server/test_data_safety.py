@@ -17,9 +17,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 import chronik
 from chronik.testing import fetch_at, wait_for
 from tests.support.applications import SECONDS, produce
-from tests.support.platforms import (
-    skip_on_windows,
-)
+from tests.support.platforms import skip_on_windows
 
 KAFKA_STORAGE_ERROR = 56
 METADATA_DIRECTORY = f"{1:032x}-0"
@@ -46,7 +44,12 @@ def has_logged(node: chronik.Node, text: str) -> bool:
     return any(text in str(line) for line in node.logs())
 
 
-@pytest.mark.parametrize("is_running", [False, True], ids=["stopped", "running"])
+deletes_open_files = skip_on_windows("the test itself cannot delete a directory with open files under Wine")
+
+
+@pytest.mark.parametrize(
+    "is_running", [False, pytest.param(True, marks=deletes_open_files)], ids=["stopped", "running"]
+)
 def test_a_deleted_partition_directory_is_repaired_from_the_other_nodes(tmp_path: Path, is_running: bool):
     with chronik.Cluster(3, data_dir=tmp_path) as cluster:
         cluster.create_topic("orders")

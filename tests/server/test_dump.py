@@ -14,10 +14,7 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
 from chronik.testing import wait_for
-from tests.support.platforms import (
-    OWN_CONSOLE,
-    request_stop,
-)
+from tests.support.platforms import OWN_CONSOLE, request_stop
 from tests.support.ports import free_ports
 from tests.tools.stored_data import ARCHIVES, archive_id, unpack
 

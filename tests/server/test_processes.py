@@ -12,10 +12,7 @@ from kafka.admin import NewTopic
 
 from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.idempotent import BackgroundProducer
-from tests.support.platforms import (
-    OWN_CONSOLE,
-    request_stop,
-)
+from tests.support.platforms import OWN_CONSOLE, request_stop
 from tests.support.ports import free_ports, is_free
 from tests.support.processes import EXAMPLE_PORTS, SERVER, ServerProcesses
 from tests.support.readers import read_with_aiokafka, read_with_confluent, read_with_kafka_python

@@ -5,10 +5,7 @@ from __future__ import annotations
 import subprocess
 
 from chronik.testing import Connection, wait_for
-from tests.support.platforms import (
-    OWN_CONSOLE,
-    interrupt,
-)
+from tests.support.platforms import OWN_CONSOLE, interrupt
 from tests.support.processes import SERVER, ServerProcesses
 
 

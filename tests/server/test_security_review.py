@@ -11,9 +11,7 @@ import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.platforms import (
-    needs_file_modes,
-)
+from tests.support.platforms import FILE_NOT_FOUND, needs_file_modes
 from tests.support.processes import SERVER
 
 SECRET = "tiger-lily-tiger-lily"
@@ -61,7 +59,7 @@ def check(config, *arguments, **environment):
         ({"chronik.raft.secret": ""}, "the value is empty"),
         ({"chronik.raft.secret": "x"}, "shorter than 16 characters"),
         (TLS | {"ssl.keystore.location": f"-----BEGIN PRIVATE KEY-----\n{SECRET}"}, "use ssl.keystore.key"),
-        (TLS | {"ssl.keystore.location": SECRET}, "ssl.keystore.location=[hidden]: No such file"),
+        (TLS | {"ssl.keystore.location": SECRET}, f"ssl.keystore.location=[hidden]: {FILE_NOT_FOUND}"),
     ],
 )
 def test_a_setting_that_would_leave_a_protection_off_is_an_error(config, error):

@@ -15,9 +15,7 @@ from unittest import mock
 
 from chronik import cli
 from chronik.testing import wait_for
-from tests.support.platforms import (
-    OWN_CONSOLE,
-)
+from tests.support.platforms import OWN_CONSOLE
 
 CHRONIK = [sys.executable, "-m", "chronik"]
 # Runs the command with Python's SIGINT handler, because a shell's background jobs start with SIGINT ignored.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import signal
 import subprocess
@@ -27,6 +28,8 @@ if IS_WINDOWS:
 
     # A CI runner may start the tests with Ctrl-C ignored, which child processes would inherit.
     ctypes.windll.kernel32.SetConsoleCtrlHandler(None, False)
+
+FILE_NOT_FOUND = ctypes.FormatError(errno.ENOENT) if IS_WINDOWS else os.strerror(errno.ENOENT)
 
 
 def skip_on_windows(reason: str) -> pytest.MarkDecorator:

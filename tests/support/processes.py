@@ -11,10 +11,7 @@ from pathlib import Path
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
-from tests.support.platforms import (
-    OWN_CONSOLE,
-    request_stop,
-)
+from tests.support.platforms import OWN_CONSOLE, request_stop
 from tests.support.ports import free_ports
 
 EXAMPLE_PORTS = {9092: 9092, 9093: 9093, 9094: 9094, 5001: 5001, 5002: 5002, 5003: 5003}
