@@ -73,6 +73,23 @@ test-all: check-tools ## run make test, then make test-extended
 test-extended: check-tools ## run the long Rust tests, and all Python tests against the optimized wheel
 	@bash .ci/stages $@ $(EXTENDED_STAGES)
 
+# These three targets check other platforms on x86-64 Linux. They install their tools, some of them with apt-get.
+.PHONY: test-windows
+test-windows: ## lint for Windows, build the wheel and test it under Wine; PYTEST_ARGS=tests/cli selects tests
+	bash .ci/cross/windows lint
+	bash .ci/cross/windows build
+	bash .ci/cross/windows test-storage
+	bash .ci/cross/windows test $(PYTEST_ARGS)
+
+.PHONY: test-arm
+test-arm: ## build the aarch64 wheel, and run the examples and the fault tests under QEMU
+	bash .ci/cross/arm build
+	bash .ci/cross/arm test $(PYTEST_ARGS)
+
+.PHONY: check-macos
+check-macos: ## type-check and lint for macOS
+	bash .ci/cross/macos
+
 .PHONY: bench
 bench: install ## run the benchmarks with the pip profile and the installed wheel; BENCH_ARGS="groups --rounds 3"
 	$(CARGO) run --locked --profile pip -p chronik-bench -- $(BENCH_ARGS)

@@ -56,3 +56,19 @@ jobs:
       - run: cargo test --locked -p chronik-log -p chronik-node -p chronik-server
       - run: make install
       - run: .venv/bin/python -m pytest -n 3 tests/api/test_lifecycle.py tests/broker/test_faults.py tests/server/test_processes.py tests/plugin/test_fixtures.py
+
+  windows:
+    name: demo and tests on Windows
+    runs-on: windows-2025
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          # The last version with a coarse monotonic clock.
+          python-version: "3.12"
+      - run: python -m venv .venv
+      - run: .venv/Scripts/python -m pip install --requirement tests/requirements.txt .
+      - run: .venv/Scripts/python -m chronik demo
+      - run: cargo test --locked -p chronik-log --test open_files
+      - run: .venv/Scripts/python -m pytest -n 3 -m "not extended" examples tests/api tests/cli tests/plugin tests/server tests/windows

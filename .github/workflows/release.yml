@@ -35,6 +35,27 @@ jobs:
           name: dist-${{ matrix.name }}
           path: dist
 
+  windows:
+    name: windows-x86_64
+    runs-on: windows-2025
+    timeout-minutes: 60
+    defaults:
+      run:
+        shell: bash
+    env:
+      PYTHON: python
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.10"
+      - run: bash .ci/release windows-x86_64
+      - run: for file in dist/*; do bash .ci/check-package "$file"; done
+      - uses: actions/upload-artifact@v6
+        with:
+          name: dist-windows-x86_64
+          path: dist
+
   musllinux:
     name: ${{ matrix.name }}
     runs-on: ${{ matrix.runner }}
@@ -83,7 +104,7 @@ jobs:
           path: dist
 
   publish:
-    needs: [wheels, musllinux, free-threaded]
+    needs: [wheels, windows, musllinux, free-threaded]
     if: startsWith(github.ref, 'refs/tags/')
     runs-on: ubuntu-24.04
     environment: pypi
