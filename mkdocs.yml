@@ -66,6 +66,7 @@ nav:
       - differences.md
       - kafka-apis.md
       - clients.md
+      - platforms.md
       - benchmarks.md
       - limits.md
       - data-format.md
