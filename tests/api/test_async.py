@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -132,14 +133,15 @@ def test_waiting_calls_do_not_delay_other_calls():
     """The test starts more waiting calls than the event loop's default thread pool has threads."""
 
     async def main() -> None:
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(max_workers=2))
         async with chronik.AsyncCluster(3) as cluster:
             await cluster.create_topic("t")
             for node in (2, 3):
                 await (await cluster.node(node)).freeze()
-            waiting = [asyncio.create_task(cluster.create_topic(f"never-{number}")) for number in range(20)]
-            waiting += [asyncio.create_task(cluster.wait_for_group("nobody", "t", timeout=HOUR)) for _ in range(20)]
+            waiting = [asyncio.create_task(cluster.create_topic(f"never-{number}")) for number in range(4)]
+            waiting += [asyncio.create_task(cluster.wait_for_group("nobody", "t", timeout=HOUR)) for _ in range(4)]
             interception = await cluster.intercept(api="Produce")
-            waiting += [asyncio.create_task(interception.wait(timeout=HOUR)) for _ in range(20)]
+            waiting += [asyncio.create_task(interception.wait(timeout=HOUR)) for _ in range(4)]
             # The application's own work in the default thread pool is not delayed either. A call that had to queue for
             # a thread could only return after one of the waiting calls had ended.
             for call in (cluster.stats, lambda: asyncio.to_thread(time.sleep, 0)):

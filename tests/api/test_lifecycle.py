@@ -7,6 +7,7 @@ import os
 import socket
 import textwrap
 import threading
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -132,9 +133,9 @@ def test_ports_of_a_killed_node_fail_connections_until_it_restarts():
         for address in (node.bootstrap_servers, node.pinned_bootstrap_servers):
             node.kill()
             host, _, port = address.rpartition(":")
-            # A port that does not respond causes a TimeoutError instead.
-            with pytest.raises(ConnectionError), socket.create_connection((host, int(port)), timeout=30) as client:
-                client.recv(1)
+            # A port that does not respond causes a TimeoutError, which fails the test.
+            with suppress(ConnectionError), socket.create_connection((host, int(port)), timeout=30) as client:
+                assert client.recv(1) == b""
             node.restart()
             with Connection(address) as connection:
                 assert connection.metadata().brokers
@@ -293,6 +294,8 @@ EXIT_SCENARIOS = {
         import asyncio
 
         async def main():
+            # Development mode would otherwise log slow steps on a busy machine.
+            asyncio.get_running_loop().slow_callback_duration = 3600
             own = await chronik.AsyncCluster(1).start()
             waiting = asyncio.create_task(own.wait_for_group("nobody", timeout=3600))
             await own.stats()

@@ -24,8 +24,11 @@ assert kernel32.GenerateConsoleCtrlEvent(0, 0)
 """
 
 if IS_WINDOWS:
+    import _winapi
     import ctypes
 
+    # Wine 8 aborts the process in this function. Without it, `shutil.copytree` reads and writes the files itself.
+    vars(_winapi).pop("CopyFile2", None)
     # A CI runner may start the tests with Ctrl-C ignored, which child processes would inherit.
     ctypes.windll.kernel32.SetConsoleCtrlHandler(None, False)
 

@@ -6,7 +6,6 @@ The nodes reach each other, and the clients under test reach the nodes, only thr
 from __future__ import annotations
 
 import os
-import resource
 import shutil
 import signal
 import subprocess
@@ -16,10 +15,14 @@ from pathlib import Path
 
 import chronik
 from chronik.testing import Connection, wait_for
+from tests.support.platforms import IS_WINDOWS, OWN_CONSOLE, request_stop
 from tests.support.ports import free_ports
 
 from .network import ListenAddresses, Network
 from .timeline import Timeline
+
+if not IS_WINDOWS:
+    import resource
 
 NODES = (1, 2, 3)
 LISTENERS = ("kafka", "pinned", "raft")
@@ -68,7 +71,9 @@ class Servers:
     def start(self, id: int) -> None:
         environment = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
         with (self._folder / f"node{id}.log").open("ab") as log:
-            process = subprocess.Popen(self._command(id), env=environment, stdout=log, stderr=log)
+            process = subprocess.Popen(
+                self._command(id), env=environment, stdout=log, stderr=log, creationflags=OWN_CONSOLE
+            )
         with self._lock:
             self._running[id] = process
         self.timeline.record_node_state(id, "running", "started")
@@ -88,7 +93,7 @@ class Servers:
         """Stops a node with SIGTERM, as in a rolling restart, and returns its exit status."""
         with self._lock:
             process = self._running.pop(id)
-        process.terminate()
+        request_stop(process)
         status = process.wait(self.recovery_seconds)
         self.timeline.record_node_state(id, "down", "SIGTERM")
         return status
@@ -191,7 +196,7 @@ class Servers:
             min_insync_replicas = 2
             rack = "rack-{id}"
             durability = "fsync"
-            data_dir = "{self._folder / f"data{id}"}"
+            data_dir = "{(self._folder / f"data{id}").as_posix()}"
             pinned_port = {listen.pinned.rpartition(":")[2]}
             bind = {{ kafka = "{listen.kafka}", raft = "{listen.raft}" }}
             advertise = {{ kafka = "{self.addresses[id]}" }}
