@@ -540,7 +540,9 @@ def test_unused_plugin_imports_almost_nothing(inner):
 
 def test_missing_extension_module_fails_only_the_tests_that_need_a_cluster(inner, monkeypatch):
     package = inner.mkdir("package")
-    shutil.copytree(os.path.dirname(chronik.__file__), package / "chronik", ignore=shutil.ignore_patterns("*.so"))
+    shutil.copytree(
+        os.path.dirname(chronik.__file__), package / "chronik", ignore=shutil.ignore_patterns("*.so", "*.pyd")
+    )
     monkeypatch.setenv("PYTHONPATH", str(package))
     inner.makepyfile(
         """
