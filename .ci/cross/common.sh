@@ -8,6 +8,8 @@ RUST_VERSION=1.94.0
 TARGET_PYTHON_VERSION=3.12
 
 CROSS_DIR="$(realpath --canonicalize-missing "${CROSS_DIR:-target/cross}")"
+# The Cargo profile of the wheels. The default is unoptimized and has debug assertions.
+CROSS_PROFILE="${CROSS_PROFILE:-dev}"
 RUST_DIR="$CROSS_DIR/rust-$RUST_VERSION"
 HOST_VENV="$CROSS_DIR/venv"
 
@@ -68,12 +70,11 @@ install_python_packages() { # folder, pip arguments
   echo "$selection" >"$folder/.selection"
 }
 
-# The wheel is unoptimized and has debug assertions.
 build_wheel() { # output folder, maturin arguments
   local folder="$1"
   shift
   rm -rf "$folder"
-  maturin build --locked --profile dev --strip --compression-method stored --out "$folder" "$@"
+  maturin build --locked --profile "$CROSS_PROFILE" --strip --compression-method stored --out "$folder" "$@"
 }
 
 run_examples() { # the command that starts Python

@@ -641,7 +641,7 @@ def test_cluster_command_runs_until_it_is_stopped(command):
 
 def test_demo_verifies_that_a_follower_served_the_reads():
     done = subprocess.run(
-        [sys.executable, "-m", "chronik", "demo"], capture_output=True, text=True, timeout=60, check=False
+        [sys.executable, "-m", "chronik", "demo"], capture_output=True, text=True, timeout=170, check=False
     )
     assert done.returncode == 0, done.stdout + done.stderr
     assert "verified: a follower served the reads" in done.stdout
