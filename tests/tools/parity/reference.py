@@ -26,6 +26,7 @@ POM = f"""<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion><groupId>chronik</groupId><artifactId>parity</artifactId><version>1</version>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>{VERSION}</version></dependency>
+    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>{VERSION}</version></dependency>
     <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
   </dependencies>
 </project>
@@ -130,7 +131,7 @@ def apache_kafka(settings: Mapping[str, str]) -> Iterator[str]:
 
 def _ensure_jars() -> Path:
     """Returns the directory with Kafka's jars, and downloads them first if it does not exist."""
-    jars = FOLDER / f"kafka-{VERSION}"
+    jars = FOLDER / f"kafka-and-tools-{VERSION}"
     if not jars.is_dir():
         download_dir = FOLDER / "download"
         shutil.rmtree(download_dir, ignore_errors=True)

@@ -64,6 +64,10 @@ class KafkaNodes:
         command = java("kafka.Kafka", str(self._folder / f"node{id}.properties"))
         self._running[id] = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
 
+    @property
+    def pids(self) -> list[int]:
+        return [process.pid for process in self._running.values()]
+
     def are_all_registered(self) -> bool:
         with suppress(chronik.ChronikError), Connection(self.addresses[NODES[0]]) as connection:
             return len(connection.metadata([]).brokers) == len(NODES)
@@ -77,7 +81,7 @@ def chronik_nodes(folder: Path) -> Iterator[Nodes]:
 
 
 @contextmanager
-def kafka_nodes(folder: Path) -> Iterator[Nodes]:
+def kafka_nodes(folder: Path) -> Iterator[KafkaNodes]:
     nodes = KafkaNodes(folder)
     try:
         for id in NODES:

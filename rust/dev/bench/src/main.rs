@@ -8,8 +8,8 @@ use chronik_bench::produce_command::{self, ProduceArgs};
 use chronik_bench::report::{Report, Row};
 use chronik_bench::scenarios::{
     CpuPlacement, Settings, authorization, compaction, consumer_group, fsync, gate, groups, idle, kfake,
-    latency, limits, observability, python, read_scaling, records, registry, startup, throughput, timestamps,
-    transactions,
+    latency, limits, observability, producers, python, read_scaling, records, registry, startup, throughput,
+    timestamps, transactions,
 };
 use chronik_bench::serve::{self, ServeArgs};
 use clap::{Parser, Subcommand};
@@ -50,6 +50,8 @@ enum BenchCommand {
     ReadScaling,
     /// 64 connections on files with fsync
     Fsync,
+    /// Real producers on three server processes: fsync compared with os and with Apache Kafka
+    Producers,
     /// The same loads on chronik and on franz-go's fake broker
     Kfake,
     /// Resource usage of 1,000 and of 10,000 idle partitions
@@ -99,6 +101,7 @@ const GATE_TCP: Measurement =
 const THROUGHPUT: Measurement = ("throughput", CpuPlacement::Free, throughput::run);
 const READ_SCALING: Measurement = ("read scaling", CpuPlacement::Free, read_scaling::run);
 const FSYNC: Measurement = ("fsync", CpuPlacement::Free, fsync::run);
+const PRODUCERS: Measurement = ("producers", CpuPlacement::Free, producers::run);
 const IDLE: Measurement = ("idle", CpuPlacement::Free, idle::run_thousand);
 const IDLE_MANY_PARTITIONS: Measurement = ("many partitions", CpuPlacement::Free, idle::run_ten_thousand);
 const GROUPS: Measurement = ("groups", CpuPlacement::Free, groups::run);
@@ -153,6 +156,7 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
             THROUGHPUT,
             READ_SCALING,
             FSYNC,
+            PRODUCERS,
             KFAKE,
             SUBSCRIBE,
             RECORDS,
@@ -179,6 +183,7 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
         BenchCommand::Throughput => &[THROUGHPUT],
         BenchCommand::ReadScaling => &[READ_SCALING],
         BenchCommand::Fsync => &[FSYNC],
+        BenchCommand::Producers => &[PRODUCERS],
         BenchCommand::Kfake => &[KFAKE],
         BenchCommand::Idle => &[IDLE, IDLE_MANY_PARTITIONS],
         BenchCommand::Groups => &[GROUPS, CONSUMER_GROUP],

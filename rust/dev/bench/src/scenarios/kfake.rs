@@ -7,8 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::comparison::{Comparison, Target};
 use super::throughput::{BATCHES_PER_ROUND, measure_throughput};
-use super::{Settings, format_ratio, latency, median, summarize_ratios};
+use super::{Settings, latency, producers};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::concurrent_load::{ConnectionSpec, LoadResult, run_closed_loop};
@@ -16,7 +17,7 @@ use crate::error::BenchError;
 use crate::latencies::Latencies;
 use crate::machine::{CpuClock, CpuUsage};
 use crate::paced;
-use crate::report::{Row, TargetStatus};
+use crate::report::Row;
 use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
@@ -67,6 +68,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     };
     let mut chronik = BrokerUnderTest::new(settings.start_server(&["cluster"])?, 3)?;
     let mut kfake = BrokerUnderTest::new(ChildServer::launch(Command::new(program), "starting kfake")?, 1)?;
+    let real_client = producers::compare_with_kfake(settings, kfake.server.address()?)?;
     let (mut single, mut many, mut large, mut cpu) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for number in 0..settings.rounds {
         single.push((chronik.measure_one_connection()?.p50_us(), kfake.measure_one_connection()?.p50_us()));
@@ -78,41 +80,28 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         large.push((large_batches(&chronik)?.mb_per_s, large_batches(&kfake)?.mb_per_s));
     }
     let cpu = CpuUsage::mean(&cpu);
-    let row = |title: &str,
-               unit: &str,
-               pairs: &[(f64, f64)],
-               target: &str,
-               meets_target: fn(f64) -> bool|
-     -> Result<Row, BenchError> {
-        let ratio = summarize_ratios(pairs.iter().copied())?;
-        Ok(Row {
-            title: title.to_owned(),
-            measured: format!("{:.1} {unit}", median(pairs.iter().map(|(chronik, _)| *chronik))?),
-            baseline: format!("kfake {:.1} {unit}", median(pairs.iter().map(|(_, kfake)| *kfake))?),
-            ratio: format_ratio(ratio),
-            target: target.to_owned(),
-            status: TargetStatus::from_met(meets_target(ratio.median)),
-            cpu: cpu.format_cores(),
-            marks: cpu.reliability_warnings(),
-        })
+    let row = |title, unit, rounds: &[(f64, f64)], target| {
+        let row = Comparison { title, unit, baseline: "kfake", target }.row(rounds)?;
+        Ok(Row { cpu: cpu.format_cores(), marks: cpu.reliability_warnings(), ..row })
     };
-    Ok(vec![
+    [
         row(
             "produce 100 B, RF 3, 1 connection, p50, compared with kfake",
             "µs",
             &single,
-            "≤ 1",
-            |ratio| ratio <= 1.0,
-        )?,
+            Target::AtMost(1.0),
+        ),
         row(
             "produce 100 B, RF 3, 64 connections, compared with kfake",
             "acks/s",
             &many,
-            "≥ 1.5",
-            |ratio| ratio >= 1.5,
-        )?,
-        row("1 MiB batches, RF 1, compared with kfake", "MB/s", &large, "≥ 2", |ratio| ratio >= 2.0)?,
-    ])
+            Target::AtLeast(1.5),
+        ),
+        row("1 MiB batches, RF 1, compared with kfake", "MB/s", &large, Target::AtLeast(2.0)),
+        Ok(real_client),
+    ]
+    .into_iter()
+    .collect()
 }
 
 /// Builds kfake into `directory`. Returns the path of the binary, or the reason why the build failed.

@@ -3,6 +3,7 @@
 
 pub mod authorization;
 pub mod compaction;
+mod comparison;
 pub mod consumer_group;
 pub mod fsync;
 pub mod gate;
@@ -12,6 +13,7 @@ pub mod kfake;
 pub mod latency;
 pub mod limits;
 pub mod observability;
+pub mod producers;
 pub mod python;
 pub mod read_scaling;
 pub mod records;
@@ -74,6 +76,12 @@ pub struct Settings {
     /// Directory for the files of clusters under test; a real disk, not a memory file system
     #[arg(long, global = true, default_value = "target/bench-data")]
     pub data_dir: PathBuf,
+    /// An optimized chronik-server for `producers` to compare with; the CPU targets refer to release 0.1
+    #[arg(long, global = true, value_name = "BINARY")]
+    pub baseline: Option<PathBuf>,
+    /// Leave Apache Kafka out of `producers`, which saves several minutes
+    #[arg(long, global = true)]
+    pub no_kafka: bool,
 }
 
 impl Settings {

@@ -2,6 +2,7 @@
 //! group's first message with two clients, and the size of the wheel. Each is skipped if a package that it
 //! needs is missing.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -104,8 +105,16 @@ pub fn measure_first_message(settings: &Settings) -> Result<Vec<Row>, BenchError
 
 /// Runs a Python script with `number` as its argument, and returns its standard output.
 pub(super) fn run_script(python: &Path, script: &str, number: usize) -> Result<String, BenchError> {
+    run_python(python, ["-c", script, &number.to_string()])
+}
+
+/// Runs Python and returns its standard output.
+pub(super) fn run_python(
+    python: &Path,
+    arguments: impl IntoIterator<Item: AsRef<OsStr>>,
+) -> Result<String, BenchError> {
     let output = Command::new(python)
-        .args(["-c", script, &number.to_string()])
+        .args(arguments)
         .output()
         .map_err(BenchError::io(format!("running {}", python.display())))?;
     if !output.status.success() {

@@ -1,9 +1,12 @@
 //! Measures the start and stop of an in-process cluster, and topic creation in it.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+use chronik_node::Cluster;
 
 use super::Settings;
+use super::comparison::{Comparison, Target};
 use crate::client::Client;
 use crate::cluster::{ClusterArgs, PeerTransport, Storage, with_context};
 use crate::error::BenchError;
@@ -17,6 +20,8 @@ const TOPICS_PER_ROUND: usize = 40;
 const START_P50_MS: f64 = 10.0;
 const START_P99_MS: f64 = 30.0;
 const CREATE_P50_MS: f64 = 2.0;
+const FEW_TOPICS: usize = 300;
+const MANY_TOPICS: usize = 3_000;
 const NODES: usize = 3;
 
 pub(super) const CLUSTER: ClusterArgs = ClusterArgs {
@@ -60,6 +65,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
         row("Cluster(3) stop, p50", stops.p50_us(), None),
         row("create a topic, RF 3, usable at every node, p50", creates.p50_us(), Some(CREATE_P50_MS)),
         row("create a topic, RF 3, usable at every node, p99", creates.p99_us(), None),
+        compare_topic_counts(settings.rounds)?,
     ])
 }
 
@@ -86,11 +92,7 @@ fn measure_topic_creation(count: usize) -> Result<Latencies, BenchError> {
     let mut latencies = Latencies::new();
     for number in 0..count {
         let name = format!("created-{number}");
-        let begin = Instant::now();
-        cluster
-            .create_topic(&name, Some(1), Some(NODES as i16), &BTreeMap::new())
-            .map_err(with_context("creating a topic"))?;
-        latencies.record(begin.elapsed());
+        latencies.record(time_creation(&cluster, &name)?);
         for client in &mut clients {
             if !topics::has_leaders(client, &name)? {
                 return Err(BenchError::Unexpected(format!(
@@ -101,4 +103,38 @@ fn measure_topic_creation(count: usize) -> Result<Latencies, BenchError> {
     }
     cluster.stop().map_err(with_context("stopping a cluster"))?;
     Ok(latencies)
+}
+
+/// Compares the creation of a topic in a cluster with many topics and in one with few.
+fn compare_topic_counts(rounds: usize) -> Result<Row, BenchError> {
+    let start_with = |count: usize| {
+        let cluster = CLUSTER.start()?;
+        (0..count).try_for_each(|number| time_creation(&cluster, &format!("existing-{number}")).map(drop))?;
+        Ok::<_, BenchError>(cluster)
+    };
+    let (many, few) = (start_with(MANY_TOPICS)?, start_with(FEW_TOPICS)?);
+    let p50_ms = |cluster: &Cluster| {
+        let mut latencies = Latencies::new();
+        for _ in 0..TOPICS_PER_ROUND {
+            latencies.record(time_creation(cluster, "created")?);
+            cluster.delete_topic("created").map_err(with_context("deleting a topic"))?;
+        }
+        Ok::<_, BenchError>(latencies.p50_us() / 1e3)
+    };
+    let pairs = (0..rounds).map(|_| Ok((p50_ms(&many)?, p50_ms(&few)?)));
+    let comparison = Comparison {
+        title: &format!("create a topic with {MANY_TOPICS} existing, p50"),
+        unit: "ms",
+        baseline: &format!("with {FEW_TOPICS}:"),
+        target: Target::AtMost(1.5),
+    };
+    comparison.row(&pairs.collect::<Result<Vec<_>, BenchError>>()?)
+}
+
+fn time_creation(cluster: &Cluster, topic: &str) -> Result<Duration, BenchError> {
+    let begin = Instant::now();
+    cluster
+        .create_topic(topic, Some(1), Some(NODES as i16), &BTreeMap::new())
+        .map_err(with_context("creating a topic"))?;
+    Ok(begin.elapsed())
 }

@@ -1,0 +1,1 @@
+"""The measurements of `make bench` in which real producers write to three server processes."""
