@@ -3,7 +3,7 @@
 //! Each part owns its state and its locks. [`NodeState`] only creates the parts and hands them out: to the handlers, to
 //! the I/O layer, and to the constructors of the per-shard parts, which keep those that they use.
 
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, MetaImage};
 use chronik_replica::ReplicationThrottle;
@@ -65,8 +65,8 @@ pub struct NodeState {
     pub(crate) quotas: ClientQuotas,
     pub(crate) replication_throttle: Arc<ReplicationThrottle>,
     release: Release,
-    /// The broker settings, and the image that they were resolved from.
-    resolved_settings: Mutex<Option<(Weak<MetaImage>, Arc<BrokerSettings>)>>,
+    /// The broker settings, and the latest image that they are known to apply to.
+    resolved_settings: Mutex<Option<(Arc<MetaImage>, Arc<BrokerSettings>)>>,
 }
 
 impl NodeState {
@@ -116,14 +116,15 @@ impl NodeState {
         self.metadata.subscribe()
     }
 
-    /// Returns the broker settings that are currently in effect. They are resolved once per image, because every new
-    /// connection and HTTP request needs them.
+    /// Returns the broker settings that are currently in effect. Resolving them costs more than most requests,
+    /// so they are cached until the dynamic broker configuration changes.
     pub fn settings(&self) -> Arc<BrokerSettings> {
         let (image, mut resolved) = (self.image(), self.resolved_settings.lock());
-        resolved.take_if(|(source, _)| !std::ptr::eq(source.as_ptr(), Arc::as_ptr(&image)));
-        let (_, settings) =
-            resolved.get_or_insert_with(|| (Arc::downgrade(&image), Arc::new(self.config.settings(&image))));
-        Arc::clone(settings)
+        let cached = resolved.take().filter(|(source, _)| source.has_same_broker_overrides(&image));
+        let settings =
+            cached.map_or_else(|| Arc::new(self.config.settings(&image)), |(_, settings)| settings);
+        *resolved = Some((image, Arc::clone(&settings)));
+        settings
     }
 
     /// Reads or changes the view of the other nodes.

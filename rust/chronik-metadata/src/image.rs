@@ -225,6 +225,11 @@ impl MetaImage {
         self.broker_configs.get(&node).unwrap_or(&NO_OVERRIDES)
     }
 
+    /// Whether both images result in the same broker settings on every node.
+    pub fn has_same_broker_overrides(&self, other: &MetaImage) -> bool {
+        self.broker_configs == other.broker_configs
+    }
+
     /// Returns the configuration overrides of one group.
     pub fn group_overrides(&self, group: &str) -> &BTreeMap<String, String> {
         self.group_configs.get(group).unwrap_or(&NO_OVERRIDES)

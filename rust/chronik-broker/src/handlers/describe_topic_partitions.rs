@@ -45,9 +45,7 @@ pub(crate) async fn handle(
             "cannot confirm that the topic list is current; use another node",
         ));
     }
-    let config = &context.broker.node.config;
-    let server_limit =
-        metadata.image.broker_settings(config.node, &config.broker_config).request_partitions_max;
+    let server_limit = context.broker.node.settings().request_partitions_max;
     let client_limit = usize::try_from(request.response_partition_limit).unwrap_or(0);
     let mut page = ResponsePage {
         context: &context,

@@ -199,9 +199,8 @@ async fn auto_create_topics(
     requested: &[RequestedTopic],
     faults: &Faults,
 ) -> CreationErrors {
-    let config = &context.broker.node.config;
     let client_allows = context.version < CREATION_FLAG_FROM || request.allow_auto_topic_creation;
-    let settings = metadata.image.broker_settings(config.node, &config.broker_config);
+    let settings = context.broker.node.settings();
     if !metadata.has_passed_gate || !client_allows || !settings.auto_create_topics {
         return CreationErrors::new();
     }
@@ -239,7 +238,7 @@ async fn auto_create_topics(
         match metadata.image.topic(&name) {
             Some(topic) => created_concurrently.push(topic.id),
             None => {
-                tracing::debug!(node = config.node.0, topic = %name, %error, "automatic topic creation failed");
+                tracing::debug!(node = context.broker.node.config.node.0, topic = %name, %error, "automatic topic creation failed");
                 creation_errors.insert(name, auto_creation_error(error.code));
             }
         }
