@@ -40,7 +40,7 @@ impl From<LogLine> for LogRecord {
 }
 
 /// Not a `parking_lot` mutex: the child of a `fork` uses it (see `chronik_node::fork`).
-static LOG_RECEIVER: Mutex<Option<Receiver<LogLine>>> = Mutex::new(None);
+static LOG_RECEIVER: Mutex<Option<Receiver<Box<LogLine>>>> = Mutex::new(None);
 
 /// Starts to queue the log lines of all nodes in this process for `next_log_lines`. The queue is bounded.
 #[pyfunction]
@@ -75,7 +75,7 @@ pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogR
         let lines = match receiver.recv_timeout(Duration::from_millis(timeout_ms)) {
             Ok(first) => {
                 let rest = receiver.try_iter().take(LINES_PER_CALL_MAX - 1);
-                std::iter::once(first).chain(rest).map(LogRecord::from).collect()
+                std::iter::once(first).chain(rest).map(|line| LogRecord::from(*line)).collect()
             }
             Err(RecvTimeoutError::Timeout) => Vec::new(),
             Err(RecvTimeoutError::Disconnected) => return None,
@@ -86,7 +86,7 @@ pub(crate) fn next_log_lines(py: Python<'_>, timeout_ms: u64) -> Option<Vec<LogR
 }
 
 /// A lock on the receiving end of the log queue.
-pub(crate) type LogReceiverGuard = MutexGuard<'static, Option<Receiver<LogLine>>>;
+pub(crate) type LogReceiverGuard = MutexGuard<'static, Option<Receiver<Box<LogLine>>>>;
 
 /// Locks the receiver. The forking thread holds this lock across a `fork`.
 #[cfg(unix)]

@@ -42,7 +42,7 @@ pub(super) fn add_node(
                 broker.node().image().is_eligible_voter(node) && has_metadata_group_converged(broker)
             },
         )?;
-        runner.open_listeners(node, listeners)?;
+        runner.open_listeners(vec![(node, listeners)])?;
     }
     Ok(())
 }

@@ -81,6 +81,8 @@ pub(crate) struct ClusterContext {
     pub(crate) name: String,
     pub(crate) seed: u64,
     pub(crate) clock: Clock,
+    /// The memory budget of each node.
+    pub(crate) memory: MemoryBudget,
     /// The broker configuration, already validated against the catalogue.
     pub(crate) config: BTreeMap<String, String>,
     pub(crate) security: Arc<ClientSecurity>,
@@ -237,11 +239,10 @@ pub(crate) fn prepare_node(
             default_endpoint.port = offset_port(address.port, index);
         }
     }
-    let initial_members = options.initial_members();
     let setup = NodeSetup {
         node,
-        memory: MemoryBudget::per_node(initial_members.len()),
-        voters: initial_members,
+        memory: context.memory,
+        voters: options.initial_members(),
         advertised: default_endpoint,
         listeners,
         pinned: Some(endpoint(addresses.pinned)),

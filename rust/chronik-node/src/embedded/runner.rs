@@ -55,8 +55,7 @@ impl NodeRunner {
         let listeners = self.add_nodes_to_shards(&self.nodes.all(), ports)?;
         self.start_brokers(self.nodes.ids())?;
         self.await_joined(limits::START_TIMEOUT)?;
-        let mut nodes = self.nodes.ids().into_iter().zip(listeners);
-        nodes.try_for_each(|(node, listeners)| self.open_listeners(node, listeners))
+        self.open_listeners(self.nodes.ids().into_iter().zip(listeners).collect())
     }
 
     /// Starts several nodes that are down at the same instant, with their disks and addresses. Returns when
@@ -72,7 +71,7 @@ impl NodeRunner {
         } else {
             self.await_logs_loaded()?;
         }
-        ids.into_iter().zip(listeners).try_for_each(|(node, listeners)| self.open_listeners(node, listeners))
+        self.open_listeners(ids.into_iter().zip(listeners).collect())
     }
 
     /// Restarts a node with its disk and its ports. Returns when it accepts clients and, if
@@ -82,7 +81,7 @@ impl NodeRunner {
         let reserved = take_reserved_ports(&record)?;
         for listeners in self.add_nodes_to_shards(&[Arc::clone(&record)], vec![reserved])? {
             self.start_brokers(vec![node])?;
-            self.open_listeners(node, listeners)?;
+            self.open_listeners(vec![(node, listeners)])?;
         }
         if self.can_all_nodes_join() {
             self.await_joined(limits::CONTROL_TIMEOUT)
@@ -262,12 +261,15 @@ impl NodeRunner {
         self.shards.run_on_all(move |shard| nodes.iter().for_each(|node| launch::start_broker(shard, *node)))
     }
 
-    pub(super) fn open_listeners(&self, node: NodeId, listeners: BoundListeners) -> Result<(), ClusterError> {
-        self.registry.open(node)?;
+    /// Opens the listeners of several nodes with one call to the shard, because waking its thread takes longer than
+    /// the work.
+    pub(super) fn open_listeners(&self, nodes: Vec<(NodeId, BoundListeners)>) -> Result<(), ClusterError> {
+        nodes.iter().try_for_each(|(node, _)| self.registry.open(*node))?;
         let limiter = Arc::clone(&self.limiter);
         self.shards
-            .call(0, "a node to open its listeners", move |shard| {
-                launch::ready_future(launch::open_listeners(&shard, node, listeners, &limiter))
+            .call(0, "the nodes to open their listeners", move |shard| {
+                let open = |(node, listeners)| launch::open_listeners(&shard, node, listeners, &limiter);
+                launch::ready_future(nodes.into_iter().try_for_each(open))
             })?
             .map_err(|source| NodeError::System { what: "a listening socket", source }.into())
     }

@@ -96,7 +96,8 @@ impl Drop for LogScope {
     }
 }
 
-type Feed = Option<SyncSender<LogLine>>;
+/// The lines are boxed, because the channel initializes all its slots whenever a first cluster starts.
+type Feed = Option<SyncSender<Box<LogLine>>>;
 
 /// This is a `std::sync::Mutex`, so that the child of a `fork` can unlock it (see `system::fork`).
 static FEED: std::sync::Mutex<Feed> = std::sync::Mutex::new(None);
@@ -104,7 +105,7 @@ static FEED_DROPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Returns a queue that receives a copy of every later log line. It holds `limits::LOG_FEED_LINES_MAX` lines;
 /// further lines are dropped and counted. A later call replaces the earlier queue.
-pub fn subscribe_logs() -> Receiver<LogLine> {
+pub fn subscribe_logs() -> Receiver<Box<LogLine>> {
     let (sender, receiver) = sync_channel(limits::LOG_FEED_LINES_MAX);
     *lock_feed() = Some(sender);
     receiver
@@ -163,7 +164,7 @@ impl<S: Subscriber> Layer<S> for NodeLogLayer {
             message: text.into_truncated_string(),
         };
         if let Some(feed) = lock_feed().as_ref()
-            && let Err(TrySendError::Full(_)) = feed.try_send(line.clone())
+            && let Err(TrySendError::Full(_)) = feed.try_send(Box::new(line.clone()))
         {
             FEED_DROPPED.fetch_add(1, Ordering::Relaxed);
         }
