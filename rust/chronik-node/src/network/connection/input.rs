@@ -117,8 +117,10 @@ impl FrameReader {
             self.large = Some(LargeFrame::new(length, &self.shared[PREFIX_BYTES..]));
             self.shared = BytesMut::new();
         } else {
-            // Reserve space for the rest of the small frame.
-            self.shared.reserve(length - received);
+            // Let one read take the rest of the small frame. A read that leaves space also shows that the socket
+            // is drained, which saves the read that would fail with `WouldBlock`.
+            self.read_bytes = self.read_bytes.max(length);
+            self.shared.reserve(length - received + PREFIX_BYTES);
         }
         Ok(None)
     }

@@ -19,6 +19,7 @@ use super::addresses::AddressChange;
 use super::handshake::{Handshake, HandshakeError};
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
+use super::polling::poll_only_when_woken;
 use super::stream::PeerStream;
 use super::{Peers, dial};
 use crate::limits;
@@ -27,6 +28,7 @@ use crate::network::connection::output::FrameWriter;
 /// Maintains the connection to a peer until [`Outbound::stop_dialer`] is called.
 pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
     tokio::select! {
+        biased;
         () = outbound.ended.notified() => {}
         () = keep_connected(&outbound, &peers) => {}
     }
@@ -145,17 +147,24 @@ async fn run_connection(
     stream: &mut PeerStream,
     theirs: &Handshake,
 ) -> io::Error {
-    let incarnation = theirs.incarnation;
     dial::set_dead_peer_timeout(stream.socket(), peers.config.inactivity_timeout);
     dial::limit_unsent_bytes(stream.socket());
-    outbound.incarnation.send_replace(incarnation);
+    outbound.incarnation.send_replace(theirs.incarnation);
+    tokio::select! {
+        biased;
+        error = poll_only_when_woken(wait_until_unusable(outbound, peers, theirs)) => error,
+        error = write_queued_messages(outbound, peers, stream) => error,
+    }
+}
+
+/// Completes when the connection must end although it has not failed, and returns the reason.
+async fn wait_until_unusable(outbound: &Outbound, peers: &Peers, theirs: &Handshake) -> io::Error {
     let mut latest_incarnation = outbound.incarnation.subscribe();
     let count_at_start = outbound.receive_count();
     tokio::select! {
         biased;
         () = peers.wait_until_peer_outdated(theirs) => io::Error::other("the peer does not support the new cluster level"),
-        error = write_queued_messages(outbound, peers, stream) => error,
-        _ = latest_incarnation.wait_for(|latest_incarnation| *latest_incarnation != incarnation) => io::Error::other("the peer has restarted"),
+        _ = latest_incarnation.wait_for(|latest| *latest != theirs.incarnation) => io::Error::other("the peer has restarted"),
         () = wait_for_inactivity(peers.config.inactivity_timeout, || outbound.receive_count()) => {
             if outbound.receive_count() == count_at_start && outbound.inactivity_logged_at_count.replace(Some(count_at_start)) != Some(count_at_start) {
                 let own = &peers.config.own_address;

@@ -14,6 +14,7 @@ use tokio::net::TcpStream;
 
 use super::inactivity::wait_for_inactivity;
 use super::outbound::Outbound;
+use super::polling::poll_only_when_woken;
 use super::secret::DialerAuthentication;
 use super::stream::PeerStream;
 use super::{ANY_NODE, Handshake, HandshakeError, Peers, dial};
@@ -132,7 +133,7 @@ impl Peers {
         shard: &Weak<Shard>,
         stop: impl Future<Output = ()>,
     ) -> Result<(), HandshakeError> {
-        let mut stop = pin!(stop);
+        let mut stop = pin!(poll_only_when_woken(stop));
         let mut input = FrameReader::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
         let mut bytes_since_yield = 0;
         loop {

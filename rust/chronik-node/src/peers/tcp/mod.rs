@@ -19,6 +19,7 @@ mod inactivity;
 mod inbound;
 mod inbound_handlers;
 mod outbound;
+mod polling;
 mod queue;
 mod secret;
 mod security;
