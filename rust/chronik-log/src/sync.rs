@@ -57,6 +57,11 @@ impl SyncBatch {
         Ok(self.done)
     }
 
+    /// Starts to write the files to the device without waiting.
+    pub fn start_writeback(&self) {
+        self.files.iter().for_each(|file| file.start_writeback());
+    }
+
     /// Returns the name of the partition's directory.
     pub fn dir(&self) -> &str {
         &self.dir

@@ -1,8 +1,10 @@
 //! The tail cache: the newest entries in memory, which serve replication and consumers at the end of the log.
 //!
 //! The cached entries are contiguous, end at the log's last entry, and are limited by a byte budget. All of
-//! them are also in the segments.
+//! them are also in the segments. The owner periodically [releases](TailCache::release_unused) the entries that no
+//! reader is likely to need.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 
 use chronik_wire::types::Offset;
@@ -16,6 +18,10 @@ const ENTRY_OVERHEAD_BYTES: usize = 128;
 pub(crate) struct TailCache {
     entries: VecDeque<Entry>,
     bytes: usize,
+    /// The last entry at the time of the previous release.
+    last_at_release: Index,
+    /// The first entry that a consumer has read since the previous release.
+    first_read: Cell<Option<Index>>,
 }
 
 impl TailCache {
@@ -60,6 +66,20 @@ impl TailCache {
             self.bytes -= cached_bytes(first);
             self.entries.pop_front();
         }
+    }
+
+    /// Records that a consumer has read the entry at `index`, so the next release keeps it and all later ones.
+    pub(crate) fn record_read(&self, index: Index) {
+        self.first_read.set(Some(self.first_read.get().map_or(index, |first| first.min(index))));
+    }
+
+    /// Removes the entries before `needed_from`, except those that were added or read since the previous call.
+    pub(crate) fn release_unused(&mut self, needed_from: Index) {
+        let last = self.entries.back().map_or(Index::ZERO, |entry| entry.index);
+        let first_new = std::mem::replace(&mut self.last_at_release, last).next();
+        let first_read = self.first_read.take().unwrap_or(first_new);
+        self.drop_before(needed_from.min(first_new).min(first_read));
+        self.entries.shrink_to(2 * self.entries.len());
     }
 
     /// Returns the index of the oldest cached entry.
@@ -121,6 +141,20 @@ mod tests {
         assert_eq!(filled_tail_cache(4 * entry_bytes).first_index(), Some(Index(7)));
         assert_eq!(filled_tail_cache(4 * entry_bytes).bytes(), 4 * entry_bytes);
         assert_eq!(filled_tail_cache(0).first_index(), Some(Index(10)));
+    }
+
+    #[test]
+    fn release_keeps_entries_that_are_new_needed_or_ahead_of_a_consumer() {
+        let mut tail = filled_tail_cache(usize::MAX);
+        tail.release_unused(Index(11));
+        assert_eq!(tail.first_index(), Some(Index(1)), "all entries are new");
+        tail.release_unused(Index(3));
+        assert_eq!(tail.first_index(), Some(Index(3)));
+        [Index(6), Index(8)].into_iter().for_each(|index| tail.record_read(index));
+        tail.release_unused(Index(11));
+        assert_eq!(tail.first_index(), Some(Index(6)));
+        tail.release_unused(Index(11));
+        assert_eq!((tail.first_index(), tail.bytes()), (None, 0));
     }
 
     #[test]

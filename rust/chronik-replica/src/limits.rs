@@ -240,3 +240,6 @@ pub const PENDING_CHECKPOINTS_MAX: usize = 8;
 pub const HELD_MESSAGES_MAX: usize = EARLY_MESSAGES_MAX;
 /// Maximum total size of the messages that [`HELD_MESSAGES_MAX`] counts, in bytes.
 pub const HELD_BYTES_MAX: usize = EARLY_BYTES_MAX;
+/// The interval at which a host releases cached entries that nothing has used since the previous release, in
+/// milliseconds.
+pub const TAIL_RELEASE_INTERVAL_MS: u64 = 1_000;

@@ -9,6 +9,7 @@ mod chaos;
 mod compaction;
 mod disk_faults;
 mod divergence;
+mod efficiency;
 mod full_disk;
 mod gate;
 mod hibernation;

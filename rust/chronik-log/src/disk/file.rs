@@ -348,6 +348,12 @@ impl DiskFile for OsFile {
         })
     }
 
+    fn start_writeback(&self) {
+        if let Some(file) = self.descriptor.get_if_open() {
+            platform::start_writeback(&file);
+        }
+    }
+
     fn sync(&self) -> Result<(), DiskError> {
         self.check_writable()?;
         self.descriptor

@@ -105,6 +105,10 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         Ok(())
     }
 
+    /// Starts to write the file's modified bytes to the device without waiting, so that a following
+    /// [`sync`](DiskFile::sync) has less to wait for. That sync reports any error.
+    fn start_writeback(&self) {}
+
     /// Makes the file's bytes durable. After one failure, all later writes and syncs fail too, because the
     /// operating system may no longer know which bytes it failed to write.
     fn sync(&self) -> Result<(), DiskError>;

@@ -109,6 +109,11 @@ impl Descriptor {
         self.0.get_or_open(OpenOptions::new().read(true).write(true))
     }
 
+    /// Returns the open file, or `None` if it was evicted.
+    pub(super) fn get_if_open(&self) -> Option<Arc<File>> {
+        lock_ignoring_poison(&self.0.file).as_ref().map(|(_, file)| Arc::clone(file))
+    }
+
     /// Runs `write` on the file and marks the file as unsynced.
     pub(super) fn write<T>(&self, write: impl FnOnce(&File) -> T) -> io::Result<T> {
         let file = self.get_or_reopen()?;
@@ -150,8 +155,7 @@ impl Descriptor {
     }
 
     fn sync_current(&self) -> io::Result<()> {
-        let file = lock_ignoring_poison(&self.0.file).as_ref().map(|(_, file)| Arc::clone(file));
-        match file {
+        match self.get_if_open() {
             Some(file) => self.0.sync(&file),
             // The evicted file has no unsynced writes, because eviction syncs them.
             None if self.0.was_synced.load(Ordering::Acquire) => Ok(()),

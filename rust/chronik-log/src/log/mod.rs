@@ -215,6 +215,12 @@ impl PartitionLog {
         self.tail.clear();
     }
 
+    /// Removes the entries before `needed_from` from the cache, except those that were appended or fetched since
+    /// the previous call.
+    pub fn release_unused_tail(&mut self, needed_from: Index) {
+        self.tail.release_unused(needed_from);
+    }
+
     /// Returns what recovery found and repaired when the log was opened.
     pub fn recovery_report(&self) -> RecoveryReport {
         self.recovery

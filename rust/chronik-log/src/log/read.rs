@@ -98,6 +98,7 @@ impl PartitionLog {
             if next_offset > up_to || !collector.has_capacity_for(entry.data.len()) {
                 break;
             }
+            self.tail.record_read(entry.index);
             collector.push(entry.data.clone(), next_offset);
         }
         Ok(collector.found)

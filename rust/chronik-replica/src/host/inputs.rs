@@ -16,6 +16,7 @@ impl Host {
     /// missed tick, because the missed ticks would only trigger needless elections.
     pub fn on_tick(&mut self, now_ms: u64) {
         self.check_disk_space(now_ms);
+        self.release_unused_tails(now_ms);
         let shared = &mut self.replicas.shared;
         self.early.drop_expired(now_ms, &shared.env.counters);
         // Skip the tick while the replicas have a backlog. Otherwise Raft's timers would expire before the
@@ -47,6 +48,14 @@ impl Host {
         if std::mem::replace(&mut self.published_space, space) != space {
             self.pending_peer_events.deliver_or_queue(node, PeerEvent::DiskSpaceChanged, &mut self.replicas);
         }
+    }
+
+    /// Releases the cached log entries that no follower or consumer needs, and returns the size of the remaining
+    /// ones. Every tick does this. The I/O layer also calls it periodically, to return the memory to the system.
+    pub fn release_unused_tails(&mut self, now_ms: u64) -> usize {
+        self.replicas.shared.env.advance_clock(now_ms);
+        self.tails.release_unused_if_due(&mut self.replicas);
+        self.tails.total_bytes()
     }
 
     /// Whether this host avoids leadership because its disk is full.

@@ -77,6 +77,11 @@ impl SyncJob {
 }
 
 impl LogSync {
+    /// Starts to write the log to the device without waiting, so that the writes of several logs overlap.
+    pub fn start_writeback(&self) {
+        self.batch.start_writeback();
+    }
+
     /// Syncs the log, blocking on the disk. A panic is reported as a failed sync; without a report, the
     /// replica's votes and acknowledgements would wait forever.
     pub fn run(self) -> LogSyncResult {

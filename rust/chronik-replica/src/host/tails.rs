@@ -1,5 +1,6 @@
 //! Enforces one memory budget for the *tails* of a host's logs, the recent entries that each log caches in
-//! memory. Each log also limits its own tail, but that is not enough for thousands of logs.
+//! memory. Each log also limits its own tail, but that is not enough for thousands of logs. Independently of the budget,
+//! entries that no follower or consumer needs are released periodically.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +8,7 @@ use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::PartitionKey;
 
 use super::replicas::Replicas;
+use crate::limits;
 
 /// The size of one log's tail, and the number of the turn in which it was recorded.
 #[derive(Clone, Copy, Debug)]
@@ -21,9 +23,33 @@ pub(super) struct TailBudget {
     by_key: BTreeMap<PartitionKey, TailUsage>,
     bytes: usize,
     turn: u64,
+    next_release_ms: u64,
 }
 
 impl TailBudget {
+    pub(super) fn total_bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Releases the unused entries of all tails, once per `TAIL_RELEASE_INTERVAL_MS`. Hibernation empties a tail too,
+    /// but a group with a polling consumer or an occasional write never hibernates.
+    pub(super) fn release_unused_if_due(&mut self, replicas: &mut Replicas) {
+        let now_ms = replicas.shared.env.now_ms;
+        if now_ms < self.next_release_ms {
+            return;
+        }
+        self.next_release_ms = now_ms + limits::TAIL_RELEASE_INTERVAL_MS;
+        self.by_key.retain(|key, tail| {
+            let remaining = replicas.with_replica(*key, |replica, shared| {
+                replica.raft_member().release_unused_tail(&shared.env);
+                replica.log().tail_cache_bytes()
+            });
+            tail.bytes = remaining.unwrap_or(0);
+            tail.bytes > 0
+        });
+        self.bytes = self.by_key.values().map(|tail| tail.bytes).sum();
+    }
+
     /// Records the size of a log's tail after its replica's turn.
     pub(super) fn set_tail_size(&mut self, key: PartitionKey, bytes: usize) {
         if bytes == 0 {

@@ -160,6 +160,20 @@ pub(crate) fn allocate(_: &File, _: u64) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Submits the file's dirty pages to the device without waiting for them.
+#[cfg(target_os = "linux")]
+#[expect(unsafe_code, reason = "neither std nor rustix wraps sync_file_range")]
+pub(crate) fn start_writeback(file: &File) {
+    use std::os::fd::AsRawFd;
+
+    // The flags that wait must not be used: they consume a writeback error, which the next sync would then miss.
+    // SAFETY: `file` keeps the descriptor open, and the call accesses no memory.
+    unsafe { libc::sync_file_range(file.as_raw_fd(), 0, 0, libc::SYNC_FILE_RANGE_WRITE) };
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn start_writeback(_: &File) {}
+
 /// Syncs the file system that holds the given file. Returns `None` on platforms without `syncfs`.
 pub(crate) fn sync_file_system(any_of_its_files: &File) -> Option<io::Result<()>> {
     #[cfg(target_os = "linux")]

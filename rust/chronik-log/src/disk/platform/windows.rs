@@ -242,6 +242,8 @@ pub(crate) fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes.max(file.metadata()?.len()))
 }
 
+pub(crate) fn start_writeback(_: &File) {}
+
 pub(crate) fn sync_file_system(_: &File) -> Option<io::Result<()>> {
     None
 }

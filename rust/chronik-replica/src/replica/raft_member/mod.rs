@@ -5,12 +5,14 @@
 //! - [`election`]: who may vote and when this member campaigns.
 //! - [`replication`]: outgoing messages, and a leader's record of its followers' progress.
 //! - [`flow_control`]: limits what a leader resends to lagging followers.
+//! - [`commit_updates`]: omits a follower's redundant responses.
 //! - [`pacing`]: delays what a leader sends to throttled followers.
 //! - [`outgoing_snapshots`]: snapshots in flight to followers.
 //! - [`conflicts`]: messages that contradict the committed log.
 //! - [`reset`]: the forced membership change of an unclean election.
 //! - [`space_reports`]: disk space reports from followers to the leader.
 
+mod commit_updates;
 mod conflicts;
 mod election;
 mod flow_control;
@@ -49,6 +51,7 @@ pub(crate) struct RaftMember {
     applied_term: Term,
     member_status: election::MemberStatus,
     elections: election::ElectionState,
+    commit_updates: commit_updates::CommitUpdateFilter,
     snapshots_sent: Vec<outgoing_snapshots::OutgoingSnapshot>,
     throttled: Vec<pacing::ThrottledFollower>,
     space_reports: space_reports::SpaceReports,
@@ -88,6 +91,7 @@ impl RaftMember {
             applied_term: spec.applied_term,
             member_status: election::MemberStatus::new(spec.successor, spec.voter_status),
             elections: election::ElectionState::default(),
+            commit_updates: commit_updates::CommitUpdateFilter::default(),
             snapshots_sent: Vec::new(),
             throttled: Vec::new(),
             space_reports: space_reports::SpaceReports::default(),

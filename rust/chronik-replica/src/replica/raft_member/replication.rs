@@ -9,7 +9,7 @@ use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
 use raft::{Progress, ProgressState};
 
-use super::{RaftMember, flow_control};
+use super::RaftMember;
 use crate::ids::node_of;
 use crate::limits;
 use crate::message::{ReplicaMessage, is_oversized, is_sendable, split_append};
@@ -34,10 +34,19 @@ impl RaftMember {
         self.members().voters().iter().filter(has_entry).count()
     }
 
+    /// Releases the cached entries that are applied here and, on a leader, that every live follower has.
+    pub(crate) fn release_unused_tail(&mut self, env: &Environment) {
+        let followers = self.other_members().filter(|node| self.is_leader() && !env.down.contains(node));
+        let unneeded = followers.map(|node| self.matched_index(node)).fold(self.applied, Index::min);
+        self.log_mut().release_unused_tail(unneeded.next());
+    }
+
     /// Passes one message from another member to Raft.
     pub(in crate::replica) fn step(&mut self, message: Message, env: &Environment, queues: &mut WorkQueues) {
         let from = node_of(message.from);
-        self.with_catch_up_limits(from, env, queues, |member| flow_control::step(&mut member.raw, message));
+        self.with_catch_up_limits(from, env, queues, |member| {
+            member.commit_updates.step(&mut member.raw, message)
+        });
         self.override_election_timeout(env);
         self.mark_dirty(queues);
     }
