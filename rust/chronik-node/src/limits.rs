@@ -182,6 +182,9 @@ pub const NODES_MAX: usize = 64;
 pub const SHARD_EVENTS_MAX: usize = 100_000;
 /// The maximum number of threads that run blocking work, such as disk reads, for one shard.
 pub const DISK_READERS_MAX: usize = 8;
+/// The size that a shard's log caches must have reached for their memory to be returned to the operating system
+/// after they shrink.
+pub const RETURNED_CACHE_BYTES_MIN: usize = 4 << 20;
 /// The maximum number of threads that sync the logs of one sync job in parallel.
 pub const SYNC_THREADS_MAX: usize = 16;
 /// The maximum number of sync jobs queued for a node's disk thread.

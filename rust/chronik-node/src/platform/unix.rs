@@ -121,6 +121,17 @@ pub(crate) fn physical_memory_bytes() -> Option<u64> {
     read(libc::_SC_PHYS_PAGES)?.checked_mul(read(libc::_SC_PAGESIZE)?)
 }
 
+/// Returns the free pages of the heap to the system. By itself, glibc returns only those at the end of a heap.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[expect(unsafe_code, reason = "neither std nor rustix wraps malloc_trim")]
+pub(crate) fn return_free_memory() {
+    // SAFETY: the function is thread-safe, and changes no allocated memory.
+    unsafe { libc::malloc_trim(0) };
+}
+
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+pub(crate) fn return_free_memory() {}
+
 /// Converts the path component of a `file:` URL.
 pub(crate) fn path_from_url(path: &str) -> PathBuf {
     path.into()

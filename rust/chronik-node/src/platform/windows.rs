@@ -121,3 +121,5 @@ impl Drop for PreciseTimers {
         unsafe { timeEndPeriod(TIMER_PERIOD_MS) };
     }
 }
+
+pub(crate) fn return_free_memory() {}

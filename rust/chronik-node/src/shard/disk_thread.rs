@@ -1,21 +1,20 @@
 //! The thread that syncs a node's logs to disk, so that the shard does not block on `fsync`. It runs one job
 //! at a time, in submission order.
 
-use std::iter;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
-use chronik_replica::{LogSync, SyncJob, SyncReport};
+use chronik_replica::{LogSync, LogSyncResult, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
-use parking_lot::Mutex;
 
 use super::port::{ShardEvent, ShardPort};
+use super::sync_pool::SyncPool;
 use crate::limits;
 use crate::telemetry::stats::IoCounters;
 
-/// The minimum number of logs per sync thread. Starting a thread takes about as long as one sync.
+/// The minimum number of logs per sync thread. Waking a thread for a single sync costs more than it saves.
 const LOGS_PER_THREAD: usize = 2;
 
 /// A handle to a node's disk thread. Dropping it stops and joins the thread.
@@ -51,9 +50,10 @@ impl DiskThread {
         let report_sender = ReportSender { node, incarnation, port };
         let thread_report_sender = report_sender.clone();
         let work = move || {
+            let mut pool = SyncPool::new(LogSync::run);
             for job in queue {
                 let started_at = Instant::now();
-                let report = run_sync_job(job, limits::SYNC_THREADS_MAX);
+                let report = run_sync_job(job, &mut pool);
                 counters.sync_timings.add(started_at.elapsed().as_micros() as u64);
                 counters.disk_syncs.add(1);
                 thread_report_sender.send(report);
@@ -77,24 +77,16 @@ impl DiskThread {
     }
 }
 
-/// Syncs the logs of a job on up to `threads_max` threads, including the current one.
-fn run_sync_job(job: SyncJob, threads_max: usize) -> SyncReport {
+/// Syncs the logs of a job. All writes are submitted before any is awaited, so that the device works on them
+/// together and the first journal commit of the file system covers as many as possible.
+fn run_sync_job(job: SyncJob, pool: &mut SyncPool<LogSync, LogSyncResult>) -> SyncReport {
     let id = job.id();
     let logs = job.into_log_syncs();
-    let threads = (logs.len() / LOGS_PER_THREAD).min(threads_max);
-    let waiting = Mutex::new(logs.into_iter());
-    let next = || waiting.lock().next();
-    let work = || iter::from_fn(next).map(LogSync::run).collect::<Vec<_>>();
-    let synced = thread::scope(|scope| {
-        let spawn = |_| thread::Builder::new().name("chronik-sync".to_owned()).spawn_scoped(scope, work).ok();
-        // If a thread cannot be spawned, the remaining threads do its share of the work.
-        let helpers: Vec<_> = (1..threads).map_while(spawn).collect();
-        let mut synced = work();
-        // `LogSync::run` returns a panic as an error, so these joins do not fail.
-        synced.extend(helpers.into_iter().filter_map(|helper| helper.join().ok()).flatten());
-        synced
-    });
-    SyncReport::new(id, synced)
+    if logs.len() > 1 {
+        logs.iter().for_each(LogSync::start_writeback);
+    }
+    let threads = (logs.len() / LOGS_PER_THREAD).min(limits::SYNC_THREADS_MAX);
+    SyncReport::new(id, pool.run(logs, threads))
 }
 
 impl Drop for DiskThread {

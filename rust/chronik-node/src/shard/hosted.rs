@@ -14,6 +14,7 @@ use chronik_replica::{
 use chronik_wire::types::NodeId;
 
 use super::disk_thread::DiskThread;
+use super::heap::CachePeak;
 use super::log_thread::LogThread;
 use super::port::{HostSender, ShardPort};
 use crate::client_security::ClientSecurity;
@@ -83,6 +84,7 @@ pub(crate) struct HostedNode {
     is_draining_backlog: Cell<bool>,
     disk_thread: Option<DiskThread>,
     compaction_due_ms: Cell<u64>,
+    cache_peak: RefCell<CachePeak>,
     /// One thread per kind of background log task, started when its first task is due.
     log_threads: RefCell<BTreeMap<LogTaskKind, LogThread>>,
     port: Arc<ShardPort>,
@@ -139,6 +141,7 @@ impl HostedNode {
             is_draining_backlog: Cell::new(false),
             disk_thread,
             compaction_due_ms: Cell::new(0),
+            cache_peak: RefCell::default(),
             log_threads: RefCell::default(),
             port,
         }))
@@ -283,6 +286,20 @@ impl HostedNode {
     pub(crate) fn tick(&self, now_ms: u64) {
         let _scope = self.scope.enter_log_scope();
         self.host.borrow_mut().on_tick(now_ms);
+    }
+
+    /// Releases unused log caches, and returns their memory to the operating system if they have shrunk a lot.
+    pub(super) fn release_memory(&self, now_ms: u64) {
+        let _scope = self.scope.enter_log_scope();
+        let cached_bytes = self.host.borrow_mut().release_unused_tails(now_ms);
+        if self.cache_peak.borrow_mut().should_return_memory(cached_bytes) {
+            tokio::task::spawn_blocking(crate::platform::return_free_memory);
+        }
+    }
+
+    /// Whether [`release_memory`](Self::release_memory) may still have memory to return.
+    pub(super) fn has_memory_to_return(&self) -> bool {
+        self.cache_peak.borrow().is_worth_returning()
     }
 
     /// Checks the disk space and, on shard 0, runs the node heartbeat. `is_late` means that the shard itself

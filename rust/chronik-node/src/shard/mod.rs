@@ -6,11 +6,13 @@
 
 mod broker_runtime;
 mod disk_thread;
+mod heap;
 pub(crate) mod hosted;
 mod log_thread;
 pub(crate) mod port;
 pub(crate) mod profile;
 pub(crate) mod shutdown;
+mod sync_pool;
 pub(crate) mod task_scope;
 mod thread;
 mod turn;

@@ -113,6 +113,7 @@ impl Shard {
         if timers.peer_heartbeat_ms <= now_ms {
             let is_late = now_ms - timers.peer_heartbeat_ms > self.config.profile.peer_heartbeat_ms;
             running().for_each(|hosted| hosted.run_heartbeat(now_ms, is_late));
+            running().for_each(|hosted| hosted.release_memory(now_ms));
             timers.peer_heartbeat_ms =
                 next_deadline_ms(timers.peer_heartbeat_ms, self.config.profile.peer_heartbeat_ms, now_ms);
         }
@@ -229,7 +230,10 @@ impl Shard {
         // A single node with a peer listener also needs heartbeats, because other nodes may join it.
         let may_have_peers =
             |hosted: &Rc<HostedNode>| hosted.state.config.voters.len() > 1 || hosted.peers.borrow().is_some();
-        if hosted_nodes.len() > 1 || hosted_nodes.iter().any(may_have_peers) {
+        // The same timer releases memory.
+        if hosted_nodes.len() > 1
+            || hosted_nodes.iter().any(|hosted| may_have_peers(hosted) || hosted.has_memory_to_return())
+        {
             include_deadline(Some(timers.peer_heartbeat_ms));
         }
         if !hosted_nodes.is_empty() {
