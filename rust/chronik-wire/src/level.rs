@@ -18,8 +18,10 @@ impl Level {
     pub const V3: Level = Level(3);
     /// The formats that release 0.4 added.
     pub const V4: Level = Level(4);
+    /// The formats that release 0.5 added.
+    pub const V5: Level = Level(5);
     /// The highest level that this build supports. A new cluster starts at it.
-    pub const LATEST: Level = Level::V4;
+    pub const LATEST: Level = Level::V5;
 }
 
 impl fmt::Display for Level {
@@ -102,8 +104,13 @@ mod tests {
     use super::*;
 
     /// The major and minor version that introduced each level.
-    const INTRODUCED: [(Level, (u16, u16)); 4] =
-        [(Level::V1, (0, 1)), (Level::V2, (0, 2)), (Level::V3, (0, 3)), (Level::V4, (0, 4))];
+    const INTRODUCED: [(Level, (u16, u16)); 5] = [
+        (Level::V1, (0, 1)),
+        (Level::V2, (0, 2)),
+        (Level::V3, (0, 3)),
+        (Level::V4, (0, 4)),
+        (Level::V5, (0, 5)),
+    ];
 
     #[test]
     fn the_package_version_rises_with_the_level() {

@@ -13,7 +13,7 @@ from .admin import Admin
 from .load import Load
 from .servers import ENVIRONMENT, NODES, TIMEOUT_SECONDS, Servers
 
-LATEST_LEVEL = 4
+LATEST_LEVEL = 5
 
 
 def run(folder: Path, *, old: Path, new: Path) -> None:
