@@ -51,6 +51,12 @@ pub enum LogError {
         position: u64,
         reason: String,
     },
+    /// The [journal](crate::journal) cannot be replayed, so any log of the disk may lack synced entries.
+    #[error(
+        "{problem}, so acknowledged records may be lost; start the node on an empty data directory with --join, \
+         or write \"all\" to node/accept-data-loss to keep what is readable"
+    )]
+    CorruptJournal { problem: String },
     /// The entry is malformed or has the wrong base offset, and was not written.
     #[error("entry {index} of term {term} is invalid: {reason}; drop the request that carries it")]
     InvalidEntry { index: Index, term: Term, reason: &'static str },

@@ -52,7 +52,7 @@
 //!
 //! Next to the partitions, the directory `node` holds the [`NodeIdentity`], which reveals a wiped disk, the
 //! [`DiskHistory`], which reveals a restored disk, and the [`ReplicaRegistry`], which distinguishes a deleted
-//! replica from a new one.
+//! replica from a new one. A busy node also has a [`journal`] there, which lets its logs share their syncs.
 //!
 //! # Invariants
 //! - Recovery never truncates a synced entry: either the entry is intact, or the log fails to open. The one
@@ -82,6 +82,7 @@ mod history;
 mod identity;
 mod index_file;
 pub mod inspect;
+pub mod journal;
 mod last_segment;
 pub mod limits;
 mod log;

@@ -58,10 +58,9 @@ pub(crate) const INDEX_HEAD_BYTES_MAX: usize = 32 << 20;
 /// Size of a disk sector, the unit that is assumed to be written atomically.
 pub(crate) const SECTOR_BYTES: u64 = 512;
 
-/// Alignment of the position, length and buffer of a read with `O_DIRECT`. It is a multiple of the common
-/// logical block sizes.
-#[cfg(target_os = "linux")]
-pub(crate) const DIRECT_READ_ALIGNMENT_BYTES: usize = 4096;
+/// Alignment of the position, length and buffer of a read or write with `O_DIRECT`. It is a multiple of the
+/// common logical block sizes.
+pub(crate) const DIRECT_IO_ALIGNMENT_BYTES: usize = 4096;
 
 /// Maximum number of unsynced directory operations that `MemDisk` tracks. Beyond it, the oldest become
 /// durable, as when a file system commits its journal.
@@ -143,3 +142,18 @@ pub const HISTORY_STARTS_MAX: usize = 64;
 /// Maximum number of peer disks whose newest epoch is recorded. The least recently updated one is dropped
 /// first.
 pub const HISTORY_PEERS_MAX: usize = 256;
+
+/// Size of a node's journal, which also bounds the memory for queued records and for a replay. Each half of it costs one
+/// sync per written segment.
+pub const JOURNAL_BYTES_MAX: u64 = 64 << 20;
+/// The number of syncs after which a node creates its journal. Most test clusters stop before that.
+pub const JOURNAL_SYNCS_MIN: u64 = 1_000;
+/// A journal is created only if the free space is at least this multiple of its size.
+pub(crate) const JOURNAL_FREE_SPACE_FACTOR: u64 = 16;
+/// Maximum size of the appends of one log that one sync writes to the journal. Writing more bytes twice would take longer
+/// than syncing the segment.
+pub const JOURNAL_APPEND_BYTES_MAX: usize = 256 << 10;
+/// Maximum number of segments with records in the journal. A checkpoint or a replay syncs each of them.
+pub(crate) const JOURNAL_SEGMENTS_MAX: usize = 2_000;
+/// Maximum size of one read or write of the journal.
+pub(crate) const JOURNAL_IO_BYTES_MAX: usize = 1 << 20;

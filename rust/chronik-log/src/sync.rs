@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::Index;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, PendingCommit};
 use crate::error::LogError;
 use crate::last_segment::LastSegmentUpdate;
 
@@ -16,6 +16,8 @@ use crate::last_segment::LastSegmentUpdate;
 pub struct SyncBatch {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) dir: Box<str>,
+    /// Set if the journal stores the new entries, in which case their segment is not among the files.
+    pub(crate) commit: Option<PendingCommit>,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
     pub(crate) with_dir: bool,
     /// Set if the last segment is not yet recorded in the state file.
@@ -47,6 +49,7 @@ impl SyncBatch {
         if self.poisoned {
             return Err(LogError::Poisoned { dir: self.dir.into() });
         }
+        self.commit.map_or(Ok(()), |commit| commit())?;
         for file in &self.files {
             file.sync()?;
         }
@@ -55,6 +58,11 @@ impl SyncBatch {
         }
         self.last_segment.map_or(Ok(()), LastSegmentUpdate::run)?;
         Ok(self.done)
+    }
+
+    /// Whether the batch needs only a commit of the journal, which it shares with other batches.
+    pub fn is_journaled(&self) -> bool {
+        self.files.is_empty() && !self.with_dir
     }
 
     /// Starts to write the files to the device without waiting.

@@ -301,6 +301,15 @@ impl DiskFile for OsFile {
         self.modify(|file| self.overwrite(file, position, bytes))
     }
 
+    fn write_uncached_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        let _guard = self.begin_in_place_change(false)?;
+        self.modify(|file| {
+            let written = platform::write_direct(file, bytes, position)
+                .map_err(|source| self.io_error("write", source))?;
+            self.overwrite(file, position + written as u64, &bytes[written..])
+        })
+    }
+
     fn write_best_effort_at(&self, position: u64, bytes: &[u8]) -> Result<bool, DiskError> {
         self.check_writable()?;
         let _guard = self.in_place_change_lock.lock();

@@ -86,6 +86,12 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
         self.write_at(position, bytes).map(|()| true)
     }
 
+    /// Works like [`write_at`](DiskFile::write_at), but bypasses the page cache where that is supported and the
+    /// position, the length and the buffer are aligned to blocks. It must not run concurrently with a read.
+    fn write_uncached_at(&self, position: u64, bytes: &[u8]) -> Result<(), DiskError> {
+        self.write_at(position, bytes)
+    }
+
     /// Reads at least `at_least` bytes, and up to `at_most` if that needs no extra copy or I/O request. Fails
     /// if the file ends before `at_least` bytes.
     fn read_at(&self, position: u64, at_least: usize, at_most: usize) -> Result<Bytes, DiskError>;
@@ -113,6 +119,26 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// operating system may no longer know which bytes it failed to write.
     fn sync(&self) -> Result<(), DiskError>;
 }
+
+/// Makes appends durable without syncing their files. The `journal` module implements it.
+pub trait AppendJournal {
+    /// Queues a copy of the bytes that were appended at `position` to `file`, whose path is `DIRECTORY/NAME`. The file's
+    /// name and all its earlier bytes must be durable. Returns `None` if the caller must sync the file instead.
+    fn queue(
+        &self,
+        path: String,
+        file: &Arc<dyn DiskFile>,
+        position: u64,
+        chunks: Vec<Bytes>,
+    ) -> Option<PendingCommit>;
+
+    /// Blocks until the files in `dir` are durable without the journal, and no replay can change them. It must be called
+    /// before queued bytes are replaced.
+    fn revoke(&self, dir: &str) -> Result<(), DiskError>;
+}
+
+/// A call that blocks until queued appends are durable.
+pub type PendingCommit = Box<dyn FnOnce() -> Result<(), DiskError> + Send + Sync>;
 
 /// A set of directories, one per partition, that contain named files.
 pub trait Disk: Send + Sync + fmt::Debug {
@@ -152,6 +178,11 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Returns a read-only view whose reads bypass the page cache, or `None` if the disk has no such cache.
     fn uncached_view(&self) -> Option<Arc<dyn Disk>> {
+        None
+    }
+
+    /// Returns the journal that the logs on this disk share, if they do.
+    fn journal(&self) -> Option<&dyn AppendJournal> {
         None
     }
 

@@ -98,6 +98,7 @@ impl LogDir {
         SyncBatch {
             disk: Arc::clone(&self.disk),
             dir: self.name.clone(),
+            commit: None,
             files,
             with_dir: std::mem::take(&mut self.needs_sync),
             last_segment: None,
@@ -110,6 +111,12 @@ impl LogDir {
     pub(super) fn sync(&mut self) -> Result<(), LogError> {
         let synced = self.disk.sync_dir(&self.name);
         self.poison_unless_disk_full(synced)
+    }
+
+    /// Makes the log independent of the disk's journal, so that its entries can be replaced.
+    pub(super) fn revoke_journal_records(&mut self) -> Result<(), LogError> {
+        let revoked = self.disk.journal().map_or(Ok(()), |journal| journal.revoke(&self.name));
+        self.poison_unless_transient(revoked)
     }
 
     pub(super) fn open(&self, file: &str) -> Result<Arc<dyn DiskFile>, LogError> {

@@ -143,13 +143,14 @@ impl PartitionLog {
         if !self.needs_sync() {
             return None;
         }
+        let commit = self.segments.queue_in_journal(self.state.get().synced_through, &self.dir);
         let mut files = self.segments.take_files_to_sync();
         files.extend(self.state.take_file_to_sync());
         let done = SyncDone { through: self.last_index(), truncations: self.segments.truncation_count() };
         let newest = self.segments.all().last();
         let last_segment =
             newest.and_then(|segment| self.state.prepare_last_segment_update(segment.first_index));
-        Some(SyncBatch { last_segment, ..self.dir.take_sync_batch(files, done) })
+        Some(SyncBatch { commit, last_segment, ..self.dir.take_sync_batch(files, done) })
     }
 
     /// Records a completed sync, unless the log was truncated after the batch was taken. Later writes store

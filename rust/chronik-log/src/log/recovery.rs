@@ -124,6 +124,10 @@ fn recover(
     config: Arc<LogConfig>,
     must_exist: bool,
 ) -> Result<PartitionLog, LogError> {
+    if let Some(journal) = disk.journal() {
+        // This process may have had a log of the same name, whose records must not be replayed into this one.
+        journal.revoke(dir)?;
+    }
     let names = match DirListing::read(&*disk, dir) {
         Err(error) if error.is_transient() && is_injected(Mutant::UnlistedLogIsEmpty) => {
             DirListing::default()

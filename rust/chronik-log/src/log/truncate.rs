@@ -1,8 +1,9 @@
 //! Truncates a suffix of the log in a crash-safe order.
 //!
-//! 1. The state file stops marking the suffix as synced or committed, and stops requiring its segments.
-//! 2. Whole segments are removed, newest first.
-//! 3. The last remaining segment is truncated.
+//! 1. The log's records in the journal are revoked.
+//! 2. The state file stops marking the suffix as synced or committed, and stops requiring its segments.
+//! 3. Whole segments are removed, newest first.
+//! 4. The last remaining segment is truncated.
 //!
 //! A crash at any point leaves a valid log, either shorter or unchanged. Truncation is rare (after a leader
 //! change or a failed append), so with fsync each step simply blocks until it is durable.
@@ -25,6 +26,7 @@ impl PartitionLog {
             self.dir_name()
         );
         let end_offset = self.offset_after_index(last)?;
+        self.dir.revoke_journal_records()?;
         self.segments.prepare_truncation(index, &mut self.dir)?;
         let lowered = self.state.lower_last_segment(last, &mut self.dir)?;
         let current = self.state.get();

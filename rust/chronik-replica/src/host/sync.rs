@@ -77,6 +77,11 @@ impl SyncJob {
 }
 
 impl LogSync {
+    /// Whether the sync needs only a commit of the node's journal, which all such syncs of a job share.
+    pub fn is_journaled(&self) -> bool {
+        self.batch.is_journaled()
+    }
+
     /// Starts to write the log to the device without waiting, so that the writes of several logs overlap.
     pub fn start_writeback(&self) {
         self.batch.start_writeback();

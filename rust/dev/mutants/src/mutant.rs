@@ -109,6 +109,12 @@ mutants! {
     /// The directory is not synced after a segment is created, so a power cut loses the file and the entries
     /// synced to it. Caught by: `lost-write`, or a failed recovery.
     SegmentNamesNotSynced = "segment-names-not-synced",
+    /// A checkpoint frees the journal's records without syncing their segments. Caught by: `lost-write`, or a failed
+    /// recovery.
+    CheckpointWithoutSync = "checkpoint-without-sync",
+    /// A truncated log keeps its records in the journal, so a replay overwrites the entries that replaced them. Caught by:
+    /// a failed recovery.
+    JournalNotRevoked = "journal-not-revoked",
     /// Recovery truncates the log at any corruption, even if that removes synced entries. Caught by:
     /// `lost-write`.
     CorruptionTruncated = "damage-truncated",

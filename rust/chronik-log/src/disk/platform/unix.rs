@@ -55,6 +55,16 @@ pub(crate) fn volume_space(path: &Path) -> io::Result<VolumeSpace> {
 }
 
 pub(crate) fn links_of_file(file: &File) -> io::Result<Links> {
+    // Do not request the timestamps. Since Linux 6.13, that makes the next write update the inode, which the next sync
+    // may have to store.
+    #[cfg(target_os = "linux")]
+    {
+        use rustix::fs::{AtFlags, StatxFlags, statx};
+
+        if let Ok(found) = statx(file, "", AtFlags::EMPTY_PATH, StatxFlags::INO | StatxFlags::NLINK) {
+            return Ok(Links { file_id: found.stx_ino, count: found.stx_nlink.into() });
+        }
+    }
     file.metadata().map(links)
 }
 
@@ -130,7 +140,7 @@ pub(crate) fn read_direct(path: &Path, position: u64, length: usize) -> io::Resu
     use rustix::fs::{Mode, OFlags};
 
     use crate::disk::open_files::retry_if_out_of_descriptors;
-    use crate::limits::DIRECT_READ_ALIGNMENT_BYTES as ALIGNMENT;
+    use crate::limits::DIRECT_IO_ALIGNMENT_BYTES as ALIGNMENT;
 
     let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::DIRECT;
     let file = retry_if_out_of_descriptors(|| Ok(rustix::fs::open(path, flags, Mode::empty())?))?;
@@ -147,6 +157,25 @@ pub(crate) fn read_direct(path: &Path, position: u64, length: usize) -> io::Resu
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn read_direct(_: &Path, _: u64, _: usize) -> io::Result<Bytes> {
     Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Writes to the device, and returns the number of bytes written. That is zero if the file system rejects direct I/O
+/// or this alignment.
+#[cfg(target_os = "linux")]
+pub(crate) fn write_direct(file: &File, bytes: &[u8], position: u64) -> io::Result<usize> {
+    use rustix::fs::{OFlags, fcntl_setfl};
+
+    if fcntl_setfl(file, OFlags::DIRECT).is_err() {
+        return Ok(0);
+    }
+    let written = rustix::io::retry_on_intr(|| rustix::io::pwrite(file, bytes, position));
+    fcntl_setfl(file, OFlags::empty())?;
+    if written == Err(Errno::INVAL) { Ok(0) } else { Ok(written?) }
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn write_direct(_: &File, _: &[u8], _: u64) -> io::Result<usize> {
+    Ok(0)
 }
 
 /// Grows the file to `bytes` and allocates its blocks.

@@ -242,6 +242,10 @@ pub(crate) fn allocate(file: &File, bytes: u64) -> io::Result<()> {
     file.set_len(bytes.max(file.metadata()?.len()))
 }
 
+pub(crate) fn write_direct(_: &File, _: &[u8], _: u64) -> io::Result<usize> {
+    Ok(0)
+}
+
 pub(crate) fn start_writeback(_: &File) {}
 
 pub(crate) fn sync_file_system(_: &File) -> Option<io::Result<()>> {

@@ -4,6 +4,7 @@
 //! and [`remove`] removes them at either end. A segment's *ordinal* is its position in the list, where the
 //! oldest is 0.
 
+mod journaled;
 mod remove;
 mod write;
 
@@ -35,6 +36,8 @@ pub(super) struct Segments {
     end_offset: Offset,
     /// Counts truncations and snapshot installations. A sync or job that began before one of them is stale.
     truncations: u64,
+    /// `None` if the next sync cannot use the journal.
+    unsynced: Option<Box<journaled::UnsyncedAppends>>,
 }
 
 /// The segments that recovery found.
@@ -53,8 +56,16 @@ impl Segments {
         // If the last segment's sparse index is not fully in memory, the segment stays closed. This happens
         // when recovery has removed the segment after it.
         let active = segments.last().is_some_and(|segment| !segment.index.is_backed_by_file());
-        let mut segments =
-            Segments { generation, segments, active, next_index, first_offset, end_offset, truncations: 0 };
+        let mut segments = Segments {
+            generation,
+            segments,
+            active,
+            next_index,
+            first_offset,
+            end_offset,
+            truncations: 0,
+            unsynced: None,
+        };
         if let Some(ordinal) = segments.segments.len().checked_sub(1).filter(|_| active) {
             segments.segments[ordinal].file = Some(segments.open(ordinal, dir)?);
         }
@@ -133,7 +144,7 @@ impl Segments {
     /// Returns the files of the segments that need a sync, and clears their `needs_sync`. Closed segments
     /// release their file handle.
     pub(super) fn take_files_to_sync(&mut self) -> Vec<Arc<dyn DiskFile>> {
-        let mut files = Vec::with_capacity(2);
+        let mut files = Vec::new();
         let closed = self.closed().len();
         for (ordinal, segment) in
             self.segments.iter_mut().enumerate().rev().take_while(|(_, segment)| segment.needs_sync)

@@ -44,6 +44,7 @@ impl Segments {
         config: &LogConfig,
     ) -> Result<(), LogError> {
         self.truncations += 1;
+        self.unsynced = None;
         self.remove_segments_from(index, dir, config)?;
         if let Some(ordinal) = self.segments.len().checked_sub(1)
             && self.segments.get(ordinal).is_some_and(|segment| segment.next_index > index)
@@ -124,6 +125,7 @@ impl Segments {
         dir: &mut LogDir,
     ) -> Result<(), LogError> {
         self.truncations += 1;
+        self.unsynced = None;
         self.active = false;
         self.next_index = index.next();
         self.first_offset = offset;

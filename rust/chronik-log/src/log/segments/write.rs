@@ -106,6 +106,11 @@ impl Segments {
         }
         let position = dir.poison_unless_transient(appended)?;
 
+        if created.is_none() && config.fsync && dir.disk().journal().is_some() {
+            self.collect_for_journal(position, chunks);
+        } else {
+            self.unsynced = None;
+        }
         if let Some((segment, _)) = created {
             // An idle partition has one segment, but the first `push` would allocate space for four.
             self.segments.reserve_exact(usize::from(self.segments.is_empty()));

@@ -1,0 +1,113 @@
+//! [`JournaledDisk`], which adds a journal to another disk.
+
+use std::sync::Arc;
+
+use super::{Journal, JournalConfig};
+use crate::disk::{AppendJournal, Disk, DiskError, DiskFile};
+
+/// A disk whose logs share a [`Journal`].
+#[derive(Debug)]
+pub struct JournaledDisk {
+    inner: Arc<dyn Disk>,
+    journal: Arc<Journal>,
+}
+
+impl JournaledDisk {
+    /// Wraps a disk whose previous journal has been [replayed](super::replay). `wake` is called when
+    /// [`Journal::maintain`] has work, and must not block.
+    pub fn new(
+        inner: Arc<dyn Disk>,
+        config: JournalConfig,
+        wake: impl Fn() + Send + Sync + 'static,
+    ) -> JournaledDisk {
+        let journal = Arc::new(Journal::new(Arc::clone(&inner), config, Box::new(wake)));
+        JournaledDisk { inner, journal }
+    }
+
+    /// Returns the journal, for the thread that maintains it.
+    pub fn shared_journal(&self) -> Arc<Journal> {
+        Arc::clone(&self.journal)
+    }
+}
+
+impl Disk for JournaledDisk {
+    fn journal(&self) -> Option<&dyn AppendJournal> {
+        Some(&*self.journal)
+    }
+
+    fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError> {
+        self.inner.remove(dir, name)?;
+        self.journal.close_segments(&format!("{dir}/{name}"));
+        Ok(())
+    }
+
+    fn remove_dir(&self, dir: &str) -> Result<(), DiskError> {
+        self.remove_dirs(&[dir.to_owned()])
+    }
+
+    fn remove_dirs(&self, dirs: &[String]) -> Result<(), DiskError> {
+        self.inner.remove_dirs(dirs)?;
+        dirs.iter().for_each(|dir| self.journal.close_segments(&format!("{dir}/")));
+        Ok(())
+    }
+
+    fn list_dirs(&self) -> Result<Vec<String>, DiskError> {
+        self.inner.list_dirs()
+    }
+
+    fn list(&self, dir: &str) -> Result<Vec<String>, DiskError> {
+        self.inner.list(dir)
+    }
+
+    fn create_dir(&self, dir: &str) -> Result<(), DiskError> {
+        self.inner.create_dir(dir)
+    }
+
+    fn create(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
+        self.inner.create(dir, name)
+    }
+
+    fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
+        self.inner.open(dir, name)
+    }
+
+    fn uncached_view(&self) -> Option<Arc<dyn Disk>> {
+        self.inner.uncached_view()
+    }
+
+    fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError> {
+        self.inner.rename(dir, from, to)
+    }
+
+    fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {
+        self.inner.sync_dir(dir)
+    }
+
+    fn wait_for_removals(&self) {
+        self.inner.wait_for_removals();
+    }
+
+    fn close(&self) {
+        self.inner.close();
+    }
+
+    fn available_bytes(&self) -> Result<Option<u64>, DiskError> {
+        self.inner.available_bytes()
+    }
+
+    fn grow_reserve(&self, bytes: u64) -> Result<(), DiskError> {
+        self.inner.grow_reserve(bytes)
+    }
+
+    fn reserved_bytes(&self) -> u64 {
+        self.inner.reserved_bytes()
+    }
+
+    fn release_reserved(&self, bytes: u64) -> bool {
+        self.inner.release_reserved(bytes)
+    }
+
+    fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {
+        self.inner.volume_bytes()
+    }
+}

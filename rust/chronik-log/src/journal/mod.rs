@@ -1,0 +1,203 @@
+//! A node's write-ahead journal, which makes the appends to many logs durable with one write and one sync.
+//!
+//! Without it, every log needs its own sync, and that sync must also store the new length of the segment. The journal
+//! is a ring of fixed size that holds copies of recent appends. Logs still write their segments immediately, and only
+//! crash recovery reads the journal.
+//!
+//! 1. A log *queues* its unsynced appends when it takes a sync batch.
+//! 2. The first batch that runs *commits* everything that is queued, for all logs and shards.
+//! 3. A background *checkpoint* syncs the segments, which frees their part of the ring.
+//! 4. After a crash, [`replay`] writes the records that follow the checkpoint to the segments, and removes the journal.
+//!    It runs before any log is opened, so log recovery finds the same files as if they had been synced.
+//!
+//! Before a log is truncated or reopened, it *revokes* its records, because a replay would otherwise overwrite the
+//! entries that replace them.
+//!
+//! No sync depends on the journal. While it is absent, full or failing, a log syncs its segment instead. It is created
+//! only once a node has synced often, and removed when the node stops.
+
+mod disk;
+mod files;
+mod format;
+mod ledger;
+mod replay;
+mod writer;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::level::Level;
+use parking_lot::Mutex;
+
+use crate::disk::{AppendJournal, Disk, DiskError, DiskFile, PendingCommit};
+use crate::error::LogError;
+use crate::identity::read_levels;
+use crate::limits::{JOURNAL_BYTES_MAX, JOURNAL_FREE_SPACE_FACTOR, JOURNAL_SYNCS_MIN};
+use writer::Writer;
+
+pub use disk::JournaledDisk;
+pub use replay::{ReplayMode, is_replay_needed, replay};
+
+/// Settings of a [`Journal`].
+#[derive(Clone, Copy, Debug)]
+pub struct JournalConfig {
+    /// The size of the ring, which is rounded up to whole blocks.
+    pub bytes: u64,
+    /// The number of syncs that could have used the journal before it is created.
+    pub create_after_syncs: u64,
+}
+
+impl Default for JournalConfig {
+    fn default() -> JournalConfig {
+        JournalConfig { bytes: JOURNAL_BYTES_MAX, create_after_syncs: JOURNAL_SYNCS_MIN }
+    }
+}
+
+/// The journal of one disk. The I/O layer calls [`maintain`](Self::maintain) on a background thread when it is woken.
+pub struct Journal {
+    disk: Arc<dyn Disk>,
+    config: JournalConfig,
+    wake: Box<dyn Fn() + Send + Sync>,
+    /// `None` while the journal has no files.
+    writer: Mutex<Option<Arc<Writer>>>,
+    /// The number of syncs that tried to use the journal since its last creation or removal.
+    syncs: AtomicU64,
+    /// Serializes creation, checkpoints and removal.
+    maintenance: Mutex<()>,
+}
+
+impl Journal {
+    fn new(disk: Arc<dyn Disk>, config: JournalConfig, wake: Box<dyn Fn() + Send + Sync>) -> Journal {
+        Journal {
+            disk,
+            config,
+            wake,
+            writer: Mutex::default(),
+            syncs: AtomicU64::new(0),
+            maintenance: Mutex::default(),
+        }
+    }
+
+    /// Whether the journal currently has files.
+    pub fn exists(&self) -> bool {
+        self.writer.lock().is_some()
+    }
+
+    /// Returns a number that changes whenever a log syncs appends, so the caller can detect an idle journal.
+    pub fn activity(&self) -> u64 {
+        self.syncs.load(Ordering::Relaxed)
+    }
+
+    /// Creates the journal if it is needed, checkpoints it if it is half full, or removes it if it has failed.
+    ///
+    /// # Errors
+    /// The disk fails. No data is at risk, and the call can be repeated.
+    pub fn maintain(&self) -> Result<(), LogError> {
+        match self.writer() {
+            None => self.create_if_needed(),
+            Some(writer) if writer.ledger().is_closed() => {
+                self.remove()?;
+                writer.take_write_error().map_or(Ok(()), |error| Err(error.into()))
+            }
+            Some(writer) if writer.ledger().needs_maintenance() => Ok(self.checkpoint()?),
+            Some(_) => Ok(()),
+        }
+    }
+
+    /// Syncs the segments, so that the committed records are no longer needed.
+    pub fn checkpoint(&self) -> Result<(), DiskError> {
+        let _guard = self.maintenance.lock();
+        self.writer().map_or(Ok(()), |writer| writer.checkpoint())
+    }
+
+    /// Syncs the segments and durably removes the journal's files.
+    ///
+    /// # Errors
+    /// The disk fails. The files then remain for the replay at the next start.
+    pub fn remove(&self) -> Result<(), DiskError> {
+        let _guard = self.maintenance.lock();
+        if let Some(writer) = self.writer() {
+            writer.close()?;
+            files::remove(&*self.disk)?;
+            *self.writer.lock() = None;
+        }
+        self.syncs.store(0, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Closes the removed segments whose path starts with `prefix`, so that their space is freed.
+    fn close_segments(&self, prefix: &str) {
+        if let Some(writer) = self.writer() {
+            // Closing a removed file can block, so it must happen outside the lock.
+            let segments = writer.ledger().take_segments(prefix);
+            drop(segments);
+        }
+    }
+
+    fn writer(&self) -> Option<Arc<Writer>> {
+        self.writer.lock().clone()
+    }
+
+    fn is_needed(&self) -> bool {
+        self.activity() >= self.config.create_after_syncs
+    }
+
+    fn create_if_needed(&self) -> Result<(), LogError> {
+        let _guard = self.maintenance.lock();
+        if self.exists() || !self.is_needed() {
+            return Ok(());
+        }
+        self.syncs.store(0, Ordering::Relaxed);
+        // An earlier release would ignore the journal, and lose the records in it.
+        let is_allowed = read_levels(&*self.disk)?.is_some_and(|levels| levels.active >= Level::V5);
+        let required_bytes = self.config.bytes * JOURNAL_FREE_SPACE_FACTOR;
+        if is_allowed && self.disk.available_bytes()?.is_none_or(|bytes| bytes >= required_bytes) {
+            let writer = Writer::create(&*self.disk, self.config.bytes)?;
+            *self.writer.lock() = Some(Arc::new(writer));
+        }
+        Ok(())
+    }
+}
+
+impl AppendJournal for Journal {
+    fn queue(
+        &self,
+        path: String,
+        segment: &Arc<dyn DiskFile>,
+        position: u64,
+        chunks: Vec<Bytes>,
+    ) -> Option<PendingCommit> {
+        self.syncs.fetch_add(1, Ordering::Relaxed);
+        let Some(writer) = self.writer() else {
+            if self.is_needed() {
+                (self.wake)();
+            }
+            return None;
+        };
+        let (commit, needs_maintenance) = {
+            let mut ledger = writer.ledger();
+            (ledger.queue_append(path, segment, position, chunks), ledger.needs_maintenance())
+        };
+        if needs_maintenance {
+            (self.wake)();
+        }
+        let (commit, segment) = (commit?, Arc::clone(segment));
+        Some(Box::new(move || if writer.commit(commit) { Ok(()) } else { segment.sync() }))
+    }
+
+    fn revoke(&self, dir: &str) -> Result<(), DiskError> {
+        match self.writer().filter(|_| !is_injected(Mutant::JournalNotRevoked)) {
+            Some(writer) if !writer.revoke(dir)? => self.remove(),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl fmt::Debug for Journal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Journal").field("config", &self.config).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,376 @@
+//! Tests of the journal: shared syncs, power cuts, disk faults and corruption.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+mod common;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use chronik_log::journal::{Journal, JournalConfig, JournaledDisk, ReplayMode, is_replay_needed, replay};
+use chronik_log::limits::JOURNAL_APPEND_BYTES_MAX;
+use chronik_log::*;
+use chronik_wire::level::Level;
+use chronik_wire::types::{DirectoryId, NodeId};
+
+const LOGS: [&str; 3] = ["t-1", "t-10", "t-2"];
+const SMALL_RING: u64 = 32 << 10;
+const LARGE_RING: u64 = 1 << 20;
+
+fn open_log(disk: Arc<dyn Disk>, dir: &str) -> Result<PartitionLog, LogError> {
+    PartitionLog::open(disk, dir, Arc::default())
+}
+
+fn entries_of(log: &PartitionLog) -> Vec<Entry> {
+    log.entries(Index(1), log.last_index().next(), u64::MAX).unwrap()
+}
+
+/// Logs that share a journal, and the entries that they have reported as durable.
+struct Node {
+    disk: Arc<dyn Disk>,
+    journal: Arc<Journal>,
+    logs: BTreeMap<&'static str, PartitionLog>,
+    durable: BTreeMap<&'static str, Vec<Entry>>,
+    term: u64,
+}
+
+impl Node {
+    fn new(files: Arc<dyn Disk>, level: Level, bytes: u64) -> Node {
+        let mut identity = NodeIdentity::open(Arc::clone(&files), DirectoryId(1), NodeId(1)).unwrap();
+        identity.raise_levels(StoredLevels::at(level)).unwrap();
+        let disk = JournaledDisk::new(files, JournalConfig { bytes, create_after_syncs: 3 }, || ());
+        let (journal, disk): (_, Arc<dyn Disk>) = (disk.shared_journal(), Arc::new(disk));
+        let logs = LOGS.map(|dir| (dir, open_log(Arc::clone(&disk), dir).unwrap())).into();
+        let mut node = Node { disk, journal, logs, durable: BTreeMap::new(), term: 1 };
+        // The first round creates the segments, and the second one makes a journal worthwhile.
+        node.write_rounds(2).unwrap();
+        node
+    }
+
+    fn with_journal(files: &MemDisk, bytes: u64) -> Node {
+        let node = Node::new(Arc::new(files.clone()), Level::V5, bytes);
+        node.journal.maintain().unwrap();
+        node
+    }
+
+    fn log(&mut self, dir: &str) -> &mut PartitionLog {
+        self.logs.get_mut(dir).unwrap()
+    }
+
+    fn append(&mut self, dir: &str, bytes: usize) -> Result<(), LogError> {
+        let (term, log) = (self.term, self.log(dir));
+        if log.hard_state().term.0 < term {
+            log.set_hard_state(HardState { term: Term(term), ..log.hard_state() }, true)?;
+        }
+        let data = common::batch(log.log_end(), 1, 5, &vec![term as u8; bytes]);
+        log.append(&[Entry::new(log.last_index().next(), Term(term), EntryKind::Batch, data)])
+    }
+
+    /// Syncs all logs as one job.
+    fn sync(&mut self) -> Result<(), LogError> {
+        let batches: Vec<_> = self.logs.values_mut().map(PartitionLog::take_sync_batch).collect();
+        for ((dir, log), batch) in self.logs.iter_mut().zip(batches) {
+            let Some(batch) = batch else { continue };
+            log.on_synced(batch.sync()?);
+            self.durable.insert(dir, log.entries(Index(1), log.last_index().next(), u64::MAX)?);
+        }
+        Ok(())
+    }
+
+    fn write_rounds(&mut self, rounds: usize) -> Result<(), LogError> {
+        for round in 0..rounds {
+            let dirs: Vec<_> = self.logs.keys().copied().collect();
+            dirs.iter().try_for_each(|dir| self.append(dir, 700 + round % 3 * 450))?;
+            self.sync()?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the last entry of a log by one that is too large for the journal.
+    fn replace_last_entry(&mut self, dir: &'static str) -> Result<(), LogError> {
+        self.term += 1;
+        self.durable.get_mut(dir).unwrap().pop();
+        let last = self.log(dir).last_index();
+        self.log(dir).truncate_from(last)?;
+        self.append(dir, JOURNAL_APPEND_BYTES_MAX)?;
+        self.sync()
+    }
+
+    fn recreate_log(&mut self, dir: &'static str) -> Result<(), LogError> {
+        self.durable.remove(dir);
+        self.logs.remove(dir).unwrap().destroy()?;
+        self.logs.insert(dir, open_log(Arc::clone(&self.disk), dir)?);
+        self.append(dir, 20_000)?;
+        self.sync()
+    }
+
+    /// Exercises creation, a full ring, checkpoints, wrapping, revocation and removal.
+    fn run_scenario(&mut self) -> Result<(), LogError> {
+        // A node continues after the journal's maintenance has failed.
+        let maintain = |node: &Node| drop(node.journal.maintain());
+        maintain(self);
+        self.write_rounds(6)?;
+        maintain(self);
+        self.write_rounds(2)?;
+        self.recreate_log(LOGS[2])?;
+        maintain(self);
+        self.write_rounds(2)?;
+        self.replace_last_entry(LOGS[0])?;
+        self.write_rounds(1)?;
+        Ok(self.journal.remove()?)
+    }
+
+    fn assert_durable(&self, files: &MemDisk, context: &str) {
+        replay(files, ReplayMode::Strict).unwrap_or_else(|error| panic!("{context}: {error}"));
+        assert_eq!(files.list("node").unwrap(), ["identity"], "{context}");
+        files.crash(UnsyncedPolicy::Drop);
+        for (dir, durable) in &self.durable {
+            let log =
+                open_log(Arc::new(files.clone()), dir).unwrap_or_else(|error| panic!("{context}: {error}"));
+            assert!(entries_of(&log).starts_with(durable), "{context}: {dir} has lost entries");
+        }
+    }
+}
+
+/// Returns a disk that has lost power while its last three rounds were only in the journal.
+fn crashed_node() -> (MemDisk, Node) {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, SMALL_RING);
+    node.write_rounds(3).unwrap();
+    files.crash(UnsyncedPolicy::Drop);
+    (files, node)
+}
+
+fn syncs_of_one_round(node: &mut Node, files: &MemDisk) -> u64 {
+    let before = files.sync_count();
+    node.write_rounds(1).unwrap();
+    files.sync_count() - before
+}
+
+#[test]
+fn logs_share_one_sync_unless_the_ring_is_full() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, SMALL_RING);
+    assert_eq!([(); 8].map(|()| syncs_of_one_round(&mut node, &files)), [1, 1, 1, 1, 1, 1, 1, 3]);
+    node.journal.maintain().unwrap();
+    assert_eq!(syncs_of_one_round(&mut node, &files), 1);
+}
+
+#[test]
+fn journal_needs_level_5_and_free_space() {
+    for (level, quota, exists) in
+        [(Level::V4, None, false), (Level::V5, Some(8 * SMALL_RING), false), (Level::V5, None, true)]
+    {
+        let files = MemDisk::new();
+        files.set_quota(quota);
+        let node = Node::new(Arc::new(files), level, SMALL_RING);
+        node.journal.maintain().unwrap();
+        assert_eq!(node.journal.exists(), exists);
+    }
+}
+
+#[test]
+fn appends_after_an_unfinished_sync_do_not_use_the_journal() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, LARGE_RING);
+    node.append(LOGS[0], JOURNAL_APPEND_BYTES_MAX).unwrap();
+    assert!(!node.log(LOGS[0]).take_sync_batch().unwrap().is_journaled());
+    node.write_rounds(1).unwrap();
+    files.crash(UnsyncedPolicy::Drop);
+    node.assert_durable(&files, "");
+}
+
+#[test]
+fn power_cut_at_any_point_loses_no_synced_entry() {
+    let mut replays = 0;
+    for changes in 0.. {
+        let mut is_complete = false;
+        for seed in 0..6 {
+            let files = MemDisk::new();
+            let mut node = Node::new(Arc::new(files.clone()), Level::V5, SMALL_RING);
+            files.cut_power_after(changes);
+            is_complete = node.run_scenario().is_ok();
+            assert!(is_complete || files.is_power_cut());
+            match seed {
+                0 => files.crash(UnsyncedPolicy::Drop),
+                1 => files.simulate_process_kill(),
+                _ => files.crash(UnsyncedPolicy::Torn { seed }),
+            }
+            replays += u32::from(is_replay_needed(&files).unwrap());
+            // The power fails again during the replay.
+            files.cut_power_after((changes + seed * 5) % 25);
+            let _ = replay(&files, ReplayMode::Strict);
+            files.crash(UnsyncedPolicy::Torn { seed: changes });
+            node.assert_durable(&files, &format!("power cut after {changes} changes, seed {seed}"));
+        }
+        if is_complete {
+            break;
+        }
+    }
+    assert!(replays > 100, "only {replays} power cuts needed the journal");
+}
+
+#[test]
+fn failure_of_any_write_or_sync_loses_no_synced_entry() {
+    for fault in
+        [DiskFault::Write, DiskFault::Sync, DiskFault::SyncDir, DiskFault::Open, DiskFault::FullOnOverwrite]
+    {
+        for skip in 0.. {
+            let files = MemDisk::new();
+            let mut node = Node::new(Arc::new(files.clone()), Level::V5, SMALL_RING);
+            files.inject_fault(FaultPlan { fault, scope: FileScope::everywhere(), skip, times: 1 });
+            let _ = node.run_scenario();
+            if files.faults_fired(fault) == 0 {
+                break;
+            }
+            files.simulate_process_kill();
+            node.assert_durable(&files, &format!("{fault:?} fails after {skip} operations"));
+        }
+    }
+}
+
+#[test]
+fn failed_journal_stops_no_log_and_is_removed() {
+    for truncates in [false, true] {
+        let files = MemDisk::new();
+        let mut node = Node::with_journal(&files, SMALL_RING);
+        node.write_rounds(1).unwrap();
+        files.fail_next_syncs(1);
+        node.write_rounds(1).unwrap();
+        if truncates {
+            node.replace_last_entry(LOGS[0]).unwrap();
+        } else {
+            assert!(node.journal.maintain().unwrap_err().to_string().contains("node/journal"));
+        }
+        assert!(!node.journal.exists());
+        files.crash(UnsyncedPolicy::Drop);
+        node.assert_durable(&files, "");
+    }
+}
+
+#[test]
+fn flipped_bit_is_either_reported_or_harmless() {
+    let mut reported = 0;
+    let ring = (0..SMALL_RING).step_by(171).map(|byte| ("journal", byte));
+    for (name, byte) in ring.chain([0, 10, 19, 27, 4_100].map(|byte| ("journal-checkpoint", byte))) {
+        let (files, node) = crashed_node();
+        assert!(files.flip_bit("node", name, byte, 3));
+        match replay(&files, ReplayMode::Strict) {
+            Err(LogError::CorruptJournal { .. }) if name == "journal" => reported += 1,
+            _ => node.assert_durable(&files, &format!("byte {byte} of {name}")),
+        }
+    }
+    assert!((90..130).contains(&reported), "{reported} flips were reported");
+}
+
+#[test]
+fn missing_or_shortened_file_is_reported_unless_the_loss_is_accepted() {
+    for (name, length) in [
+        ("journal", None),
+        ("journal-checkpoint", None),
+        ("journal", Some(4_096)),
+        ("journal-checkpoint", Some(0)),
+    ] {
+        let (files, _) = crashed_node();
+        match length {
+            Some(length) => files.open("node", name).unwrap().truncate(length).unwrap(),
+            None => files.remove("node", name).unwrap(),
+        }
+        let error = replay(&files, ReplayMode::Strict).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("node/{name} ")), "{error}");
+        assert_eq!(replay(&files, ReplayMode::Salvage).unwrap(), 0);
+        assert_eq!(files.list("node").unwrap(), ["identity"]);
+    }
+}
+
+#[test]
+fn salvage_restores_the_records_before_the_corruption_and_overwrites_no_other_data() {
+    let (files, _) = crashed_node();
+    files.flip_bit("node", "journal", 4_096, 0);
+    let name = files.list(LOGS[0]).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
+    files.open(LOGS[0], &name).unwrap().append(&["newer entries".into()]).unwrap();
+    assert_eq!(replay(&files, ReplayMode::Salvage).unwrap(), 2, "the first round of the other logs");
+}
+
+#[test]
+fn journal_does_not_keep_a_removed_segment_open() {
+    let files = MemDisk::new();
+    let node = Node::with_journal(&files, SMALL_RING);
+    let queue = |name: &str| {
+        let file = node.disk.create(LOGS[0], name).unwrap();
+        node.disk.journal().unwrap().queue(format!("{}/{name}", LOGS[0]), &file, 0, Vec::new()).unwrap()()
+            .unwrap();
+        Arc::downgrade(&file)
+    };
+    let (first, second) = (queue("a"), queue("b"));
+    node.disk.remove(LOGS[0], "a").unwrap();
+    assert_eq!((first.strong_count(), second.strong_count()), (0, 1));
+    node.disk.remove_dir(LOGS[0]).unwrap();
+    assert_eq!(second.strong_count(), 0);
+}
+
+#[test]
+fn concurrent_commits_checkpoints_and_revocations_survive_a_power_cut() {
+    for changes in (100..1_000).step_by(30) {
+        let files = MemDisk::new();
+        let Node { disk, journal, logs, .. } = Node::with_journal(&files, 2 * SMALL_RING);
+        let shard = |log| Node {
+            disk: Arc::clone(&disk),
+            journal: Arc::clone(&journal),
+            logs: [log].into(),
+            durable: BTreeMap::new(),
+            term: 1,
+        };
+        let mut shards: Vec<Node> = logs.into_iter().map(shard).collect();
+        files.cut_power_after(changes);
+        std::thread::scope(|scope| {
+            for (shard, dir) in shards.iter_mut().zip(LOGS) {
+                scope.spawn(move || {
+                    for round in 1.. {
+                        shard.write_rounds(2)?;
+                        shard.journal.maintain()?;
+                        if round % 10 == 0 {
+                            shard.replace_last_entry(dir)?;
+                        }
+                    }
+                    Ok::<_, LogError>(())
+                });
+            }
+        });
+        files.crash(UnsyncedPolicy::Torn { seed: changes });
+        shards.iter().for_each(|shard| shard.assert_durable(&files, &format!("after {changes} changes")));
+    }
+}
+
+#[test]
+fn real_files_are_restored_after_the_ring_has_wrapped() {
+    let root = tempfile::tempdir().unwrap();
+    let files: Arc<dyn Disk> = Arc::new(FileDisk::open(root.path()).unwrap());
+    let mut node = Node::new(Arc::clone(&files), Level::V5, SMALL_RING);
+    node.journal.maintain().unwrap();
+    node.write_rounds(4).unwrap();
+    node.journal.checkpoint().unwrap();
+    let synced_bytes = node.log(LOGS[0]).size_bytes();
+    node.write_rounds(3).unwrap();
+    let durable = std::mem::take(&mut node.durable);
+    drop(node);
+    assert!(!is_replay_needed(&ReadOnlyDisk::new(root.path())).unwrap());
+    let name = files.list(LOGS[0]).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
+    files.open(LOGS[0], &name).unwrap().truncate(synced_bytes).unwrap();
+    assert!(is_replay_needed(&ReadOnlyDisk::new(root.path())).unwrap());
+    assert_eq!(replay(&*files, ReplayMode::Strict).unwrap(), 3);
+    assert_eq!(entries_of(&open_log(files, LOGS[0]).unwrap()), durable[LOGS[0]]);
+}
+
+/// Checks that the power cut test fails when one of these mutants (injected bugs) is active.
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    use chronik_mutants::Mutant;
+
+    for mutant in [Mutant::CheckpointWithoutSync, Mutant::JournalNotRevoked] {
+        let mutant_guard = chronik_mutants::inject(mutant);
+        let outcome = std::panic::catch_unwind(power_cut_at_any_point_loses_no_synced_entry);
+        drop(mutant_guard);
+        assert!(outcome.is_err(), "{} survives", mutant.name());
+    }
+}
