@@ -55,7 +55,9 @@ pub use self::security_review::{
     PortSecurity, SecuritySummary, load_and_summarize_security, review_security,
 };
 pub use self::server::offline;
-pub use self::server::{AutoReadmit, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient};
+pub use self::server::{
+    AutoReadmit, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient, default_shard_count,
+};
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::system::data_dir::Durability;
 pub use self::system::fork;

@@ -196,6 +196,7 @@ class Servers:
             min_insync_replicas = 2
             rack = "rack-{id}"
             durability = "fsync"
+            shards = 2
             data_dir = "{(self._folder / f"data{id}").as_posix()}"
             pinned_port = {listen.pinned.rpartition(":")[2]}
             bind = {{ kafka = "{listen.kafka}", raft = "{listen.raft}" }}

@@ -146,7 +146,8 @@ impl NodeServer {
         }
         .with_config(config)
         .with_data_dir(options.data_dir.as_deref());
-        let shards = options.shards.unwrap_or_else(default_shard_count);
+        let cores = || std::thread::available_parallelism().map_or(1, usize::from);
+        let shards = options.shards.unwrap_or_else(|| default_shard_count(cores()));
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
         let plan = setup.build_start_plan(&ports);
         let removed = watch::Sender::new(false);
@@ -512,6 +513,8 @@ fn addresses_of(peers: &BTreeMap<NodeId, HostPort>) -> BTreeMap<NodeId, String> 
     peers.iter().map(|(node, address)| (*node, address.to_string())).collect()
 }
 
-fn default_shard_count() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from).min(limits::SHARDS_MAX)
+/// Returns the number of shards for a machine. One core is left to the disk threads and the kernel, because passing
+/// requests to a shard without a core of its own costs more than it gains.
+pub fn default_shard_count(cores: usize) -> usize {
+    cores.saturating_sub(1).clamp(1, limits::SHARDS_MAX)
 }

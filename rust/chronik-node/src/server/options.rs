@@ -74,7 +74,7 @@ pub struct NodeOptions {
     pub data_dir: Option<PathBuf>,
     /// Whether records are synced to disk before they are acknowledged.
     pub durability: Durability,
-    /// The number of shard threads, or `None` for one per core.
+    /// The number of shard threads, or `None` for the [default](crate::default_shard_count).
     pub shards: Option<usize>,
     /// Broker settings under their Kafka names, including the replication defaults.
     pub config: BTreeMap<String, String>,

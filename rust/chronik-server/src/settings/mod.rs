@@ -37,7 +37,7 @@ pub struct ConfigInputs<'a> {
     pub environment: &'a BTreeMap<String, String>,
     /// The name of the configuration file, for use in messages, and its contents.
     pub file: Option<(&'a str, &'a str)>,
-    /// The number of CPU cores, which is the default number of shards.
+    /// The number of CPU cores, which determines the default number of shards.
     pub cores: usize,
     pub check_kafka_key: &'a CheckKafkaKey,
     /// Returns whether a directory contains a node's data.

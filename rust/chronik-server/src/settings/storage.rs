@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chronik_node::Durability;
+use chronik_node::{Durability, default_shard_count};
 
 use super::ConfigInputs;
 use super::kafka_config::KafkaConfig;
@@ -52,7 +52,6 @@ pub(super) fn resolve(
     findings: &mut Findings,
 ) -> Storage {
     let shards = layers.parse_value(SHARDS, findings, integer_parser(1, SHARDS_MAX as u64));
-    let cores = inputs.cores.clamp(1, SHARDS_MAX);
     Storage {
         data_dir: resolve_data_dir(layers, inputs, default_data_dir(cluster_node_id), kafka_config, findings),
         durability: layers
@@ -63,7 +62,7 @@ pub(super) fn resolve(
             .unwrap_or(Sourced::default_value(SEGMENT_BYTES_DEFAULT)),
         shards: match shards {
             Some(shards) => Sourced { value: shards.value as usize, source: shards.source },
-            None => Sourced::derived(cores, "default, one per core"),
+            None => Sourced::derived(default_shard_count(inputs.cores), "default, from the number of cores"),
         },
     }
 }

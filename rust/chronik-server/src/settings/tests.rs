@@ -103,7 +103,7 @@ fn default_configuration_is_a_single_node_on_loopback() {
     assert_eq!(settings.segment_bytes.value, 250 << 20);
     assert_eq!(settings.gate_cap_ms.value, 5_000);
     assert!(settings.fetch_from_followers.value);
-    assert_eq!(settings.shards.value, 2);
+    assert_eq!(settings.shards.value, 1);
     assert_eq!(settings.log_filter.value, "info");
 }
 

@@ -139,6 +139,7 @@ impl Cluster {
             .args(args)
             .env("CHRONIK_CLUSTER_CONFIG", self.path(&format!("node{id}.toml")))
             .env("CHRONIK_DATA_DIR", self.path(&format!("data{id}")))
+            .env("CHRONIK_SHARDS", "2")
             .env("RUST_LOG", "info,chronik_server::fetch_handler=debug,chronik_raft::read_index=debug")
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a second handle"))
