@@ -9,6 +9,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use chronik_log::journal::{self, ReplayMode};
 use chronik_log::{
     Disk, DiskHistory, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage,
     is_marked_diverged, lacks_last_segment_record, read_identity,
@@ -25,6 +26,7 @@ use crate::stored::read_metadata;
 
 /// The directory and name of the file that an operator creates to make the next start discard corrupt data.
 const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
+const ACCEPT_ALL: &str = "all";
 
 /// The data loss that the operator has accepted, according to the content of `node/accept-data-loss`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,30 @@ enum AcceptedLoss {
 }
 
 const METADATA: ReplicaId = (PartitionKey::META, 0);
+
+/// Replays the journal that an unclean stop has left, and returns the number of appends that it restored. Must run
+/// before any log is read.
+///
+/// # Errors
+/// The disk fails, or the journal is corrupt and the operator has not accepted the loss.
+pub fn replay_journal(disk: &dyn Disk) -> Result<usize, LogError> {
+    let accepts_loss = read_accept_data_loss_file(disk)?.is_some_and(|content| content == ACCEPT_ALL);
+    journal::replay(disk, if accepts_loss { ReplayMode::Salvage } else { ReplayMode::Strict })
+}
+
+/// Returns the trimmed content of `node/accept-data-loss`, or `None` if the file does not exist.
+fn read_accept_data_loss_file(disk: &dyn Disk) -> Result<Option<String>, LogError> {
+    let (dir, name) = ACCEPT_DATA_LOSS;
+    if !disk.list(dir)?.iter().any(|found| found == name) {
+        return Ok(None);
+    }
+    let file = disk.open(dir, name)?;
+    if file.is_empty() {
+        return Ok(Some(String::new()));
+    }
+    let length = usize::try_from(file.len()).unwrap_or(usize::MAX).min(ACCEPT_DATA_LOSS_BYTES_MAX);
+    Ok(Some(String::from_utf8_lossy(&file.read_at(0, length, length)?).trim().to_owned()))
+}
 
 /// Rejects a used disk that has lost its identity, and prepares a new disk. Must run before the identity is
 /// opened, because opening creates a missing identity.
@@ -119,19 +145,8 @@ impl DataDirectory<'_> {
     }
 
     fn read_accepted_loss(&self) -> Result<Option<AcceptedLoss>, LogError> {
-        let (dir, name) = ACCEPT_DATA_LOSS;
-        if !self.disk.list(dir)?.iter().any(|found| found == name) {
-            return Ok(None);
-        }
-        let file = self.disk.open(dir, name)?;
-        if file.is_empty() {
-            return Ok(Some(AcceptedLoss::Irreplaceable));
-        }
-        let length = usize::try_from(file.len()).unwrap_or(usize::MAX).min(ACCEPT_DATA_LOSS_BYTES_MAX);
-        let bytes = file.read_at(0, length, length)?;
-        let text = String::from_utf8_lossy(&bytes);
-        let content = text.trim();
-        if content == "all" {
+        let Some(content) = read_accept_data_loss_file(&**self.disk)? else { return Ok(None) };
+        if content == ACCEPT_ALL {
             return Ok(Some(AcceptedLoss::All));
         }
         if !content.is_empty() {

@@ -76,7 +76,7 @@ pub use config::BrokerConfig;
 pub use connection::{CloseReason, Connection, RequestClass};
 pub use coordinators::{AbortingTransaction, LocalCoordinator};
 pub use counters::BrokerCounters;
-pub use data_directory::check_identity_or_prepare_new_disk;
+pub use data_directory::{check_identity_or_prepare_new_disk, replay_journal};
 pub use hosts::{HostReply, HostTask, Hosts, ShardGone, ShardSender};
 pub use interception::{
     Chance, InterceptedRequest, Interception, InterceptionAction, InterceptionError, InterceptionRule,

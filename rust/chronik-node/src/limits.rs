@@ -187,6 +187,8 @@ pub const DISK_READERS_MAX: usize = 8;
 pub const RETURNED_CACHE_BYTES_MIN: usize = 4 << 20;
 /// The maximum number of threads that sync the logs of one sync job in parallel.
 pub const SYNC_THREADS_MAX: usize = 16;
+/// The maximum time between two checkpoints of a journal. A journal that is unused for a whole interval is removed.
+pub const JOURNAL_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of sync jobs queued for a node's disk thread.
 pub const SYNC_JOBS_MAX: usize = 1_024;
 

@@ -22,7 +22,9 @@ use std::sync::Arc;
 
 use chronik_broker::stored::{InternalTopic, partition_of_directory};
 use chronik_log::inspect::LogFiles;
-use chronik_log::{Disk, FrozenLog, LogError, PartitionLog, read_levels, read_owner, recovery_marker};
+use chronik_log::{
+    Disk, FrozenLog, LogError, PartitionLog, journal, read_levels, read_owner, recovery_marker,
+};
 use chronik_wire::batch::BatchHeader;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
@@ -43,12 +45,15 @@ impl BackupStart {
     /// Reads the end of each log.
     ///
     /// # Errors
-    /// The disk fails or belongs to no cluster.
+    /// The disk fails, belongs to no cluster, or has records that are only in its journal.
     pub fn read(disk: &Arc<dyn Disk>) -> Result<BackupStart, RecoveryError> {
         if recovery_marker::read(&**disk)?.is_some() {
             return Err(LogError::UnfinishedRecovery.into());
         }
         let node = read_owner(&**disk)?.ok_or(RecoveryError::NoCluster)?;
+        if journal::is_replay_needed(&**disk)? {
+            return Err(RecoveryError::UnreplayedJournal);
+        }
         let mut ends = BTreeMap::new();
         for dir in disk.list_dirs()?.into_iter().filter(|dir| partition_of_directory(dir).is_some()) {
             let frozen: Arc<dyn Disk> = Arc::new(FrozenLog::capture(&**disk, &dir, &Arc::default())?);

@@ -48,6 +48,7 @@ impl NodeDisk {
         match self {
             NodeDisk::Memory(disk) => disk.wipe(),
             NodeDisk::Files { disk, lock } => {
+                self.remove_journal();
                 disk.wait_for_removals();
                 disk.close();
                 *lock.lock() = None;
@@ -57,8 +58,17 @@ impl NodeDisk {
 
     /// Simulates the death of the node's process. Unsynced bytes are kept.
     pub(crate) fn simulate_process_kill(&self) {
+        self.remove_journal();
         if let NodeDisk::Memory(disk) = self {
             disk.simulate_process_kill();
+        }
+    }
+
+    /// A data directory stays open while its node is down, and a test may change its files. Nothing would replay or
+    /// revoke the journal's records then.
+    fn remove_journal(&self) {
+        if let NodeDisk::Files { lock, .. } = self {
+            lock.lock().iter().for_each(DataDirLock::remove_journal);
         }
     }
 
@@ -94,6 +104,7 @@ impl NodeDisk {
     /// Simulates a machine crash. This has no effect on a data directory, because writes cannot be removed
     /// from the real page cache.
     pub(crate) fn simulate_machine_crash(&self, unsynced: Unsynced, seed: u64) {
+        self.remove_journal();
         if let NodeDisk::Memory(disk) = self {
             disk.crash(match unsynced {
                 Unsynced::Drop => UnsyncedPolicy::Drop,

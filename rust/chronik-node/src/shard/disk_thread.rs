@@ -78,14 +78,15 @@ impl DiskThread {
 }
 
 /// Syncs the logs of a job. All writes are submitted before any is awaited, so that the device works on them
-/// together and the first journal commit of the file system covers as many as possible.
+/// together.
 fn run_sync_job(job: SyncJob, pool: &mut SyncPool<LogSync, LogSyncResult>) -> SyncReport {
     let id = job.id();
     let logs = job.into_log_syncs();
     if logs.len() > 1 {
         logs.iter().for_each(LogSync::start_writeback);
     }
-    let threads = (logs.len() / LOGS_PER_THREAD).min(limits::SYNC_THREADS_MAX);
+    let separate_syncs = logs.iter().filter(|log| !log.is_journaled()).count();
+    let threads = (separate_syncs / LOGS_PER_THREAD).min(limits::SYNC_THREADS_MAX);
     SyncReport::new(id, pool.run(logs, threads))
 }
 

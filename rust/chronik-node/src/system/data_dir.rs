@@ -6,10 +6,14 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use chronik_broker::replay_journal;
+use chronik_log::journal::JournalConfig;
 use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels};
 
 use super::fork::DirectoryClaim;
+use super::journal_thread::JournalThread;
 use crate::error::NodeError;
+use crate::limits;
 use crate::platform::{create_private_directory, create_private_file};
 
 /// Whether a record is synced to disk before it is acknowledged.
@@ -37,18 +41,28 @@ impl fmt::Display for Durability {
 #[derive(Debug)]
 pub(crate) struct DataDirLock {
     file: File,
+    /// Writes to the directory, so it must stop before the lock is released.
+    journal_thread: Option<JournalThread>,
     _claim: DirectoryClaim,
+}
+
+impl DataDirLock {
+    /// Syncs the journal's records to their segments and removes it.
+    pub(crate) fn remove_journal(&self) {
+        self.journal_thread.iter().for_each(JournalThread::remove_journal);
+    }
 }
 
 impl Drop for DataDirLock {
     /// Unlocks explicitly. Merely closing the file would leave the lock held by a recently forked child until
     /// that child has closed its copy of the descriptor.
     fn drop(&mut self) {
+        self.journal_thread = None;
         let _ = self.file.unlock();
     }
 }
 
-/// Opens a data directory: creates it, locks it, and returns its disk and the lock.
+/// Opens a data directory: creates it, locks it, replays its journal, and returns its disk and the lock.
 pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirLock), NodeError> {
     let failed =
         |problem: String| NodeError::DataDirectory { path: directory.display().to_string(), problem };
@@ -86,7 +100,18 @@ pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirL
              new files; use a local file system such as ext4 or XFS"
         );
     }
-    Ok((Arc::new(disk), DataDirLock { file: lock, _claim: claim }))
+    let appends = replay_journal(&disk).map_err(|error| failed(error.to_string()))?;
+    if appends > 0 {
+        tracing::info!(path = %directory.display(), appends, "restored recent writes from the journal");
+    }
+    let (disk, thread) = JournalThread::start(
+        Arc::new(disk),
+        directory,
+        JournalConfig::default(),
+        limits::JOURNAL_CHECKPOINT_INTERVAL,
+    )
+    .map_err(|source| NodeError::System { what: "a thread", source })?;
+    Ok((Arc::new(disk), DataDirLock { file: lock, journal_thread: Some(thread), _claim: claim }))
 }
 
 #[cfg(test)]

@@ -5,5 +5,6 @@ pub(crate) mod clock;
 pub(crate) mod data_dir;
 pub(crate) mod descriptors;
 pub mod fork;
+mod journal_thread;
 pub(crate) mod memory;
 pub(crate) mod random;

@@ -1,6 +1,6 @@
 //! `chronik-server recover`. It first checks that the old cluster has no majority.
 
-use chronik_log::{Disk, ReadOnlyDisk, read_owner, recovery_marker};
+use chronik_log::{Disk, ReadOnlyDisk, journal, read_owner, recovery_marker};
 use chronik_node::offline::{LockedDirectory, find_running_nodes};
 use chronik_node::{HostPort, NodeId};
 use chronik_recovery::{Inventory, RecoveryError, recover};
@@ -16,6 +16,9 @@ pub(super) fn run(settings: &Settings, dry_run: bool, discard_corrupt: bool) -> 
     // Check this before locking, which would create the directory.
     check_node_id(settings, read_owner(&read_only)?.ok_or(RecoveryError::NoCluster)?)?;
     let locked = (!dry_run).then(|| LockedDirectory::open(path)).transpose()?;
+    if dry_run && journal::is_replay_needed(&read_only)? {
+        return Err(RecoveryError::UnreplayedJournal.into());
+    }
     let mut inventory = Inventory::read(&read_only)?;
     // An interrupted recovery must be completed, whatever has become of the old cluster.
     let is_resumed = recovery_marker::read(&read_only)?.is_some();

@@ -20,6 +20,13 @@ pub(super) enum DumpInput {
     Segment { disk: Arc<dyn Disk>, dir: String, name: String },
 }
 
+impl DumpInput {
+    pub(super) fn disk(&self) -> &dyn Disk {
+        let (Self::DataDirectory(disk) | Self::Partition { disk, .. } | Self::Segment { disk, .. }) = self;
+        &**disk
+    }
+}
+
 pub(super) fn classify_path(path: &Path) -> Result<DumpInput, DumpError> {
     let display_path = path.display();
     let path = resolve_path(path).map_err(|error| {

@@ -20,8 +20,9 @@ use std::sync::Arc;
 
 use chronik_broker::stored::{partition_of_directory, read_metadata};
 use chronik_log::inspect::LogFiles;
-use chronik_log::{Disk, LogError, Offset};
+use chronik_log::{Disk, LogError, Offset, journal};
 use chronik_metadata::MetaImage;
+use chronik_recovery::RecoveryError;
 use chronik_wire::types::{PartitionKey, TopicId};
 use clap::Args;
 use thiserror::Error;
@@ -139,7 +140,13 @@ struct ReplicaDirectory {
 
 impl Dumper<'_> {
     fn print_path(&mut self, path: &Path) -> Result<(), DumpError> {
-        match input::classify_path(path)? {
+        let input = input::classify_path(path)?;
+        // The dump itself reports the files that cannot be read.
+        if journal::is_replay_needed(input.disk()).unwrap_or(false) {
+            self.error_count += 1;
+            writeln!(self.out, "WARNING: {}\n", RecoveryError::UnreplayedJournal)?;
+        }
+        match input {
             DumpInput::DataDirectory(disk) if self.options.is_detailed() => {
                 let image = read_metadata(&disk)?;
                 for replica in self.select_replicas(&list_replicas(&disk, &image)?)? {

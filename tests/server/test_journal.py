@@ -1,0 +1,56 @@
+"""The journal of a data directory: its replay after a machine crash, and the commands that read such a directory."""
+
+from __future__ import annotations
+
+import pytest
+
+import chronik
+from chronik.testing import Connection
+from tests.support.backups import TIMEOUT, command, serve, values
+from tests.support.journals import TOPIC, produce_until_journaled, write_and_cut_power
+from tests.support.ports import free_ports
+
+
+def stored_values(data):
+    with serve(data) as server:
+        return [value.decode() for value in values(server.address, TOPIC)]
+
+
+def test_acknowledged_records_are_restored_from_the_journal_before_a_backup_is_possible(tmp_path):
+    data, backup = tmp_path / "data", tmp_path / "backup"
+    written = write_and_cut_power(data)
+    for arguments in (["backup", backup], ["dump"], ["recover", "--dry-run"]):
+        assert "the newest records are only in node/journal" in command(data, *arguments, code=1)
+    assert stored_values(data) == written
+    assert "restored recent writes from the journal" in data.with_suffix(".log").read_text()
+    command(data, "backup", backup)
+
+
+def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(tmp_path):
+    data = tmp_path / "data"
+    written = write_and_cut_power(data)
+    journal = data / "node" / "journal"
+    journal.write_bytes(journal.read_bytes().replace(written[-5].encode(), written[-5].upper().encode()))
+    error = command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)
+    assert "node/journal is corrupt at byte" in error
+    assert 'write "all" to node/accept-data-loss' in error
+    (data / "node" / "accept-data-loss").write_text("all")
+    assert stored_values(data) == written[:-5]
+
+
+def test_a_backup_of_a_running_node_includes_the_journaled_records(tmp_path):
+    with serve(tmp_path / "data") as server, Connection(server.address, timeout=TIMEOUT) as connection:
+        written = produce_until_journaled(connection, tmp_path / "data")
+        command(tmp_path / "data", "backup", tmp_path / "backup")
+    command(tmp_path / "restored", "restore", tmp_path / "backup")
+    assert stored_values(tmp_path / "restored") == written
+
+
+@pytest.mark.parametrize("stopped", ["cluster", "node"])
+def test_a_test_cluster_leaves_no_journal(stopped, tmp_path):
+    with chronik.Cluster(1, data_dir=tmp_path) as cluster:
+        (identity,) = tmp_path.rglob("identity")
+        with Connection(cluster.bootstrap_servers, timeout=TIMEOUT) as connection:
+            produce_until_journaled(connection, identity.parent.parent)
+        (cluster if stopped == "cluster" else cluster.leader(TOPIC)).stop()
+        assert list(tmp_path.rglob("journal*")) == []
