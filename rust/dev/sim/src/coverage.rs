@@ -108,6 +108,8 @@ observed_paths! {
     silent_nodes_given_up: "a blackholed node is considered dead",
     messages_after_silence: "a message is delivered after a blackhole ends",
     index_files_spoilt: "index files are lost or corrupt",
+    journals_replayed: "records that a crash removed from segments are restored from the journal",
+    journals_failed: "a disk fault hits the journal or its checkpoint",
     users_changed: "a password or an ACL changes",
     logins_refused: "authentication fails",
     writes_refused: "an unauthorized write is rejected",

@@ -18,6 +18,7 @@ use chronik_broker::NodeStatus;
 use chronik_replica::{ColdRead, LogTaskKind, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
 
+use crate::coverage::CoverageCounters;
 use crate::engine::{EventQueue, TaskOwner, Tasks, Trace};
 use crate::network::Link;
 use crate::random::Random;
@@ -107,6 +108,7 @@ pub(crate) struct Call {
 
 /// The state that the event loop shares with the futures of nodes and clients.
 pub(crate) struct Environment {
+    pub(crate) coverage: CoverageCounters,
     now_us: Cell<u64>,
     pub(crate) event_queue: RefCell<EventQueue<Event>>,
     pub(crate) tasks: RefCell<Tasks>,
@@ -133,6 +135,7 @@ impl Environment {
     pub(crate) fn new(random: Random, output_mode: OutputMode) -> Rc<Environment> {
         Rc::new(Environment {
             now_us: Cell::new(0),
+            coverage: CoverageCounters::default(),
             event_queue: RefCell::default(),
             tasks: RefCell::default(),
             calls: RefCell::default(),

@@ -18,6 +18,7 @@ mod client;
 mod coverage;
 mod engine;
 mod environment;
+mod journal;
 mod minimise;
 mod network;
 mod node;

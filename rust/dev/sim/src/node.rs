@@ -21,10 +21,11 @@ use chronik_replica::{
     TurnOutput,
 };
 use chronik_wire::level::Level;
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::engine::TaskOwner;
 use crate::environment::{Environment, Event, Incarnation};
+use crate::journal::SimulatedJournal;
 use crate::plan::{ClusterPlan, SyncPlan};
 use crate::random::{Random, SharedRandom};
 
@@ -183,6 +184,7 @@ pub(crate) struct Node {
     pub(crate) incarnation: Incarnation,
     pub(crate) broker: Rc<Broker>,
     pub(crate) host: Rc<RefCell<Host>>,
+    pub(crate) journal: Option<SimulatedJournal>,
     pub(crate) clock: Rc<NodeClock>,
     /// Maximum delay between an input and the turn that handles it, in microseconds.
     pub(crate) turn_us: Cell<u64>,
@@ -221,7 +223,7 @@ impl Node {
     /// Starts a node on its disk.
     ///
     /// # Errors
-    /// Fails if the metadata replica cannot be opened.
+    /// Fails if the journal cannot be replayed or the metadata replica cannot be opened.
     pub(crate) fn start(params: StartParams<'_>) -> Result<Node, ReplicaError> {
         let StartParams { id, incarnation, plan, env, disk, clock, mut random, .. } = params;
         let timers = Timers::from_plan(plan);
@@ -247,9 +249,11 @@ impl Node {
         };
         let gate_cap_ms = host.gate_cap_ms;
         let no_wake: Arc<dyn Fn() + Send + Sync> = Arc::new(|| ());
+        let (disk, journal) = SimulatedJournal::open(disk, plan, env, broker_incarnation)
+            .map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })?;
         let host = Host::new(
             host,
-            Arc::new(disk.clone()),
+            disk,
             Arc::clone(params.replica_counters),
             // The simulation polls every node after every event, so no wake-up is needed.
             Arc::clone(&no_wake),
@@ -300,6 +304,7 @@ impl Node {
             incarnation,
             broker,
             host,
+            journal,
             clock,
             turn_us,
             turn_scheduled: Cell::new(false),

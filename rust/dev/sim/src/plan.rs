@@ -67,6 +67,9 @@ pub struct ClusterPlan {
     /// Overrides the size of the chunks in which snapshots are sent, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_chunk_bytes: Option<u64>,
+    /// The size of each node's journal in bytes, or `None` if the nodes never create one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub journal_bytes: Option<u64>,
     /// Whether the nodes start on a release that supports only cluster level 1. The level selects the formats
     /// that nodes store and send to each other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

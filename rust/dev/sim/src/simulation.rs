@@ -79,7 +79,7 @@ impl Simulation {
         let mut random = Random::new(plan.seed ^ 0x7369_6d75_6c61_7465);
         let env = Environment::new(random.fork(1), output_mode);
         let network = Network::new(plan.network.clone(), random.fork(2));
-        let (random, coverage) = (SharedRandom::new(random), CoverageCounters::default());
+        let (random, coverage) = (SharedRandom::new(random), env.coverage.clone());
         let mut servers = Servers::new(&plan.cluster, &env, &random);
         servers.ids().into_iter().for_each(|id| servers.start(id));
         Simulation {
@@ -357,6 +357,7 @@ impl Simulation {
             return;
         }
         let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
+        node.journal.iter().for_each(|journal| journal.step(&self.env));
         let report = match end {
             PendingSync::Job(job) => job.run(),
             PendingSync::Report(report) => report,

@@ -32,6 +32,11 @@ pub(super) fn maybe_limit_memory(cluster: &mut ClusterPlan, random: &mut Random)
     cluster.snapshot_chunk_bytes = random.chance(500).then(|| random.between(64, 512));
 }
 
+/// In most plans, gives the nodes a journal. A small one is often full, and a large one keeps its records for long.
+pub(super) fn maybe_use_journal(cluster: &mut ClusterPlan, random: &mut Random) {
+    cluster.journal_bytes = random.chance(700).then(|| (16 << 10) << random.below(7));
+}
+
 pub(super) fn with_descriptor_shortages_and_blackholes(
     mut faults: Vec<Fault>,
     random: &mut Random,

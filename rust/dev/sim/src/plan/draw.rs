@@ -34,6 +34,7 @@ pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
     workload.registry_clients = if Random::new(!seed).chance(250) { 3 } else { 0 };
     workload.users = random.fork(10).chance(250);
     conditions::maybe_limit_memory(&mut cluster, &mut random.fork(11));
+    conditions::maybe_use_journal(&mut cluster, &mut random.fork(13));
     let faults = operators::with_operator_actions(faults, &mut random.fork(12), &mut cluster, duration_ms);
     let mut plan = Plan { seed, duration_ms, cluster, network, workload, faults };
     if duration_ms >= LOST_MAJORITIES_MS_MIN && random.fork(20).chance(100) {
@@ -75,6 +76,7 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         retention_ms: 0,
         tail_bytes: None,
         snapshot_chunk_bytes: None,
+        journal_bytes: None,
         previous_release: false,
         compacted: small_segments && segment_bytes.is_multiple_of(3),
         gate_off: false,

@@ -166,6 +166,7 @@ impl Simulation {
         // The copy has none of the original's injected faults.
         let files = MemDisk::new();
         files.restore_image(&original.capture_image());
+        chronik_broker::replay_journal(&files)?;
         let disk: Arc<dyn Disk> = Arc::new(files.clone());
         let (identity, before) = (read_identity(&files)?, read_batches(&files)?);
         for attempt in 0..=POWER_CUTS.0 {
