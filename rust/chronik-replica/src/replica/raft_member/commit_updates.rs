@@ -44,6 +44,8 @@ impl CommitUpdateFilter {
         let is_commit_update = is_empty && raw.raft.raft_log.committed > commit_before;
         if is_repeated && is_commit_update && self.member_change <= commit_before {
             raw.raft.msgs.pop();
+            // Raft hands this buffer over only if it has messages, so an idle follower would keep it.
+            raw.raft.msgs.shrink_to_fit();
         }
     }
 }
