@@ -7,6 +7,7 @@ broker since Kafka 2.3 offers, and older ones at a cluster of this process whose
 
 from __future__ import annotations
 
+import contextlib
 import socket
 import struct
 from collections.abc import Mapping, Sequence
@@ -89,7 +90,9 @@ class Connection:
         except OSError as error:
             raise AddressError(f"cannot connect to {address}: {error}") from error
         try:
-            self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            # On macOS this fails if the node has already reset the connection, which the first request then reports.
+            with contextlib.suppress(OSError):
+                self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             credentials = credentials_for(address)
             if credentials is not None:
                 self._secure_with(credentials)
