@@ -13,6 +13,7 @@ from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 
 import chronik
 from chronik.testing import wait_for
+from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports, is_free
 from tests.support.resources import os_thread_count
 
@@ -131,6 +132,7 @@ def test_async_cluster_records_a_history():
 
 def test_waiting_calls_do_not_delay_other_calls():
     """The test starts more waiting calls than the event loop's default thread pool has threads."""
+    count = 4 if IS_WINDOWS else 20  # Threads start slowly under Wine.
 
     async def main() -> None:
         asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(max_workers=2))
@@ -138,10 +140,10 @@ def test_waiting_calls_do_not_delay_other_calls():
             await cluster.create_topic("t")
             for node in (2, 3):
                 await (await cluster.node(node)).freeze()
-            waiting = [asyncio.create_task(cluster.create_topic(f"never-{number}")) for number in range(4)]
-            waiting += [asyncio.create_task(cluster.wait_for_group("nobody", "t", timeout=HOUR)) for _ in range(4)]
+            waiting = [asyncio.create_task(cluster.create_topic(f"never-{number}")) for number in range(count)]
+            waiting += [asyncio.create_task(cluster.wait_for_group("nobody", "t", timeout=HOUR)) for _ in range(count)]
             interception = await cluster.intercept(api="Produce")
-            waiting += [asyncio.create_task(interception.wait(timeout=HOUR)) for _ in range(4)]
+            waiting += [asyncio.create_task(interception.wait(timeout=HOUR)) for _ in range(count)]
             # The application's own work in the default thread pool is not delayed either. A call that had to queue for
             # a thread could only return after one of the waiting calls had ended.
             for call in (cluster.stats, lambda: asyncio.to_thread(time.sleep, 0)):

@@ -13,7 +13,7 @@ FOLDER = ROOT / "target" / "locks"
 @contextmanager
 def locked(name: str) -> Iterator[None]:
     """Prevents the workers of a parallel run from building the same program or environment concurrently."""
-    import fcntl  # Windows lacks this module, and only collects the tests that use the lock.
+    import fcntl  # Imported here, so that pytest can collect the tests on Windows, which has no fcntl.
 
     FOLDER.mkdir(parents=True, exist_ok=True)
     with (FOLDER / f"{name}.lock").open("w") as lock:

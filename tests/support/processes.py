@@ -11,8 +11,8 @@ from pathlib import Path
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
-from tests.support.platforms import OWN_CONSOLE, request_stop
-from tests.support.ports import free_ports
+from tests.support.platforms import IS_WINDOWS, OWN_CONSOLE, request_stop
+from tests.support.ports import free_ports, is_free
 
 EXAMPLE_PORTS = {9092: 9092, 9093: 9093, 9094: 9094, 5001: 5001, 5002: 5002, 5003: 5003}
 SERVER = Path(sys.executable).parent / "chronik-server"
@@ -81,6 +81,9 @@ class ServerProcesses:
     def kill(self, id: int) -> None:
         self._running[id].kill()
         self._running[id].wait(10)
+        if IS_WINDOWS:
+            # That was only the launcher. The server itself exits a moment later.
+            wait_for(lambda: is_free(self._ports[5000 + id]), 10, f"node {id} to exit")
 
     def move(self, id: int) -> None:
         """Assigns a new Raft port to a stopped node. The configuration files of the other nodes keep the old port."""

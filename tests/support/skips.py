@@ -24,7 +24,7 @@ ALLOWED = [
     AllowedSkip(
         test="tests/cli/test_powershell.py::*",
         message="no pwsh",
-        reason="CI does not install PowerShell; the completions themselves are also tested with bash",
+        reason="PowerShell is optional; the completions themselves are also tested with bash",
     ),
     AllowedSkip(
         test="tests/cli/test_terminal.py::test_tab_completes_*",
