@@ -150,7 +150,8 @@ impl PendingRemoval {
 
 fn size_of_dir(path: &Path) -> u64 {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries.map(|entry| entry.metadata().map_or(0, |file| file.len())).sum()
+    // On NTFS, the size in the directory entry of an open file can be outdated.
+    entries.map(|entry| fs::symlink_metadata(entry.path()).map_or(0, |file| file.len())).sum()
 }
 
 /// Unlinks each large file in `dir` and truncates it in steps.

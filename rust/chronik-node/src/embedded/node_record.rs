@@ -63,7 +63,7 @@ impl NodeAddresses {
 }
 
 /// Whether a node is running, frozen or down.
-#[expect(clippy::large_enum_variant, reason = "each node has only one")]
+#[expect(clippy::large_enum_variant, reason = "each node has one RunState, so its size does not matter")]
 pub(crate) enum RunState {
     Running {
         /// The shared state of the current incarnation.
