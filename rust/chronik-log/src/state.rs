@@ -258,10 +258,16 @@ pub(crate) fn replace(disk: &dyn Disk, dir: &str, state: &LogState) -> Result<()
 /// Returns the sequence number, state and slot number of the most recent write.
 fn read_newest_slot(file: &dyn DiskFile, dir: &str) -> Result<Option<(u64, LogState, usize)>, LogError> {
     let mut newest: Option<(u64, LogState, usize)> = None;
-    for slot in 0..count_complete_slots(file) {
+    let slots = count_complete_slots(file);
+    if slots == 0 {
+        return Ok(None);
+    }
+    // Use one read. A misdirected read of only the newer slot could return zeros, and the older slot would be used.
+    let length = file.len().min(RECORD_END) as usize;
+    let bytes = file.read_at(0, length, length)?;
+    for slot in 0..slots {
         let position = slot_position(slot);
-        let bytes = file.read_at(position, SLOT_BYTES, SLOT_BYTES)?;
-        let decoded = LogState::decode(slot, &bytes)
+        let decoded = LogState::decode(slot, &bytes[position as usize..][..SLOT_BYTES])
             .map_err(|reason| LogError::corrupt(format!("{dir}/{STATE_FILE}"), position, reason))?;
         if let Some((sequence, state)) = decoded
             && newest.is_none_or(|(known, ..)| known < sequence)
@@ -380,5 +386,20 @@ mod tests {
             disk.flip_bit("p", STATE_FILE, SLOT_STRIDE_BYTES + byte, 3);
         }
         assert_eq!(reopen(&disk).unwrap(), state_with_term(2));
+    }
+
+    #[test]
+    fn misdirected_read_never_returns_the_older_slot() {
+        let (disk, mut file) = (MemDisk::new(), StateFile::default());
+        disk.create_dir("p").unwrap();
+        file.create(&disk, "p").unwrap();
+        for vote in 1..20 {
+            let state = LogState { hard: HardState { vote, ..HardState::default() }, ..LogState::default() };
+            file.write(&state).unwrap();
+            file.prepare_sync();
+            let (fault, scope) = (crate::DiskFault::MisdirectedRead, crate::FileScope::everywhere());
+            disk.inject_fault(crate::FaultPlan { fault, scope, skip: 0, times: 1 });
+            assert!(read(&disk, "p").ok().is_none_or(|found| found == Some(state)));
+        }
     }
 }
