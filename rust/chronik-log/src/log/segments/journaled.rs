@@ -3,21 +3,12 @@
 
 use bytes::Bytes;
 
-use super::Segments;
+use super::{Segments, UnsyncedAppends};
 use crate::Index;
 use crate::disk::PendingCommit;
 use crate::limits::JOURNAL_APPEND_BYTES_MAX;
 use crate::log::dir::LogDir;
 use crate::log::walk::EntryFiles;
-
-/// All bytes of the last segment that no sync batch includes yet.
-#[derive(Debug)]
-pub(super) struct UnsyncedAppends {
-    first_index: Index,
-    position: u64,
-    bytes: usize,
-    chunks: Vec<Bytes>,
-}
 
 impl Segments {
     /// Collects bytes that were appended at `position` to an existing segment. Call it before the entries are added to

@@ -10,6 +10,7 @@ mod write;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use chronik_wire::types::Offset;
 
 use super::dir::LogDir;
@@ -37,7 +38,16 @@ pub(super) struct Segments {
     /// Counts truncations and snapshot installations. A sync or job that began before one of them is stale.
     truncations: u64,
     /// `None` if the next sync cannot use the journal.
-    unsynced: Option<Box<journaled::UnsyncedAppends>>,
+    unsynced: Option<Box<UnsyncedAppends>>,
+}
+
+/// All bytes of the last segment that no sync batch includes yet.
+#[derive(Debug)]
+struct UnsyncedAppends {
+    first_index: Index,
+    position: u64,
+    bytes: usize,
+    chunks: Vec<Bytes>,
 }
 
 /// The segments that recovery found.
