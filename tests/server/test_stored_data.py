@@ -11,6 +11,7 @@ from confluent_kafka import Message, Producer
 
 import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
+from tests.support.backups import serve, values
 from tests.support.ports import free_ports
 from tests.support.processes import SERVER
 from tests.tools.stored_data import (
@@ -36,7 +37,7 @@ from tests.tools.stored_data import (
 from tests.tools.stored_schemas import HIGHEST_ID, call, read_schemas
 
 HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
-LATEST_LEVEL = 4
+LATEST_LEVEL = 5
 
 
 def produce_to_each(producer: Producer, partitions: list[PartitionId]) -> dict[str, int]:
@@ -65,7 +66,7 @@ def archive_param(archive):
 
     The marker is for slow tests, and servers take seconds to start.
     """
-    is_slow = archive_id(archive) in {f"release-{release}-servers-stopped" for release in ("0.1", "0.3", "0.4")}
+    is_slow = archive_id(archive) in {f"release-{release}-servers-stopped" for release in ("0.1", "0.3", "0.4", "0.5")}
     return pytest.param(archive, marks=[pytest.mark.extended(reason="starts three servers")] if is_slow else [])
 
 
@@ -95,6 +96,7 @@ def test_snapshot_file_of_version_2_is_complete_and_writable():
         ("release-0.1", "cluster"),
         ("release-0.2", "cluster"),
         ("release-0.3", "cluster"),
+        ("release-0.4", "cluster"),
         pytest.param("release-0.1", "servers", marks=pytest.mark.extended(reason="starts six servers")),
     ],
 )
@@ -191,7 +193,7 @@ def test_stored_users_acls_and_delegation_tokens_are_restored(folder, raised, tm
         assert {token["token_id"]: token["hmac"].hex() for token in found} == tokens
 
 
-@pytest.mark.parametrize("release", ["release-0.3", "release-0.4"])
+@pytest.mark.parametrize("release", ["release-0.3", "release-0.4", "release-0.5"])
 def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_path):
     expected = unpack(DATA_DIR / release / "registry" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(1, data_dir=tmp_path / "data", schema_registry=True) as opened:
@@ -199,13 +201,20 @@ def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_p
         assert call(opened, "POST", "/subjects/new/versions", {"schema": '"bytes"'})["id"] == HIGHEST_ID + 1
 
 
-@pytest.mark.parametrize("release", ["release-0.4"])
+@pytest.mark.parametrize("release", ["release-0.4", "release-0.5"])
 def test_stored_unclean_election_keeps_its_records_and_fences_the_old_replica(release, tmp_path):
     expected = unpack(DATA_DIR / release / "election" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(3, data_dir=tmp_path / "data") as opened:
         opened.produce("orders", "new")
         assert [record.value.decode() for record in opened.records("orders")] == [*expected["orders"], "new"]
         wait_for(lambda: any(tmp_path.rglob("diverged")), TIMEOUT_SECONDS, "the old replica to be set aside")
+
+
+@pytest.mark.parametrize("release", ["release-0.5"])
+def test_stored_journal_is_replayed(release, tmp_path):
+    expected = unpack(DATA_DIR / release / "journal" / "server.tar.xz", tmp_path)
+    with serve(tmp_path / "data") as server:
+        assert [value.decode() for value in values(server.address, "orders")] == expected["orders"]
 
 
 @pytest.mark.parametrize("path", HISTORIES, ids=archive_id)

@@ -30,6 +30,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, ConfigSource, New
 import chronik
 from chronik import cli
 from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceResult, encode_batch, wait_for
+from tests.support import journals
 from tests.support.paths import ROOT
 from tests.tools.chaos.servers import NODES, Servers
 from tests.tools.stored_schemas import read_schemas, write_schemas
@@ -479,6 +480,21 @@ def write_election_archive(archive: Path) -> None:
         pack(Path(folder), archive)
 
 
+def write_journal_archive(archive: Path) -> None:
+    """Archives a single server after a power failure. Its newest records are only in the journal."""
+    with tempfile.TemporaryDirectory() as folder:
+        data = Path(folder) / "data"
+        written = journals.write_and_cut_power(data)
+        data.with_suffix(".log").unlink()
+        # A replay does not read the unused sectors, and their checksums would not compress.
+        journal = data / "node" / "journal"
+        content = journal.read_bytes()
+        journal.write_bytes(content[: journals.USED_BYTES_MAX].ljust(len(content), b"\0"))
+        (Path(folder) / "expected.json").write_text(json.dumps({journals.TOPIC: written}))
+        archive.parent.mkdir()
+        pack(Path(folder), archive)
+
+
 def write_snapshot(path: Path) -> None:
     """Saves a cluster snapshot, and next to it a JSON file with what clients read from that cluster."""
     with chronik.Cluster(len(NODES), config=WRITE_CONFIG) as running:
@@ -502,6 +518,7 @@ def main(name: str) -> None:
     write_secured_archive(set_dir / "secured" / "cluster.tar.xz")
     write_registry_archive(set_dir / "registry" / "cluster.tar.xz")
     write_election_archive(set_dir / "election" / "cluster.tar.xz")
+    write_journal_archive(set_dir / "journal" / "server.tar.xz")
     write_snapshot(set_dir / "snapshot.chronik")
 
 
