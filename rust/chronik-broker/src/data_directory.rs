@@ -47,6 +47,9 @@ const METADATA: ReplicaId = (PartitionKey::META, 0);
 /// The disk fails, or the journal is corrupt and the operator has not accepted the loss.
 pub fn replay_journal(disk: &dyn Disk) -> Result<usize, LogError> {
     let accepts_loss = read_accept_data_loss_file(disk)?.is_some_and(|content| content == ACCEPT_ALL);
+    if accepts_loss && let Err(LogError::CorruptJournal { problem }) = journal::is_replay_needed(disk) {
+        tracing::warn!("accepting data loss: {problem}");
+    }
     journal::replay(disk, if accepts_loss { ReplayMode::Salvage } else { ReplayMode::Strict })
 }
 

@@ -157,3 +157,5 @@ pub const JOURNAL_APPEND_BYTES_MAX: usize = 256 << 10;
 pub(crate) const JOURNAL_SEGMENTS_MAX: usize = 2_000;
 /// Maximum size of one read or write of the journal.
 pub(crate) const JOURNAL_IO_BYTES_MAX: usize = 1 << 20;
+/// How often a read-only tool compares the journal with the segments before it reports a difference.
+pub(crate) const JOURNAL_CHECK_ATTEMPTS_MAX: usize = 5;

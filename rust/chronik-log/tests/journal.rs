@@ -248,6 +248,54 @@ fn failed_journal_stops_no_log_and_is_removed() {
 }
 
 #[test]
+fn failed_checkpoint_stops_only_the_log_of_the_segment_even_if_it_has_rolled() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, LARGE_RING);
+    node.write_rounds(1).unwrap();
+    let segment_bytes = node.log(LOGS[0]).size_bytes();
+    node.log(LOGS[0]).set_config(Arc::new(LogConfig { segment_bytes, ..LogConfig::default() })).unwrap();
+    node.write_rounds(1).unwrap();
+    files.fail_next_syncs(1);
+    assert!(node.journal.checkpoint().is_err());
+    node.replace_last_entry(LOGS[1]).unwrap();
+    assert!(node.write_rounds(1).unwrap_err().to_string().contains("t-1/"));
+    files.simulate_process_kill();
+    node.assert_durable(&files, "");
+}
+
+#[test]
+fn journal_is_removed_from_a_nearly_full_disk_and_takes_no_late_commit() {
+    let files = MemDisk::new();
+    let mut node = Node::with_journal(&files, SMALL_RING);
+    node.append(LOGS[0], 10).unwrap();
+    let late = node.log(LOGS[0]).take_sync_batch().unwrap();
+    files.set_quota(Some(4 * SMALL_RING));
+    node.journal.checkpoint().unwrap();
+    assert!(!node.journal.exists());
+    files.inject_fault(FaultPlan {
+        fault: DiskFault::Write,
+        scope: FileScope::everywhere(),
+        skip: 0,
+        times: 1,
+    });
+    late.sync().unwrap();
+    assert_eq!(files.faults_fired(DiskFault::Write), 0);
+}
+
+#[test]
+fn unreadable_checkpoint_copy_or_segment_does_not_prevent_the_replay() {
+    for suffix in ["checkpoint", ".log"] {
+        let files = MemDisk::new();
+        let mut node = Node::with_journal(&files, SMALL_RING);
+        node.write_rounds(1).unwrap();
+        files.simulate_process_kill();
+        let scope = FileScope::everywhere().with_suffix(suffix);
+        files.inject_fault(FaultPlan { fault: DiskFault::Read, scope, skip: 0, times: 1 });
+        node.assert_durable(&files, suffix);
+    }
+}
+
+#[test]
 fn flipped_bit_is_either_reported_or_harmless() {
     let mut reported = 0;
     let ring = (0..SMALL_RING).step_by(171).map(|byte| ("journal", byte));
@@ -277,6 +325,7 @@ fn missing_or_shortened_file_is_reported_unless_the_loss_is_accepted() {
         }
         let error = replay(&files, ReplayMode::Strict).unwrap_err().to_string();
         assert!(error.starts_with(&format!("node/{name} ")), "{error}");
+        assert_eq!(is_replay_needed(&files).unwrap_err().to_string(), error);
         assert_eq!(replay(&files, ReplayMode::Salvage).unwrap(), 0);
         assert_eq!(files.list("node").unwrap(), ["identity"]);
     }

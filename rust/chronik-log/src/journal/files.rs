@@ -9,9 +9,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::format::{self, CHECKPOINT_BYTES, Checkpoint, SECTOR_BYTES, SectorEncoder};
-use crate::disk::{Disk, DiskError, DiskFile};
+use crate::disk::{Disk, DiskError, DiskFile, is_media_error};
 use crate::error::LogError;
 use crate::limits::{DIRECT_IO_ALIGNMENT_BYTES, JOURNAL_IO_BYTES_MAX};
+use crate::snapshot::TEMPORARY_SUFFIX;
 
 const DIR: &str = "node";
 const RING: &str = "journal";
@@ -104,7 +105,9 @@ pub(super) fn remove(disk: &dyn Disk) -> Result<(), DiskError> {
             disk.remove(DIR, name)?;
         }
     }
-    Ok(())
+    // A crash can also leave the partial copy of a file that had another hard link.
+    let is_leftover = |name: &&String| name.starts_with(RING) && name.ends_with(TEMPORARY_SUFFIX);
+    disk.list(DIR)?.iter().filter(is_leftover).try_for_each(|name| disk.remove(DIR, name))
 }
 
 fn find(disk: &dyn Disk) -> Result<[bool; 3], DiskError> {
@@ -127,7 +130,7 @@ pub(super) fn read_payload(disk: &dyn Disk, stream: &mut Vec<u8>) -> Result<(), 
         return Err(corrupt(RING, &format!("has {} bytes instead of {expected_bytes}", ring.len())));
     }
     for extent in extents(first_sector..first_sector + ring_sectors, ring_sectors) {
-        let bytes = ring.read_at(extent.position, extent.bytes, extent.bytes)?;
+        let bytes = read(&*ring, RING, extent.position, extent.bytes)?;
         for (expected, sector) in (extent.first_sector..).zip(bytes.chunks(SECTOR_BYTES)) {
             match format::decode_sector(sector) {
                 Some((number, payload)) if number == expected => stream.extend_from_slice(payload),
@@ -144,15 +147,25 @@ pub(super) fn read_payload(disk: &dyn Disk, stream: &mut Vec<u8>) -> Result<(), 
 
 /// Returns the first intact copy. If the copies differ, their write was interrupted, and both are still usable.
 fn read_checkpoint(file: &dyn DiskFile) -> Result<Checkpoint, LogError> {
-    for position in CHECKPOINT_COPIES {
-        if position + CHECKPOINT_BYTES as u64 <= file.len()
-            && let Some(checkpoint) =
-                Checkpoint::decode(&file.read_at(position, CHECKPOINT_BYTES, CHECKPOINT_BYTES)?)
-        {
-            return Ok(checkpoint);
-        }
-    }
-    Err(corrupt(CHECKPOINT, "is corrupt"))
+    let read_copy = |position| {
+        let bytes = read(file, CHECKPOINT, position, CHECKPOINT_BYTES)?;
+        Checkpoint::decode(&bytes).ok_or_else(|| corrupt(CHECKPOINT, "is corrupt"))
+    };
+    let [first, second] = CHECKPOINT_COPIES;
+    read_copy(first).or_else(|_| read_copy(second))
+}
+
+fn read(file: &dyn DiskFile, name: &str, position: u64, bytes: usize) -> Result<Bytes, LogError> {
+    file.read_at(position, bytes, bytes).map_err(|error| match error {
+        DiskError::PastEnd { .. } => corrupt(name, "is truncated"),
+        error if is_unreadable(&error) => corrupt(name, &format!("is unreadable ({error})")),
+        error => error.into(),
+    })
+}
+
+/// Whether the device has reported an error for a part of a file.
+pub(super) fn is_unreadable(error: &DiskError) -> bool {
+    matches!(error, DiskError::Io { source, .. } if is_media_error(source))
 }
 
 pub(super) fn invalid_record() -> LogError {

@@ -107,8 +107,12 @@ impl Journal {
         }
     }
 
-    /// Syncs the segments, so that the committed records are no longer needed.
+    /// Syncs the segments, so that the committed records are no longer needed. On a nearly full disk it removes
+    /// the journal, because a replay needs free space.
     pub fn checkpoint(&self) -> Result<(), DiskError> {
+        if !self.has_free_space(JOURNAL_FREE_SPACE_FACTOR / 2)? {
+            return self.remove();
+        }
         let _guard = self.maintenance.lock();
         self.writer().map_or(Ok(()), |writer| writer.checkpoint())
     }
@@ -145,6 +149,11 @@ impl Journal {
         self.activity() >= self.config.create_after_syncs
     }
 
+    /// Whether the free space is at least `factor` times the size of the journal.
+    fn has_free_space(&self, factor: u64) -> Result<bool, DiskError> {
+        Ok(self.disk.available_bytes()?.is_none_or(|bytes| bytes >= self.config.bytes * factor))
+    }
+
     fn create_if_needed(&self) -> Result<(), LogError> {
         let _guard = self.maintenance.lock();
         if self.exists() || !self.is_needed() {
@@ -153,8 +162,7 @@ impl Journal {
         self.syncs.store(0, Ordering::Relaxed);
         // An earlier release would ignore the journal, and lose the records in it.
         let is_allowed = read_levels(&*self.disk)?.is_some_and(|levels| levels.active >= Level::V5);
-        let required_bytes = self.config.bytes * JOURNAL_FREE_SPACE_FACTOR;
-        if is_allowed && self.disk.available_bytes()?.is_none_or(|bytes| bytes >= required_bytes) {
+        if is_allowed && self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
             let writer = Writer::create(&*self.disk, self.config.bytes)?;
             *self.writer.lock() = Some(Arc::new(writer));
         }
@@ -177,10 +185,18 @@ impl AppendJournal for Journal {
             }
             return None;
         };
-        let (commit, needs_maintenance) = {
-            let mut ledger = writer.ledger();
-            (ledger.queue_append(path, segment, position, chunks), ledger.needs_maintenance())
-        };
+        let mut ledger = writer.ledger();
+        if ledger.is_closed() {
+            (self.wake)();
+            // A checkpoint may have failed on an earlier segment of this log, whose replica must then stop.
+            let prefix =
+                path.split_inclusive('/').next().filter(|prefix| ledger.has_records(prefix))?.to_owned();
+            let (writer, segment) = (Arc::clone(&writer), Arc::clone(segment));
+            return Some(Box::new(move || writer.sync_segments(&prefix).and_then(|()| segment.sync())));
+        }
+        let (commit, needs_maintenance) =
+            (ledger.queue_append(path, segment, position, chunks), ledger.needs_maintenance());
+        drop(ledger);
         if needs_maintenance {
             (self.wake)();
         }

@@ -9,7 +9,7 @@ use super::files;
 use super::format::{self, Record};
 use crate::disk::{Disk, DiskError, DiskFile, LinkState};
 use crate::error::LogError;
-use crate::limits::SEGMENT_BYTES_MAX;
+use crate::limits::{JOURNAL_APPEND_BYTES_MAX, JOURNAL_CHECK_ATTEMPTS_MAX, SEGMENT_BYTES_MAX};
 use crate::segment;
 
 /// How far a replay trusts the journal.
@@ -44,47 +44,82 @@ enum Difference {
 /// The disk fails, or [`LogError::CorruptJournal`], in which case nothing was changed.
 pub fn replay(disk: &dyn Disk, mode: ReplayMode) -> Result<usize, LogError> {
     let mut restored = 0;
-    for_each_segment(disk, mode, |segment, appends| {
-        for (position, data) in appends {
-            let difference = compare(segment, position, &data)?;
-            let must_write = match difference {
-                // After a failed sync, the page cache can hold bytes that no later sync would write. A segment that
-                // is linked into a backup is exempt, because a write would copy all of it.
-                Difference::None => segment.hard_link_state() == LinkState::Exclusive,
-                Difference::Unwritten => true,
-                Difference::Conflict => mode == ReplayMode::Strict,
-            };
-            if must_write {
-                segment.write_at(position, &data)?;
-                restored += usize::from(difference != Difference::None);
-            }
+    for_each_segment(disk, mode, |dir, name, appends| {
+        match restore_segment(disk, dir, name, appends, mode) {
+            Ok(count) => restored += count,
+            // The recovery of the log decides what remains of such a segment.
+            Err(error) if mode == ReplayMode::Salvage && files::is_unreadable(&error) => {}
+            Err(error) => return Err(error),
         }
-        segment.sync()
+        Ok(())
     })?;
-    files::remove(disk)?;
+    using_reserve(disk, || files::remove(disk))?;
     Ok(restored)
 }
 
-/// Whether segments lack bytes that the journal has, which happens only after a machine crash. It changes nothing.
+fn restore_segment(
+    disk: &dyn Disk,
+    dir: &str,
+    name: &str,
+    appends: Appends,
+    mode: ReplayMode,
+) -> Result<usize, DiskError> {
+    let segment = disk.open(dir, name)?;
+    // After a failed sync, the page cache can hold bytes that no later sync would write, so equal bytes are written
+    // too. That would copy all of a segment that is linked into a backup, so the device is read instead.
+    let uncached = disk.uncached_view().filter(|_| segment.hard_link_state() == LinkState::Shared);
+    let on_device = uncached.map(|view| view.open(dir, name)).transpose()?;
+    let mut restored = 0;
+    for (position, data) in appends {
+        let difference = compare(&*segment, position, &data)?;
+        let must_write = match (difference, &on_device) {
+            (Difference::None, Some(file)) => compare(&**file, position, &data)? != Difference::None,
+            (Difference::None | Difference::Unwritten, _) => true,
+            (Difference::Conflict, _) => mode == ReplayMode::Strict,
+        };
+        if must_write {
+            using_reserve(disk, || segment.write_at(position, &data))?;
+            restored += usize::from(difference != Difference::None);
+        }
+    }
+    segment.sync().map(|()| restored)
+}
+
+/// Repeats `write` while the disk is full and its reserve can release more space.
+fn using_reserve(disk: &dyn Disk, write: impl Fn() -> Result<(), DiskError>) -> Result<(), DiskError> {
+    loop {
+        match write() {
+            Err(DiskError::Full { .. }) if disk.release_reserved(JOURNAL_APPEND_BYTES_MAX as u64) => {}
+            result => return result,
+        }
+    }
+}
+
+/// Whether segments lack bytes that the journal has, as after a machine crash. It changes nothing.
 ///
 /// # Errors
-/// The disk fails.
+/// The disk fails, or [`LogError::CorruptJournal`].
 pub fn is_replay_needed(disk: &dyn Disk) -> Result<bool, LogError> {
-    let finds_unwritten_bytes = || {
+    let finds_difference = || {
         let mut found = false;
-        for_each_segment(disk, ReplayMode::Salvage, |segment, appends| {
+        for_each_segment(disk, ReplayMode::Strict, |dir, name, appends| {
+            let segment = match disk.open(dir, name) {
+                // The retention of a running node has just removed it.
+                Err(DiskError::NotFound { .. }) => return Ok(()),
+                opened => opened?,
+            };
             for (position, data) in appends {
-                found |= compare(segment, position, &data)? == Difference::Unwritten;
+                found |= compare(&*segment, position, &data)? != Difference::None;
             }
             Ok(())
         })?;
         Ok(found)
     };
-    // A running node can truncate a segment or remove the journal during the first attempt.
-    match finds_unwritten_bytes() {
-        Ok(false) => Ok(false),
-        Ok(true) | Err(_) => finds_unwritten_bytes(),
+    // A running node can truncate a segment, or overwrite or remove the journal, during an attempt.
+    if (1..JOURNAL_CHECK_ATTEMPTS_MAX).any(|_| matches!(finds_difference(), Ok(false))) {
+        return Ok(false);
     }
+    finds_difference()
 }
 
 /// Calls `visit` for each segment that has records. A missing segment is skipped: either it was removed on purpose,
@@ -92,7 +127,7 @@ pub fn is_replay_needed(disk: &dyn Disk) -> Result<bool, LogError> {
 fn for_each_segment(
     disk: &dyn Disk,
     mode: ReplayMode,
-    mut visit: impl FnMut(&dyn DiskFile, Appends) -> Result<(), DiskError>,
+    mut visit: impl FnMut(&str, &str, Appends) -> Result<(), DiskError>,
 ) -> Result<(), LogError> {
     let mut records = read_records(disk, mode)?;
     if records.is_empty() {
@@ -103,7 +138,7 @@ fn for_each_segment(
         let Some(mut by_name) = records.remove(&dir) else { continue };
         for name in disk.list(&dir)? {
             if let Some(appends) = by_name.remove(&name) {
-                visit(&*disk.open(&dir, &name)?, appends)?;
+                visit(&dir, &name, appends)?;
             }
         }
     }
@@ -143,7 +178,13 @@ fn decode_records(stream: Bytes, records: &mut Records) -> Result<(), LogError> 
 fn compare(segment: &dyn DiskFile, position: u64, data: &[u8]) -> Result<Difference, DiskError> {
     let Some(available) = segment.len().checked_sub(position) else { return Ok(Difference::Conflict) };
     let length = available.min(data.len() as u64) as usize;
-    let stored = if length == 0 { Bytes::new() } else { segment.read_at(position, length, length)? };
+    if length == 0 {
+        return Ok(Difference::Unwritten);
+    }
+    let stored = match segment.read_at(position, length, length) {
+        Err(error) if files::is_unreadable(&error) => return Ok(Difference::Conflict),
+        read => read?,
+    };
     Ok(if stored == data {
         Difference::None
     } else if stored.iter().zip(data).all(|(stored, expected)| stored == expected || *stored == 0) {

@@ -14,7 +14,7 @@ use crate::limits::{JOURNAL_BYTES_MAX, SECTOR_BYTES};
 pub(super) struct Writer {
     /// Never locked during I/O, because shards queue their appends in it.
     ledger: Mutex<Ledger>,
-    /// Locked during a commit. `None` after a failed commit, because a replay would not get past it.
+    /// Locked during a commit. `None` once closed, and after a failed commit, because a replay would not get past it.
     ring: Mutex<Option<RingFile>>,
     /// All sectors before this one are durable.
     durable_end: AtomicU64,
@@ -106,11 +106,15 @@ impl Writer {
     /// Rejects further appends and syncs the segments, after which no record is needed.
     pub(super) fn close(&self) -> Result<(), DiskError> {
         self.ledger().close();
-        self.sync_segments("")
+        self.sync_segments("")?;
+        // A late commit must not write to the files, which are about to be removed and may be created again.
+        *self.ring.lock() = None;
+        Ok(())
     }
 
-    fn sync_segments(&self, prefix: &str) -> Result<(), DiskError> {
+    /// Syncs the segments with records whose path starts with `prefix`, even if some of them fail.
+    pub(super) fn sync_segments(&self, prefix: &str) -> Result<(), DiskError> {
         let segments = self.ledger().segments(prefix);
-        segments.iter().try_for_each(|segment| segment.sync())
+        segments.iter().map(|segment| segment.sync()).reduce(Result::and).unwrap_or(Ok(()))
     }
 }

@@ -48,10 +48,11 @@ impl NodeDisk {
         match self {
             NodeDisk::Memory(disk) => disk.wipe(),
             NodeDisk::Files { disk, lock } => {
-                self.remove_journal();
+                disk.wait_for_removals();
+                *lock.lock() = None;
+                // Releasing the lock has removed the journal.
                 disk.wait_for_removals();
                 disk.close();
-                *lock.lock() = None;
             }
         }
     }

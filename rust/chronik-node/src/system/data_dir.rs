@@ -36,28 +36,32 @@ impl fmt::Display for Durability {
     }
 }
 
-/// An exclusive lock on a data directory. It also registers the directory in `fork`, so that a forked child
-/// does not keep it locked.
+/// Keeps a data directory locked until it is dropped and the journal thread, which writes to the directory, has stopped.
 #[derive(Debug)]
 pub(crate) struct DataDirLock {
-    file: File,
-    /// Writes to the directory, so it must stop before the lock is released.
-    journal_thread: Option<JournalThread>,
-    _claim: DirectoryClaim,
+    journal_thread: JournalThread,
+    _file_lock: Arc<FileLock>,
 }
 
 impl DataDirLock {
     /// Syncs the journal's records to their segments and removes it.
     pub(crate) fn remove_journal(&self) {
-        self.journal_thread.iter().for_each(JournalThread::remove_journal);
+        self.journal_thread.remove_journal();
     }
 }
 
-impl Drop for DataDirLock {
+/// An exclusive lock on a data directory. It also registers the directory in `fork`, so that a forked child
+/// does not keep it locked.
+#[derive(Debug)]
+struct FileLock {
+    file: File,
+    _claim: DirectoryClaim,
+}
+
+impl Drop for FileLock {
     /// Unlocks explicitly. Merely closing the file would leave the lock held by a recently forked child until
     /// that child has closed its copy of the descriptor.
     fn drop(&mut self) {
-        self.journal_thread = None;
         let _ = self.file.unlock();
     }
 }
@@ -92,6 +96,7 @@ pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirL
         }
         Err(TryLockError::Error(error)) => return Err(failed_at("lock", &path, error)),
     }
+    let lock = Arc::new(FileLock { file: lock, _claim: claim });
     let disk = FileDisk::open(directory).map_err(|error| failed(error.to_string()))?;
     if !disk.supports_directory_sync() {
         tracing::warn!(
@@ -109,9 +114,10 @@ pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirL
         directory,
         JournalConfig::default(),
         limits::JOURNAL_CHECKPOINT_INTERVAL,
+        Arc::clone(&lock),
     )
     .map_err(|source| NodeError::System { what: "a thread", source })?;
-    Ok((Arc::new(disk), DataDirLock { file: lock, journal_thread: Some(thread), _claim: claim }))
+    Ok((Arc::new(disk), DataDirLock { journal_thread: thread, _file_lock: lock }))
 }
 
 #[cfg(test)]
@@ -124,7 +130,7 @@ mod tests {
     fn dropping_the_lock_unlocks_despite_a_duplicated_descriptor() {
         let directory = tempfile::tempdir().unwrap();
         let (_, lock) = open_data_dir(directory.path()).unwrap();
-        let copy = lock.file.try_clone().unwrap();
+        let copy = lock._file_lock.file.try_clone().unwrap();
         assert!(open_data_dir(directory.path()).is_err());
         drop(lock);
         open_data_dir(directory.path()).unwrap();

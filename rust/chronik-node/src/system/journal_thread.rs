@@ -47,12 +47,14 @@ impl Signals {
 
 impl JournalThread {
     /// Adds a journal to the disk of `directory`. The thread also checkpoints the journal after each `interval` without
-    /// other work, and removes it if it was not used since the previous such time.
+    /// other work, and removes it if it was not used since the previous such time. It holds the directory's `lock`
+    /// until it has stopped.
     pub(crate) fn start(
         disk: Arc<dyn Disk>,
         directory: &Path,
         config: JournalConfig,
         interval: Duration,
+        lock: impl Send + 'static,
     ) -> io::Result<(JournaledDisk, JournalThread)> {
         let signals = Arc::new(Signals::default());
         let waker = Arc::clone(&signals);
@@ -60,8 +62,10 @@ impl JournalThread {
         let worker =
             Arc::new(Worker { journal: disk.shared_journal(), directory: directory.to_owned(), signals });
         let running = Arc::clone(&worker);
-        let thread =
-            thread::Builder::new().name("chronik-journal".to_owned()).spawn(move || running.run(interval))?;
+        let thread = thread::Builder::new().name("chronik-journal".to_owned()).spawn(move || {
+            running.run(interval);
+            drop(lock);
+        })?;
         Ok((disk, JournalThread { worker, thread: Some(thread) }))
     }
 
@@ -144,7 +148,7 @@ mod tests {
         NodeIdentity::reset_to_new_cluster(files, DirectoryId(1), NodeId(1)).unwrap();
         let config = JournalConfig { bytes: 64 << 10, create_after_syncs: 3 };
         let (disk, thread) =
-            JournalThread::start(Arc::new(files.clone()), Path::new("data"), config, interval).unwrap();
+            JournalThread::start(Arc::new(files.clone()), Path::new("data"), config, interval, ()).unwrap();
         disk.create_dir("p").unwrap();
         let file = disk.create("p", "f").unwrap();
         wait_until(|| disk.journal().unwrap().queue("p/f".into(), &file, 0, Vec::new()).is_some());

@@ -141,10 +141,14 @@ struct ReplicaDirectory {
 impl Dumper<'_> {
     fn print_path(&mut self, path: &Path) -> Result<(), DumpError> {
         let input = input::classify_path(path)?;
-        // The dump itself reports the files that cannot be read.
-        if journal::is_replay_needed(input.disk()).unwrap_or(false) {
-            self.error_count += 1;
-            writeln!(self.out, "WARNING: {}\n", RecoveryError::UnreplayedJournal)?;
+        match journal::is_replay_needed(input.disk()) {
+            Ok(true) => {
+                self.error_count += 1;
+                writeln!(self.out, "WARNING: {}\n", RecoveryError::UnreplayedJournal)?;
+            }
+            Err(error @ LogError::CorruptJournal { .. }) => self.report_corruption(&error)?,
+            // The dump itself reports the files that cannot be read.
+            Ok(false) | Err(_) => {}
         }
         match input {
             DumpInput::DataDirectory(disk) if self.options.is_detailed() => {

@@ -113,7 +113,7 @@ mutants! {
     /// recovery.
     CheckpointWithoutSync = "checkpoint-without-sync",
     /// A truncated log keeps its records in the journal, so a replay overwrites the entries that replaced them. Caught by:
-    /// a failed recovery.
+    /// a directed test, because the replacing entries are usually replayed too.
     JournalNotRevoked = "journal-not-revoked",
     /// Recovery truncates the log at any corruption, even if that removes synced entries. Caught by:
     /// `lost-write`.
@@ -324,6 +324,7 @@ impl Mutant {
         matches!(
             self,
             Mutant::TermsNotTruncated
+                | Mutant::JournalNotRevoked
                 | Mutant::PayloadsUnverified
                 | Mutant::ProducesOvertake
                 | Mutant::UnknownCommandSkipped
