@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
-from urllib.parse import unquote, urlsplit
+from urllib.parse import urlsplit
 
 from .. import limits
 from ..exceptions import Hints, SettingsError
@@ -86,7 +86,9 @@ class Settings:
         token = self._values.get("sasl.oauthbearer.token", "")
         url = urlsplit(self._values.get("sasl.oauthbearer.token.endpoint.url", ""))
         if not token and url.scheme == "file":
-            token = read_file(unquote(url.path)).decode("utf-8-sig", "replace").strip()
+            from urllib.request import url2pathname  # This module is slow to import.
+
+            token = read_file(url2pathname(url.path)).decode("utf-8-sig", "replace").strip()
         if not re.fullmatch("[!-~]+", token):
             raise SettingsError(
                 f"{OAUTHBEARER} needs a token; get one from the identity provider, "
