@@ -32,8 +32,14 @@ def write(cluster, records):
 def stored_records(node):
     """Returns the records of one replica. A fetch may stop at the end of a segment, so this fetches repeatedly."""
     records = []
-    while more := fetch_at(node, "prices", records[-1].offset + 1 if records else 0, wait_ms=0).records:
-        records += more
+
+    def reaches_the_end():
+        # During an election, the fetch fails at the read gate.
+        fetched = fetch_at(node, "prices", records[-1].offset + 1 if records else 0, wait_ms=0)
+        records.extend(fetched.records)
+        return fetched.error_code == 0 and not fetched.records
+
+    wait_for(reaches_the_end, SECONDS)
     return [(record.key, record.value) for record in records]
 
 

@@ -42,7 +42,7 @@ def run_node(folder: Path) -> Iterator[str]:
 
 def dump(*arguments: str | Path, code: int = 0) -> str:
     result = subprocess.run(
-        [SERVER, "dump", *arguments], env=ENVIRONMENT, capture_output=True, text=True, timeout=60, check=False
+        [SERVER, "dump", *arguments], env=ENVIRONMENT, capture_output=True, encoding="utf-8", timeout=60, check=False
     )
     assert result.returncode == code, result.stdout + result.stderr
     return result.stdout if code in (0, 1) else result.stderr

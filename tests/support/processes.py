@@ -83,7 +83,8 @@ class ServerProcesses:
         self._running[id].wait(10)
         if IS_WINDOWS:
             # That was only the launcher. The server itself exits a moment later.
-            wait_for(lambda: is_free(self._ports[5000 + id]), 10, f"node {id} to exit")
+            port = int(self.addresses[id].rpartition(":")[2])
+            wait_for(lambda: is_free(port), 10, f"node {id} to exit")
 
     def move(self, id: int) -> None:
         """Assigns a new Raft port to a stopped node. The configuration files of the other nodes keep the old port."""
