@@ -14,7 +14,8 @@ use crate::entry::{self, Control};
 #[derive(Debug, Default)]
 struct ControlSlot {
     /// The entry that waits to be proposed.
-    waiting: Option<Control>,
+    /// Boxed, because nearly all slots of all replicas are empty.
+    waiting: Option<Box<Control>>,
     /// The index of the last proposed entry of this kind.
     proposed_at: Index,
 }
@@ -43,12 +44,12 @@ impl PendingControls {
             Control::Compact { .. } => &mut self.compaction,
             Control::RestartChecksum => &mut self.checksum_restart,
         };
-        slot.waiting = Some(match (slot.waiting.take(), control) {
+        slot.waiting = Some(Box::new(match (slot.waiting.take().map(|waiting| *waiting), control) {
             (Some(Control::LogStart(first)), Control::LogStart(second)) => {
                 Control::LogStart(first.max(second))
             }
             (_, control) => control,
-        });
+        }));
         if is_injected(Mutant::CompactionDisplaced)
             && self.log_start.waiting.is_some()
             && self.compaction.waiting.take().is_some()
