@@ -264,9 +264,9 @@ def test_control_without_read_gate_the_checker_finds_stale_reads(chronik_cluster
     cluster.create_topic("control")
     with Replicas(cluster, "control") as replicas:
         deltas, history = CounterDeltas(cluster.nodes), History()
-        for follower in replicas.followers:
-            cluster.delay(replicas.leader, follower, 2)
-        produce_and_read_at_every_replica(replicas, history, 100)
+        # The write never reaches this follower, so its reads are stale however long the client takes to send them.
+        cluster.cut(replicas.leader, replicas.followers[0], one_way=True)
+        produce_and_read_at_every_replica(replicas, history, 1)
         with pytest.raises(HistoryError, match="stale-read"):
             history.check()
         assert all(deltas.of(node, "read_gate_rounds") == 0 for node in cluster.nodes)
