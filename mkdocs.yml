@@ -28,48 +28,51 @@ not_in_nav: /repository/
 
 nav:
   - Overview: index.md
+  - Start:
+      - start/first-test.md
   - Testing:
-      - getting-started.md
-      - migrating.md
-      - recipes.md
-      - pytest.md
-      - records.md
-      - schema-registry.md
-      - schema-validation.md
-      - client-faults.md
-      - node-faults.md
-      - cluster-control.md
-      - snapshots.md
-      - security.md
-      - timeline.md
-      - frameworks.md
-      - environments.md
-      - troubleshooting.md
-      - api.md
+      - testing/migrating.md
+      - testing/recipes.md
+      - testing/pytest.md
+      - testing/records.md
+      - testing/client-faults.md
+      - testing/node-faults.md
+      - testing/cluster-control.md
+      - testing/snapshots.md
+      - testing/security.md
+      - testing/timeline.md
+      - testing/integrations.md
+      - testing/environments.md
+      - testing/troubleshooting.md
   - Operating:
-      - server.md
-      - runbooks.md
-      - operations.md
-      - balancing.md
-      - kubernetes.md
-      - data-safety.md
-      - backup.md
-      - recovery.md
-      - upgrades.md
-      - server-security.md
-      - command-line.md
-      - web-ui.md
-      - metrics.md
+      - operating/schema-registry.md
+      - operating/schema-validation.md
+      - operating/deploy.md
+      - operating/runbooks.md
+      - operating/operations.md
+      - operating/balancing.md
+      - operating/kubernetes.md
+      - operating/data-safety.md
+      - operating/backup.md
+      - operating/recovery.md
+      - operating/restart-and-upgrade.md
+      - operating/security.md
+      - operating/web-ui.md
+  - Concepts:
+      - concepts/guarantees.md
+      - concepts/differences.md
   - Reference:
-      - settings.md
-      - guarantees.md
-      - differences.md
-      - kafka-apis.md
-      - clients.md
-      - platforms.md
-      - benchmarks.md
-      - limits.md
-      - data-format.md
+      - reference/api.md
+      - reference/chronik.md
+      - reference/metrics.md
+      - reference/settings.md
+      - reference/kafka-apis.md
+      - reference/clients.md
+      - reference/platforms.md
+      - reference/benchmarks.md
+      - reference/limits.md
+  - Internals:
+      - internals/data-format.md
   - Contributing:
       - repository/CONTRIBUTING.md
       - repository/rust/README.md

@@ -1,6 +1,6 @@
 """Faults never lose, duplicate or reorder acknowledged records, and the cluster recovers from them.
 
-These tests cover the guarantees P1, P5, P6 and P10 in docs/guarantees.md.
+These tests cover the guarantees P1, P5, P6 and P10 in docs/concepts/guarantees.md.
 """
 
 from __future__ import annotations

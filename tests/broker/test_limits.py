@@ -1,4 +1,7 @@
-"""Any state that the broker accepts can be replicated and reloaded after a restart. docs/limits.md lists the limits."""
+"""Any state that the broker accepts can be replicated and reloaded after a restart.
+
+docs/reference/limits.md lists the limits.
+"""
 
 from __future__ import annotations
 

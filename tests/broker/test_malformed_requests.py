@@ -1,6 +1,6 @@
 """Malformed requests get an error or a closed connection, use bounded memory and do not affect other clients.
 
-These tests cover the guarantee P11 in docs/guarantees.md.
+These tests cover the guarantee P11 in docs/concepts/guarantees.md.
 """
 
 from __future__ import annotations

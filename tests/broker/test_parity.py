@@ -52,4 +52,4 @@ def test_unlisted_differences_and_obsolete_entries_are_reported():
 
 
 def test_documentation_lists_the_intentional_differences():
-    assert markdown_table() in (ROOT / "docs" / "differences.md").read_text()
+    assert markdown_table() in (ROOT / "docs" / "concepts/differences.md").read_text()

@@ -1,7 +1,7 @@
 """Every replica either returns an acknowledged write immediately or fails the read with a retriable error.
 
-These tests cover the guarantees P2, P3 and P4 in docs/guarantees.md. The control tests near the end show that the same
-checks fail when the read gate is disabled.
+These tests cover the guarantees P2, P3 and P4 in docs/concepts/guarantees.md. The control tests near the end show that
+the same checks fail when the read gate is disabled.
 """
 
 from __future__ import annotations

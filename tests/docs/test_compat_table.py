@@ -1,4 +1,4 @@
-"""docs/clients.md shows the results of `make compat` for the pinned client versions."""
+"""docs/reference/clients.md shows the results of `make compat` for the pinned client versions."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ MODULES = sorted(path.stem for path in CLIENTS.glob("test_*.py"))
 
 
 def test_clients_page_contains_the_compatibility_table():
-    assert TABLE in (ROOT / "docs" / "clients.md").read_text()
+    assert TABLE in (ROOT / "docs" / "reference/clients.md").read_text()
 
 
 @pytest.mark.parametrize("module", MODULES)
@@ -43,7 +43,7 @@ def test_table_lists_each_client_with_its_pinned_version(module):
     ],
 )
 def test_clients_page_lists_the_pinned_versions_of_the_registry_clients(client, folder, pin):
-    version = (ROOT / "docs" / "clients.md").read_text().partition(f"| {client} | ")[2].split()[0]
+    version = (ROOT / "docs" / "reference/clients.md").read_text().partition(f"| {client} | ")[2].split()[0]
     assert pin.format(version) in PINS[folder].read_text()
 
 

@@ -1,4 +1,4 @@
-"""Runs each example in docs/frameworks.md as a reader would, in an environment that has the frameworks installed."""
+"""Runs each example in docs/testing/integrations.md as a reader would, in an environment that has the frameworks."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.support.markdown import Block, code_blocks
 from tests.support.paths import DOCS, ROOT
 
 REQUIREMENTS = ROOT / "tests" / "frameworks.txt"
-EXAMPLES = [block for block in code_blocks(DOCS / "frameworks.md") if block.language == "python"]
+EXAMPLES = [block for block in code_blocks(DOCS / "testing/integrations.md") if block.language == "python"]
 CHRONIK_FRAME = re.compile(r"chronik/[\w/]+\.py:\d+: in ")
 
 pytestmark = [

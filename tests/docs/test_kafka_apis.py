@@ -1,4 +1,4 @@
-"""The table of APIs in docs/kafka-apis.md matches the versions that the broker advertises."""
+"""The table of APIs in docs/reference/kafka-apis.md matches the versions that the broker advertises."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_the_table_lists_every_api_with_its_versions_and_first_release():
     expected = {}
     for key, (lowest, highest) in advertised_versions().items():
         expected[key] = (lowest, highest, next(release for release, apis in by_release.items() if key in apis))
-    rows = ROW.findall((DOCS / "kafka-apis.md").read_text())
+    rows = ROW.findall((DOCS / "reference/kafka-apis.md").read_text())
     assert {int(key): (int(lowest), int(highest), since) for key, _, lowest, highest, since in rows} == expected
     for key, name, _, highest, _ in rows:
         assert _chronik.encode_request(name, int(highest), {})[0] == int(key)

@@ -1,4 +1,4 @@
-"""The values in docs/limits.md are those of the constants in the Rust source."""
+"""The values in docs/reference/limits.md are those of the constants in the Rust source."""
 
 from __future__ import annotations
 
@@ -114,7 +114,7 @@ ROWS = {
     "Further validation steps per byte of the record": "schema JSON_VALIDATION_STEPS_PER_BYTE",
     "Nesting of subschemas during validation": "schema MAX_JSON_VALIDATION_DEPTH",
     "Nodes of a `chronik.Cluster`": "node NODES_MAX",
-    "Data of all nodes in a [snapshot file](snapshots.md#snapshot-files)": "node SNAPSHOT_FILE_BYTES_MAX",
+    "Data of all nodes in a [snapshot file](../testing/snapshots.md#snapshot-files)": "node SNAPSHOT_FILE_BYTES_MAX",
     "Log lines kept per node": "node LOG_LINES_PER_NODE",
     "Active interceptions": "broker INTERCEPTIONS_MAX",
 }
@@ -141,6 +141,8 @@ def evaluate(folder: str, expression: str) -> int:
 
 
 def test_documented_limits_match_the_rust_constants():
-    rows = re.findall(r"^\| (.+?) \| (\d[\d,]*) ?(\w*) \|", (ROOT / "docs/limits.md").read_text(), re.MULTILINE)
+    rows = re.findall(
+        r"^\| (.+?) \| (\d[\d,]*) ?(\w*) \|", (ROOT / "docs/reference/limits.md").read_text(), re.MULTILINE
+    )
     documented = [(name, int(number.replace(",", "")) * UNITS[unit]) for name, number, unit in rows]
     assert documented == [(name, evaluate(*source.split(" ", 1))) for name, source in ROWS.items()]

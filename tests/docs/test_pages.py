@@ -7,10 +7,10 @@
 - Each command, in a `sh` block or inline, must exist and accept its flags. `chronik-server` commands run with
   `--check`. Others are compared with their `--help` output, the Makefile, the package extras, the pinned requirements
   or the crate names. For `docker` and `sudo`, only the named files and the flags passed to the server are checked.
-- The servers in the README and in the section "Three nodes" of docs/server.md are started on free ports.
+- The servers in the README and in the section "Three nodes" of docs/operating/deploy.md are started on free ports.
   `test_runbooks.py` runs the runbooks.
 - Links and anchors must resolve, guarantees must name existing tests, quoted log lines must occur in the sources, and
-  docs/server.md must list every flag and environment variable.
+  docs/operating/deploy.md must list every flag and environment variable.
 """
 
 from __future__ import annotations
@@ -32,16 +32,16 @@ from confluent_kafka.admin import AdminClient
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.environments import NESTED_PYTEST
-from tests.support.markdown import Block, code_blocks
+from tests.support.markdown import Block, code_blocks, page_name
 from tests.support.paths import DOCS, ROOT, rust_crates
 from tests.support.ports import free_ports, is_listening
 
 BIN = Path(sys.executable).parent
 README = ROOT / "README.md"
-PAGES = [README, *sorted(DOCS.glob("*.md"))]
+PAGES = [README, *sorted(DOCS.rglob("*.md"))]
 DEVELOPER_PAGES = ["CONTRIBUTING.md", "SECURITY.md", "rust/README.md", "tests/README.md"]
 EXAMPLES = sorted((ROOT / "examples").glob("*.py"))
-CHECKED_ELSEWHERE = ("frameworks.md", "api.md", "runbooks.md")
+CHECKED_ELSEWHERE = ("integrations.md", "api.md", "runbooks.md")
 NEEDS_OPENSSL = pytest.mark.extended(reason="needs openssl")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "PYTEST_"))} | {
     "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}",
@@ -117,8 +117,8 @@ def test_no_example_can_hang():
 
 
 def test_the_site_navigation_lists_every_page():
-    listed = set(re.findall(r"[\w-]+\.md", (ROOT / "mkdocs.yml").read_text()))
-    assert {page.name for page in PAGES[1:]} <= listed
+    listed = set(re.findall(r"[\w/-]+\.md", (ROOT / "mkdocs.yml").read_text()))
+    assert {page.relative_to(DOCS).as_posix() for page in PAGES[1:]} <= listed
 
 
 def test_examples_and_code_blocks_are_discovered():
@@ -236,7 +236,7 @@ def test_the_commands_of_a_block_exist_with_their_flags(block: Block):
         check_command(command)
 
 
-@pytest.mark.parametrize("page", [pytest.param(page, marks=page_marks(page), id=page.name) for page in PAGES])
+@pytest.mark.parametrize("page", [pytest.param(page, marks=page_marks(page), id=page_name(page)) for page in PAGES])
 def test_commands_in_the_text_exist_with_their_flags(page: Path):
     for code in inline_code(prose(page)):
         if code.partition(" ")[0] in CHECKS and " " in code:
@@ -342,9 +342,9 @@ def test_documented_commands_start_three_nodes_then_add_and_remove_one(terminal:
 
         wait_for(has_expected_brokers, 30, f"the cluster to consist of the nodes {ids}")
 
-    _, second, _ = [terminal.start(command) for command in commands_under(DOCS / "server.md", "Three nodes")]
+    _, second, _ = [terminal.start(command) for command in commands_under(DOCS / "operating/deploy.md", "Three nodes")]
     wait_for_nodes(1, 2, 3)
-    join, remove = commands_under(DOCS / "server.md", "Join and remove")
+    join, remove = commands_under(DOCS / "operating/deploy.md", "Join and remove")
     terminal.start(join)
     wait_for_nodes(1, 2, 3, 4)
     terminal.run(remove)
@@ -354,9 +354,10 @@ def test_documented_commands_start_three_nodes_then_add_and_remove_one(terminal:
 
 @NEEDS_OPENSSL
 def test_client_connects_to_a_server_set_up_as_on_the_security_page(terminal: Terminal, tmp_path: Path):
-    for command in commands_under(DOCS / "server-security.md", "Certificates"):
+    page = DOCS / "operating/security.md"
+    for command in commands_under(page, "Certificates"):
         terminal.run(command)
-    (settings,) = [block for block in BLOCKS if (block.page.name, block.language) == ("server-security.md", "toml")]
+    (settings,) = [block for block in BLOCKS if (block.page, block.language) == (page, "toml")]
     (tmp_path / "node.toml").write_text(terminal.replace_ports(settings.text))
     terminal.start("chronik-server --config node.toml --data-dir data")
     wait_for(lambda: is_listening(terminal.ports[9093]), 30)
@@ -383,7 +384,7 @@ def anchors(page: Path) -> set[str]:
 @pytest.mark.parametrize(
     "page",
     [
-        *(pytest.param(page, id=page.name) for page in PAGES),
+        *(pytest.param(page, id=page_name(page)) for page in PAGES),
         *(pytest.param(ROOT / name, id=name) for name in DEVELOPER_PAGES),
     ],
 )
@@ -398,13 +399,15 @@ def test_every_relative_link_and_anchor_resolves(page: Path):
 
 
 def test_readme_links_to_every_page():
-    assert {f"docs/{page.name}" for page in PAGES[1:]} <= set(re.findall(r"\]\(([^)#]+)\)", README.read_text()))
+    assert {page_name(page) for page in PAGES[1:]} <= set(re.findall(r"\]\(([^)#]+)\)", README.read_text()))
 
 
 def test_every_guarantee_names_tests_that_exist():
     python = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
     rust = "\n".join(path.read_text() for crate in rust_crates() for path in crate.glob("tests/**/*.rs"))
-    rows = [line for line in (DOCS / "guarantees.md").read_text().splitlines() if re.match(r"\| P\d+ \|", line)]
+    rows = [
+        line for line in (DOCS / "concepts/guarantees.md").read_text().splitlines() if re.match(r"\| P\d+ \|", line)
+    ]
     assert {row.split()[1] for row in rows} == {f"P{number}" for number in range(1, 18)}
     for row in rows:
         named = re.findall(r"`(\w+)`", row.rsplit("|", 2)[1])
@@ -415,13 +418,13 @@ def test_every_guarantee_names_tests_that_exist():
 
 def test_the_server_page_has_every_flag_and_variable():
     help_output = help_text("chronik-server").partition("Accepted for old configurations")[0]
-    documented = set(inline_code((DOCS / "server.md").read_text()))
+    documented = set(inline_code((DOCS / "operating/deploy.md").read_text()))
     assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", help_output)) - {"--help", "--version"} <= documented
 
 
 def test_quoted_log_lines_are_in_the_sources():
     sources = "\n".join(path.read_text() for crate in rust_crates() for path in crate.glob("src/**/*.rs"))
-    table = (DOCS / "operations.md").read_text().partition("| Message | Meaning |")[2].partition("\n\n")[0]
+    table = (DOCS / "operating/operations.md").read_text().partition("| Message | Meaning |")[2].partition("\n\n")[0]
     lines = [inline_code(row)[0] for row in table.splitlines() if "`" in row]
     assert lines
     assert [line for line in lines if line not in sources] == []

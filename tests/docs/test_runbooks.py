@@ -1,4 +1,4 @@
-"""Runs the commands of docs/runbooks.md in a shell, against server processes. Only the ports differ from the page."""
+"""Runs the commands of docs/operating/runbooks.md in a shell, against server processes. Only the ports differ."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tests.support.processes import SERVER
 
 pytestmark = pytest.mark.extended(reason="starts dozens of server processes")
 
-BLOCKS = code_blocks(DOCS / "runbooks.md")
+BLOCKS = code_blocks(DOCS / "operating/runbooks.md")
 DOCUMENTED_PORTS = ("9092", "9093", "9094", "9095", "5001", "5002", "5003", "5004")
 PARTITIONS = 12
 TIMEOUT_SECONDS = 150

@@ -104,7 +104,9 @@ def test_an_invalid_value_is_named(value):
 
 
 def test_the_documented_commands_render_this_release():
-    commands = [shlex.split(line) for block in code_blocks(DOCS / "kubernetes.md") for line in block.commands()]
+    commands = [
+        shlex.split(line) for block in code_blocks(DOCS / "operating/kubernetes.md") for line in block.commands()
+    ]
     commands = [words for words in commands if words[0] == "helm"]
     assert commands
     for words in commands:

@@ -6,6 +6,13 @@ import shlex
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.support.paths import ROOT
+
+
+def page_name(page: Path) -> str:
+    """Returns the path of a page from the root of the repository, because file names alone are not unique."""
+    return page.relative_to(ROOT).as_posix()
+
 
 class Block(NamedTuple):
     """A fenced code block, with the line of its opening fence and the nearest heading above it."""
@@ -17,7 +24,7 @@ class Block(NamedTuple):
     text: str
 
     def __str__(self) -> str:
-        return f"{self.page.name}:{self.line}"
+        return f"{page_name(self.page)}:{self.line}"
 
     def commands(self) -> list[str]:
         """Returns the lines of a `sh` block, except blank lines and lines that are only a comment."""

@@ -79,7 +79,7 @@ def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
         assert found.sum(f"chronik_{name}") > 0
     assert found.values("chronik_cluster_level") == found.values("chronik_max_supported_level") == [5, 5, 5]
     served = {family.name + "_total" * (family.type == "counter") for family in found.families}
-    assert served == set(re.findall(r"`((?:kafka|chronik)_\w+)`", (ROOT / "docs" / "metrics.md").read_text()))
+    assert served == set(re.findall(r"`((?:kafka|chronik)_\w+)`", (ROOT / "docs" / "reference/metrics.md").read_text()))
 
 
 def test_series_are_bounded_and_a_scrape_wakes_no_partition():

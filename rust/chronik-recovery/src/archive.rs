@@ -1,4 +1,4 @@
-//! The format of a backup file, which is written and read as a stream. `docs/data-format.md` describes it.
+//! The format of a backup file, which is written and read as a stream. `docs/internals/data-format.md` describes it.
 //!
 //! The checksum of a frame covers the kinds, lengths and payloads of all frames up to it, so it also detects frames
 //! that are missing, repeated or out of order. No payload is used before its checksum is verified.

@@ -1,4 +1,4 @@
-//! The bounds on schemas and records. `docs/limits.md` lists those that users can reach.
+//! The bounds on schemas and records. `docs/reference/limits.md` lists those that users can reach.
 
 /// The nesting of arrays and objects in JSON text. Below the limit of `serde_json`, whose error gives no remedy.
 pub const MAX_JSON_DEPTH: usize = 120;

@@ -5,7 +5,7 @@ import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
 
-/** Counts the orders of each customer; the application under test in docs/frameworks.md. */
+/** Counts the orders of each customer; the application under test in docs/testing/integrations.md. */
 public final class Billing {
     public static void main(String[] arguments) {
         Properties settings = new Properties();

@@ -1,8 +1,8 @@
 """`python -m tests.tools.compat`: runs all compatibility tests and writes the result to `target/compat.md`.
 
 The exit status is 0 if all tests passed, apart from the listed exceptions, and the result equals `table.md`,
-which `docs/clients.md` also shows. `--only` selects upstream suites, or `clients` for the scenarios, and skips
-that comparison. `--accept` writes the new result to `table.md` and `docs/clients.md`.
+which the manual also shows. `--only` selects upstream suites, or `clients` for the scenarios, and skips
+that comparison. `--accept` writes the new result to `table.md` and `docs/reference/clients.md`.
 """
 
 from __future__ import annotations
@@ -19,14 +19,16 @@ from .scenarios import run_all
 from .suites import FOLDER, SUITES
 
 TABLE = ROOT / "target" / "compat.md"
-PAGE = ROOT / "docs" / "clients.md"
+PAGE = ROOT / "docs" / "reference/clients.md"
 EXPECTED = ROOT / "tests" / "tools" / "compat" / "table.md"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.tools.compat", description="Every client against chronik.")
     parser.add_argument("--only", nargs="*", choices=["clients", *SUITES], default=[])
-    parser.add_argument("--accept", action="store_true", help="put the table of this run into docs/clients.md")
+    parser.add_argument(
+        "--accept", action="store_true", help="put the table of this run into docs/reference/clients.md"
+    )
     options = parser.parse_args()
     only = options.only
     FOLDER.mkdir(parents=True, exist_ok=True)

@@ -1,4 +1,4 @@
-"""Renders the compatibility results as the Markdown tables in docs/clients.md."""
+"""Renders the compatibility results as the Markdown tables in docs/reference/clients.md."""
 
 from __future__ import annotations
 

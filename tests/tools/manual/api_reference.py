@@ -12,7 +12,7 @@ from typing import Any, Literal, get_args, get_origin
 
 from tests.support.paths import DOCS
 
-PATH = DOCS / "api.md"
+PATH = DOCS / "reference/api.md"
 MODULES = ["chronik", "chronik.testing", "chronik.testcontainers"]
 # These come first on the page; the other names follow in alphabetical order.
 MAIN_CLASSES = ["Cluster", "Node", "Record", "Interception"]
@@ -34,7 +34,7 @@ SECTION = re.compile(r"^(Args|Attributes|Returns|Yields|Raises|Examples?):\n((?:
 INTRODUCTION = """# API reference
 
 This page is generated from the docstrings, which `help()` also shows. In the examples, `cluster` is a running
-`Cluster`. The [fixtures and the marker](pytest.md) have their own page.
+`Cluster`. The [fixtures and the marker](../testing/pytest.md) have their own page.
 """
 
 

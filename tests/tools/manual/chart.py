@@ -1,4 +1,4 @@
-"""Draws the first table of docs/benchmarks.md as an SVG bar chart, so that each figure has one source."""
+"""Draws the first table of docs/reference/benchmarks.md as an SVG bar chart, so that each figure has one source."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ STYLE = """
 
 def benchmark_rows() -> list[list[str]]:
     """Returns the measurement, chronik's figure and Apache Kafka's figure of each row."""
-    section = (DOCS / "benchmarks.md").read_text().partition(HEADING)[2].partition("\n## ")[0]
+    section = (DOCS / "reference/benchmarks.md").read_text().partition(HEADING)[2].partition("\n## ")[0]
     table = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("|")]
     return table[2:]
 

@@ -48,7 +48,7 @@ def page_text(source: Path) -> str:
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     _sources.clear()
-    pending = [ROOT / "README.md", *DOCS.glob("*.md")]
+    pending = [ROOT / "README.md", *DOCS.rglob("*.md")]
     seen = set(pending)
     while pending:
         source = pending.pop()

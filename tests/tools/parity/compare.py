@@ -77,7 +77,7 @@ def read_intentional_differences() -> list[dict[str, Any]]:
 
 
 def markdown_table() -> str:
-    """Returns the intentional differences as the table in `docs/differences.md`."""
+    """Returns the intentional differences as the table in `docs/concepts/differences.md`."""
     rows = [
         f"| {entry['what']} | {entry['kafka']} | {entry['chronik']} | {entry['why']} |"
         for entry in read_intentional_differences()

@@ -1,4 +1,4 @@
-//! Generates the settings page of the manual, `docs/settings.md`, from the catalogue and tests that it is up
+//! Generates the settings page of the manual, `docs/reference/settings.md`, from the catalogue and tests that it is up
 //! to date.
 
 use std::fmt::Write;
@@ -21,11 +21,11 @@ Topic settings, group settings and the broker settings marked as dynamic can be 
 `chronik configs`, `kafka-configs.sh` or any admin client. A topic or group that does not set a value uses the
 corresponding broker setting.
 
-The defaults in the tables are Kafka's, with a few [differences](differences.md). Two environments override some of them:
+The defaults in the tables are Kafka's, with a few [differences](../concepts/differences.md). Two environments override some of them:
 
-- A [server](server.md#settings) has its own defaults for addresses, directories, the segment size and
+- A [server](../operating/deploy.md#settings) has its own defaults for addresses, directories, the segment size and
   `min.insync.replicas`.
-- A [cluster in a test process](pytest.md) has no initial rebalance delay, 100 ms heartbeats for the consumer, share and
+- A [cluster in a test process](../testing/pytest.md) has no initial rebalance delay, 100 ms heartbeats for the consumer, share and
   streams protocols, a minimum session timeout of 1 ms, and 4 partitions in `__consumer_offsets` and
   `__transaction_state`. It does not balance leaders automatically.
 ";
@@ -104,13 +104,13 @@ fn uncapitalised(text: &str) -> String {
 /// `UPDATE_DOCS=1 cargo test -p chronik-metadata page` regenerates the page.
 #[test]
 fn settings_page_matches_catalogue() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/settings.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/settings.md");
     if std::env::var_os("UPDATE_DOCS").is_some() {
         std::fs::write(&path, render_page()).expect("the page is written");
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == render_page(),
-        "docs/settings.md is out of date; run UPDATE_DOCS=1 cargo test -p chronik-metadata page"
+        "docs/reference/settings.md is out of date; run UPDATE_DOCS=1 cargo test -p chronik-metadata page"
     );
 }

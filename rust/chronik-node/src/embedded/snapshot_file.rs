@@ -1,4 +1,4 @@
-//! Saves a snapshot to a single file and reads it back; docs/data-format.md describes the layout. Every later
+//! Saves a snapshot to a single file and reads it back; docs/internals/data-format.md describes the layout. Every later
 //! release must be able to read every version of the format.
 
 use std::collections::{BTreeMap, BTreeSet};
