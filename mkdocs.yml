@@ -46,24 +46,24 @@ nav:
       - testing/troubleshooting.md
   - Operating:
       - operating/schema-registry.md
-      - operating/schema-validation.md
       - operating/deploy.md
       - operating/runbooks.md
       - operating/operations.md
-      - operating/balancing.md
+      - operating/scaling.md
       - operating/kubernetes.md
-      - operating/data-safety.md
       - operating/backup.md
       - operating/recovery.md
       - operating/restart-and-upgrade.md
       - operating/security.md
       - operating/web-ui.md
   - Concepts:
+      - concepts/durability.md
       - concepts/guarantees.md
       - concepts/differences.md
   - Reference:
       - reference/api.md
       - reference/chronik.md
+      - reference/chronik-server.md
       - reference/metrics.md
       - reference/settings.md
       - reference/kafka-apis.md

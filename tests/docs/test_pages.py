@@ -10,7 +10,7 @@
 - The servers in the README and in the section "Three nodes" of docs/operating/deploy.md are started on free ports.
   `test_runbooks.py` runs the runbooks.
 - Links and anchors must resolve, guarantees must name existing tests, quoted log lines must occur in the sources, and
-  docs/operating/deploy.md must list every flag and environment variable.
+  docs/reference/chronik-server.md must list every flag and environment variable.
 """
 
 from __future__ import annotations
@@ -418,7 +418,7 @@ def test_every_guarantee_names_tests_that_exist():
 
 def test_the_server_page_has_every_flag_and_variable():
     help_output = help_text("chronik-server").partition("Accepted for old configurations")[0]
-    documented = set(inline_code((DOCS / "operating/deploy.md").read_text()))
+    documented = set(inline_code((DOCS / "reference/chronik-server.md").read_text()))
     assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", help_output)) - {"--help", "--version"} <= documented
 
 

@@ -47,7 +47,7 @@ static TOPICS: &[(&str, &str)] = &[
     ),
     (
         "chronik.schema.validation.content",
-        "Whether [schema validation](../operating/schema-validation.md) also decodes each key or value that it checks, \
+        "Whether [schema validation](../operating/schema-registry.md#schema-validation) also decodes each key or value that it checks, \
          and rejects data that does not match its schema.",
     ),
     (
@@ -63,20 +63,20 @@ static TOPICS: &[(&str, &str)] = &[
     (
         "confluent.key.schema.validation",
         "Whether the broker rejects a record whose key does not name a schema that is registered under its \
-         subject. See [schema validation](../operating/schema-validation.md).",
+         subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
     ),
     (
         "confluent.key.subject.name.strategy",
-        "How [schema validation](../operating/schema-validation.md) derives the subject of a key.",
+        "How [schema validation](../operating/schema-registry.md#schema-validation) derives the subject of a key.",
     ),
     (
         "confluent.value.schema.validation",
         "Whether the broker rejects a record whose value does not name a schema that is registered under \
-         its subject. See [schema validation](../operating/schema-validation.md).",
+         its subject. See [schema validation](../operating/schema-registry.md#schema-validation).",
     ),
     (
         "confluent.value.subject.name.strategy",
-        "How [schema validation](../operating/schema-validation.md) derives the subject of a value.",
+        "How [schema validation](../operating/schema-registry.md#schema-validation) derives the subject of a value.",
     ),
     (
         "delete.retention.ms",
@@ -218,7 +218,7 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "auto.leader.rebalance.enable",
-        "Whether a node [takes back](../operating/balancing.md#leaders) the partitions of which it is the preferred \
+        "Whether a node [takes back](../operating/scaling.md#leaders) the partitions of which it is the preferred \
          leader.",
     ),
     ("broker.id", "The same as `node.id`."),
@@ -234,7 +234,7 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.auto.replica.rebalance.enable",
-        "Whether the controller [balances replicas continuously](../operating/balancing.md#continuous-balancing).",
+        "Whether the controller [balances replicas continuously](../operating/scaling.md#continuous-balancing).",
     ),
     (
         "chronik.dead.node.timeout.ms",
@@ -296,7 +296,7 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.replication.throttled.all.topics",
-        "Whether the [replication throttles](../operating/balancing.md#throttles) apply to all replicas of all topics.",
+        "Whether the [replication throttles](../operating/scaling.md#throttles) apply to all replicas of all topics.",
     ),
     (
         "chronik.sasl.oauthbearer.unsecured",
@@ -305,7 +305,7 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "chronik.scrub.bytes.per.second",
-        "The maximum rate at which a node reads its files to [scrub](../operating/data-safety.md#scrubbing) them. 0 disables \
+        "The maximum rate at which a node reads its files to [scrub](../concepts/durability.md#scrubbing) them. 0 disables \
          scrubbing.",
     ),
     ("chronik.scrub.interval.ms", "The minimum time between the starts of two scrubs of a node's files."),
@@ -367,7 +367,7 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "follower.replication.throttled.rate",
-        "The bytes per second that a node receives for its [throttled](../operating/balancing.md#throttles) followers. \
+        "The bytes per second that a node receives for its [throttled](../operating/scaling.md#throttles) followers. \
          Followers in the ISR are exempt.",
     ),
     (
@@ -413,7 +413,7 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "leader.replication.throttled.rate",
-        "The bytes per second that a node sends from its [throttled](../operating/balancing.md#throttles) leaders. \
+        "The bytes per second that a node sends from its [throttled](../operating/scaling.md#throttles) leaders. \
          Followers in the ISR are exempt.",
     ),
     (

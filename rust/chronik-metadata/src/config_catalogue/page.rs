@@ -23,7 +23,7 @@ corresponding broker setting.
 
 The defaults in the tables are Kafka's, with a few [differences](../concepts/differences.md). Two environments override some of them:
 
-- A [server](../operating/deploy.md#settings) has its own defaults for addresses, directories, the segment size and
+- A [server](chronik-server.md#settings) has its own defaults for addresses, directories, the segment size and
   `min.insync.replicas`.
 - A [cluster in a test process](../testing/pytest.md) has no initial rebalance delay, 100 ms heartbeats for the consumer, share and
   streams protocols, a minimum session timeout of 1 ms, and 4 partitions in `__consumer_offsets` and
