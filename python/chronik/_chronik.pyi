@@ -287,7 +287,7 @@ class Cluster:
         """Returns the node IDs of the partition's replicas, except the leader."""
 
     def controller(self) -> int:
-        """Returns the ID of the node that leads the metadata group. Waits, with a timeout, until there is one."""
+        """Returns the ID of the node that leads the metadata quorum. Waits, with a timeout, until there is one."""
 
     def preferred_node(self) -> int:
         """Returns the best node for a cluster-wide request, without waiting.

@@ -329,10 +329,11 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         return self._runtime.nodes[id]
 
     def add_node(self, *, rack: str | None = None, port: int | None = None) -> Node:
-        """Adds a node with a new ID, and waits until it votes in the metadata group and accepts clients.
+        """Adds a node with a new ID, and waits until it votes in the metadata quorum and accepts clients.
 
-        The node holds no replicas until a new topic is placed on it or an admin client moves replicas to it with
-        ``alter_partition_reassignments``.
+        The node receives replicas of new topics, and of partitions that have too few. Other replicas move to it
+        automatically if continuous balancing (``chronik.auto.replica.rebalance.enable``) is on. Otherwise, move them
+        with ``chronik cluster rebalance`` or an admin client's ``alter_partition_reassignments``.
 
         Args:
             rack: The node's rack. By default it gets a new one.
@@ -364,7 +365,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
         Raises:
             ClusterTimeoutError: The replicas could not be moved, for example because a node failed in the meantime.
-            KafkaError: The removal would leave a partition or the metadata without a live majority, or was cancelled.
+            KafkaError: The removal would leave a partition or the metadata quorum without a live majority, or was
+                cancelled.
 
         Example:
             cluster.remove_node(3)

@@ -19,16 +19,19 @@ UNSYNCED = get_args(Unsynced)
 
 
 class LogLine(NamedTuple):
-    """A line of a node's log, as returned by :meth:`Node.logs`."""
+    """A line of a node's log, as returned by :meth:`Node.logs`.
+
+    Attributes:
+        at_ms: When the line was logged, in milliseconds since the Unix epoch.
+        level: ``"ERROR"``, ``"WARN"``, ``"INFO"``, ``"DEBUG"`` or ``"TRACE"``.
+        target: The module that logged the line.
+        text: The message.
+    """
 
     at_ms: int
-    """Milliseconds since the Unix epoch."""
     level: str
-    """ERROR, WARN, INFO, DEBUG or TRACE."""
     target: str
-    """The module that logged the line."""
     text: str
-    """The message."""
 
     def __str__(self) -> str:
         return f"{self.level} {self.target}: {self.text}"
@@ -174,8 +177,9 @@ class Node(RuntimeHandle):
         """Makes a wiped and restarted node a voter again, as a new member of each of its Raft groups.
 
         Returns when the node has caught up, so that the cluster tolerates the next failure. A partition with fewer
-        than three replicas has no majority without the lost disk. It stays offline until its topic is deleted, and a
-        :class:`ChronikWarning` names it.
+        than three replicas has no majority without the lost disk. A :class:`ChronikWarning` names it, and it stays
+        offline until an unclean election (``chronik cluster elect --unclean``) recovers it, with the records of its
+        other replica if it has one.
 
         Raises:
             ClusterStateError: The node is not running.

@@ -81,7 +81,7 @@ def fetch_at(
         isolation: 0 for ``read_uncommitted``, 1 for ``read_committed``.
         rack: The client's rack.
         leader_epoch: The leader epoch that the client expects, or -1 to skip that check.
-        max_bytes: The maximum size of the returned data.
+        max_bytes: The maximum size of the returned data. The first batch is returned even if it is larger.
         timeout: The timeout for connecting and for the response, in seconds or as a ``timedelta``.
 
     Returns:

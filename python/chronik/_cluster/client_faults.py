@@ -69,9 +69,12 @@ class ClientFaults(ClusterBase):
         """Counts, delays or fails requests of clients, or drops their responses.
 
         A request must pass every filter that is given. Without ``error``, ``drop_response`` and ``delay``, the
-        interception only counts. If several interceptions match a request, each counts it, their delays add up, and
-        the error of the oldest one is returned. Requests between nodes and the cluster's own methods are never
-        intercepted. An interception survives restarts of nodes; :meth:`reset` ends it.
+        interception only counts. If several interceptions match a request, each counts it and their delays add up. A
+        dropped response takes precedence over an error, and an error without ``after`` over one with it. Otherwise the
+        oldest interception determines the error.
+
+        Requests between nodes and the cluster's own methods are never intercepted. An interception survives restarts
+        of nodes; :meth:`reset` ends it.
 
         Args:
             api: Only this API, by Kafka's name (``"Produce"``, in any case) or number. The default is every Kafka API.

@@ -226,7 +226,9 @@ class Records:
     ) -> list[Record]:
         """Reads every record that was committed before the call.
 
-        Reads are linearizable, so an empty result proves that nothing was written, even right after a failover.
+        Reads are linearizable, even right after a failover. However, by default an open transaction hides all later
+        records of its partition, including acknowledged writes of other producers. An empty result therefore proves
+        that the topic has no committed records only if no transaction is open, or with ``"read_uncommitted"``.
 
         Args:
             topic: The topic. It is never created.

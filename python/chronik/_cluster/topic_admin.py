@@ -110,7 +110,7 @@ class TopicAdmin(ClusterBase):
         return [self._runtime.nodes[id] for id in ids]
 
     def controller(self) -> Node:
-        """Finds the controller, which leads the metadata group. If an election is in progress, waits for its result.
+        """Finds the controller, which leads the metadata quorum. If an election is in progress, waits for its result.
 
         Returns:
             The controller.

@@ -19,14 +19,17 @@ _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
 
 @dataclass(frozen=True)
 class Verdict:
-    """The result of a consistency check. It is true if the checker found no anomaly."""
+    """The result of a consistency check. It is true if the checker found no anomaly.
+
+    Attributes:
+        events: The number of events that were checked.
+        anomalies: The number of violations by rule; empty if there are none.
+        text: A report with each violated rule, the events involved and the expected result.
+    """
 
     events: int
-    """The number of events that were checked."""
     anomalies: Mapping[str, int]
-    """The number of violations by rule; empty if there are none."""
     text: str
-    """A report with each violated rule, the events involved and the expected result."""
 
     def __bool__(self) -> bool:
         return not self.anomalies

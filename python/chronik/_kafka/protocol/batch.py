@@ -57,8 +57,8 @@ class Record(_LazyFields):
         value: The value, or None for a tombstone.
         timestamp_ms: The timestamp, in milliseconds since the Unix epoch.
         headers: The names and values of the headers, in order. A name may occur more than once.
-        leader_epoch: The epoch of the leader that appended the record; -1 in the result of ``produce``. Comparisons
-            ignore it.
+        leader_epoch: The epoch of the leader that appended the record; -1 in the results of ``produce`` and
+            ``produce_many``. Comparisons ignore it.
         is_control: True for a transaction marker, which only ``chronik.testing.decode_records`` returns.
         topic: The name of the topic.
         partition: The number of the partition.

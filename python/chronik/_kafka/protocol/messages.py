@@ -54,7 +54,16 @@ class TopicInfo:
 
 @dataclass(frozen=True)
 class MetadataResult:
-    """A node's Metadata response."""
+    """A node's Metadata response.
+
+    Attributes:
+        brokers: The brokers, each with ``node_id``, ``host``, ``port`` and ``rack``.
+        cluster_id: The ID of the cluster, or None if the node reports none.
+        controller_id: The ID of the node that is advertised as the controller, or -1.
+        topics: The topics, each with ``error_code``, ``name``, ``is_internal`` and ``partitions``. A partition has
+            ``error_code``, ``index``, ``leader`` (-1 if none is known), ``leader_epoch``, and the node IDs in
+            ``replicas`` and ``in_sync``.
+    """
 
     brokers: tuple[BrokerInfo, ...]
     cluster_id: str | None
@@ -64,7 +73,15 @@ class MetadataResult:
 
 @dataclass(frozen=True)
 class FetchPartition:
-    """A partition and offset to read in ``Connection.fetch_many``."""
+    """A partition and offset to read in ``Connection.fetch_many``.
+
+    Attributes:
+        topic: The topic name.
+        partition: The partition number.
+        offset: The offset to read from.
+        leader_epoch: The leader epoch that the client expects, or -1 to skip that check.
+        max_bytes: The maximum size of the returned data. The first batch of a response may exceed it.
+    """
 
     topic: str
     partition: int = 0
@@ -75,7 +92,19 @@ class FetchPartition:
 
 @dataclass(frozen=True)
 class FetchResult:
-    """A node's Fetch response for one partition. The watermarks are -1 if ``error_code`` is not 0."""
+    """A node's Fetch response for one partition. The watermarks are -1 if ``error_code`` is not 0.
+
+    Attributes:
+        topic: The topic name.
+        partition: The partition number.
+        error_code: Kafka's error code, or 0 for success.
+        high_watermark: The offset after the last committed record.
+        last_stable_offset: The first offset of the oldest open transaction, or else the high watermark.
+        log_start_offset: The first offset that has not been deleted.
+        preferred_read_replica: The ID of the node that the client should fetch from instead (KIP-392), or -1.
+        data: The record batches in Kafka's wire format.
+        data_was_null: Whether the response had null in place of the batches. ``data`` is then empty.
+    """
 
     topic: str
     partition: int
@@ -103,7 +132,14 @@ class FetchResult:
 
 @dataclass(frozen=True)
 class ListOffsetsResult:
-    """A node's ListOffsets response for one partition."""
+    """A node's ListOffsets response for one partition.
+
+    Attributes:
+        error_code: Kafka's error code, or 0 for success.
+        timestamp_ms: The timestamp of the record that was found, or -1 for the start and the end of the log.
+        offset: The offset that was found, or -1 if there is none.
+        leader_epoch: The leader epoch of that offset, or -1 if it is unknown.
+    """
 
     error_code: int
     timestamp_ms: int
@@ -113,7 +149,13 @@ class ListOffsetsResult:
 
 @dataclass(frozen=True)
 class ProduceResult:
-    """A node's Produce response for one batch."""
+    """A node's Produce response for one batch.
+
+    Attributes:
+        error_code: Kafka's error code, or 0 for success.
+        base_offset: The offset of the batch's first record, or -1 after an error and with ``acks=0``.
+        log_start_offset: The partition's first offset that has not been deleted, or -1 if the node reports none.
+    """
 
     error_code: int
     base_offset: int
@@ -122,7 +164,13 @@ class ProduceResult:
 
 @dataclass(frozen=True)
 class ProducerIdentity:
-    """The producer ID and epoch from an InitProducerId response."""
+    """The producer ID and epoch from an InitProducerId response.
+
+    Attributes:
+        error_code: Kafka's error code, or 0 for success.
+        producer_id: The producer ID, for :func:`encode_batch`.
+        producer_epoch: The epoch of the producer.
+    """
 
     error_code: int
     producer_id: int
