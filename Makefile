@@ -244,6 +244,10 @@ test-rust-long: ## run the Rust tests that repeat a scenario many times
 clients: venv ## build the test clients in other languages, for each toolchain that is installed
 	$(BIN)/python -m tests.clients.builds
 
+# Many container images set this variable. The tests start hundreds of interpreters, and without a bytecode cache each
+# of them would compile the package and pytest's plugins again.
+unexport PYTHONDONTWRITEBYTECODE
+
 PYTEST := $(BIN)/python -m pytest -n $(PYTEST_WORKERS) $(if $(STRICT_SKIPS),--strict-skips)
 
 .PHONY: test-python
