@@ -136,7 +136,7 @@ def who_may_do_what(broker: Broker) -> Any:
         }
 
 
-def logins(broker: Broker) -> Any:
+def authentication(broker: Broker) -> Any:
     address = listener_address(broker)
     with create_user(broker) as owner:
         token = _create_token(broker, owner)

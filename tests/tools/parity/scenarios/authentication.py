@@ -60,7 +60,7 @@ def handshakes(broker: Broker) -> Any:
     }
 
 
-def order(broker: Broker) -> Any:
+def request_order(broker: Broker) -> Any:
     """Sends the requests in `STEPS` in valid and invalid orders, each sequence on a new connection."""
     orders = (
         *("versions handshake token", "versions versions handshake token", "metadata", "cluster", "versions metadata"),
@@ -72,7 +72,7 @@ def order(broker: Broker) -> Any:
     return {steps: _outcome_of_steps(listener_address(broker), steps) for steps in orders}
 
 
-def frames_before_a_login(broker: Broker) -> Any:
+def frames_before_authentication(broker: Broker) -> Any:
     def gets_response(frame: bytes) -> bool:
         with Broker(listener_address(broker)) as client:
             try:
@@ -88,7 +88,7 @@ def frames_before_a_login(broker: Broker) -> Any:
     }
 
 
-def by_plain(broker: Broker) -> Any:
+def plain(broker: Broker) -> Any:
     address = listener_address(broker)
     tokens = {
         "good": ALICE,
@@ -112,7 +112,7 @@ def by_plain(broker: Broker) -> Any:
     }
 
 
-def by_scram(broker: Broker) -> Any:
+def scram(broker: Broker) -> Any:
     address, name, escaped_name = listener_address(broker), broker.unique_name(), broker.unique_name("a=b,c")
     set_credentials(broker, credential(name), credential(escaped_name), credential(escaped_name, mechanism=SHA_512))
     first, _ = scram_tokens(name, PASSWORD)
@@ -146,7 +146,7 @@ def by_scram(broker: Broker) -> Any:
     }
 
 
-def bare_tokens(broker: Broker) -> Any:
+def raw_tokens(broker: Broker) -> Any:
     """Authentication after SaslHandshake version 0, where tokens are sent without a request header."""
     name = broker.unique_name()
     set_credentials(broker, credential(name))
@@ -163,7 +163,7 @@ def bare_tokens(broker: Broker) -> Any:
     }
 
 
-def second_logins(broker: Broker) -> Any:
+def reauthentication(broker: Broker) -> Any:
     """Re-authentication (KIP-368) on a connection that has authenticated with PLAIN and has a one-hour session."""
     address = listener_address(broker, "HOUR")
 
@@ -189,7 +189,7 @@ def second_logins(broker: Broker) -> Any:
     }
 
 
-def sessions_that_have_ended(broker: Broker) -> Any:
+def expired_sessions(broker: Broker) -> Any:
     address = listener_address(broker, "BRIEF")
 
     def run_after_expiry(step: str) -> str:

@@ -19,7 +19,7 @@ NAMED_RESOURCES = (Resource.TOPIC, Resource.GROUP, Resource.TRANSACTIONAL_ID)
 RESOURCES = (*NAMED_RESOURCES, Resource.CLUSTER)
 
 
-def no_rights(broker: Broker) -> Any:
+def no_permissions(broker: Broker) -> Any:
     """Compares complete responses, because they must not leak any information."""
     with create_user(broker) as client:
         return {
@@ -28,7 +28,7 @@ def no_rights(broker: Broker) -> Any:
         }
 
 
-def no_rights_in_every_version(broker: Broker) -> Any:
+def no_permissions_in_every_version(broker: Broker) -> Any:
     advertised = {api.api_key: api for api in broker.ask(ApiVersionsRequest, 0).api_keys}
 
     def by_version(request: Request) -> Any:
@@ -45,11 +45,11 @@ def no_rights_in_every_version(broker: Broker) -> Any:
         }
 
 
-def only_describe(broker: Broker) -> Any:
+def describe_permission_only(broker: Broker) -> Any:
     return _errors_with_permission(broker, Operation.DESCRIBE, *RESOURCES)
 
 
-def operations_that_suffice(broker: Broker) -> Any:
+def sufficient_operations(broker: Broker) -> Any:
     """The operations that authorize each request. Each is granted alone, on the cluster and all named resources."""
     operations = [operation for operation in Operation if not operation.name.endswith("TOKENS")]
     return _authorized_by_request(
@@ -57,14 +57,14 @@ def operations_that_suffice(broker: Broker) -> Any:
     )
 
 
-def resources_that_suffice(broker: Broker) -> Any:
+def sufficient_resource_types(broker: Broker) -> Any:
     """The resource types that authorize each request. ALL is granted on one type at a time."""
     return _authorized_by_request(
         {resource.name: _errors_with_permission(broker, Operation.ALL, resource) for resource in RESOURCES}
     )
 
 
-def one_topic_of_two(broker: Broker) -> Any:
+def partially_authorized_requests(broker: Broker) -> Any:
     prefix = broker.unique_name()
     denied = f"{prefix}-denied"
     requests = _prepare_requests(broker, prefix, denied, f"{prefix}-allowed").with_topics()
@@ -73,7 +73,7 @@ def one_topic_of_two(broker: Broker) -> Any:
         return {request.name: _send(client, request, _error_summary) for request in requests}
 
 
-def a_topic_that_is_not_there(broker: Broker) -> Any:
+def unknown_topic(broker: Broker) -> Any:
     """Only a user who may describe a topic can find out that it does not exist."""
 
     def errors_with(*operations: Operation) -> Any:

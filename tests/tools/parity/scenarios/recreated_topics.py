@@ -45,7 +45,7 @@ def transactional_producers(broker: Broker) -> Any:
     }
 
 
-def an_open_transaction(broker: Broker) -> Any:
+def open_transaction(broker: Broker) -> Any:
     """The topic is recreated while the transaction is open."""
     topic, producer = broker.create_topic(), TransactionalProducer(broker)
     producer.write(topic)
@@ -79,7 +79,7 @@ def consumers(broker: Broker) -> Any:
     return list(member.partitions.values())
 
 
-def ids_of_the_first(broker: Broker) -> Any:
+def stale_topic_id(broker: Broker) -> Any:
     """Requests that use the id of the deleted topic."""
     topic = broker.create_topic()
     produce(broker, topic, valid_batch())

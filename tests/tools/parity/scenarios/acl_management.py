@@ -19,7 +19,7 @@ READ, ALLOW, DENY = 3, 3, 2
 BASE_ACL = {"host": "*", "principal": "User:a", "operation": READ, "permission_type": ALLOW, "resource_type": TOPIC}
 
 
-def creation(broker: Broker) -> Any:
+def create_acls(broker: Broker) -> Any:
     changes: dict[str, dict[str, Any]] = {
         "good": {},
         "prefixed": {"resource_pattern_type": PREFIXED},
@@ -50,7 +50,7 @@ def creation(broker: Broker) -> Any:
     }
 
 
-def filters(broker: Broker) -> Any:
+def describe_acls(broker: Broker) -> Any:
     """DescribeAcls filters, with one literal ACL (created twice) and one prefixed ACL that match the same topic."""
     name = broker.unique_name()
     _create(broker, name)
@@ -78,7 +78,7 @@ def filters(broker: Broker) -> Any:
     return results
 
 
-def deletion(broker: Broker) -> Any:
+def delete_acls(broker: Broker) -> Any:
     name = broker.unique_name()
     _create(broker, name)
     _create(broker, name, operation=4)
