@@ -7,9 +7,8 @@ from collections.abc import Generator
 import pytest
 
 import chronik
+from tests.support.example_servers import ExampleServers
 from tests.support.platforms import IS_WINDOWS
-from tests.support.ports import free_ports
-from tests.support.processes import EXAMPLE_PORTS, ServerProcesses
 from tests.support.replicas import Replicas
 
 pytest_plugins = ["pytester", "tests.support.leaks", "tests.support.skips"]
@@ -33,9 +32,5 @@ def replicas(chronik_cluster: chronik.Cluster, topic: str) -> Generator[Replicas
 @pytest.fixture
 def processes(tmp_path):
     """Three running `chronik-server` processes on free ports."""
-    started = ServerProcesses(tmp_path, dict(zip(EXAMPLE_PORTS, free_ports(len(EXAMPLE_PORTS)), strict=True)))
-    try:
-        started.wait_for_all_brokers()
-        yield started
-    finally:
-        started.stop()
+    with ExampleServers(tmp_path) as servers:
+        yield servers

@@ -31,4 +31,4 @@ def test_client_and_peer_connections_use_tcp_keepalive(processes):
             10,
             "a client's keepalive timer",
         )
-    wait_for(lambda: has_keepalive_timer(processes.peer_port(1)), 10, "a peer's keepalive timer")
+    wait_for(lambda: has_keepalive_timer(processes[1].ports["raft"]), 10, "a peer's keepalive timer")

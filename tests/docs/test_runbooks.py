@@ -20,7 +20,7 @@ from tests.support import cli
 from tests.support.markdown import code_blocks
 from tests.support.paths import DOCS, ROOT
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER
 
 pytestmark = pytest.mark.extended(reason="starts dozens of server processes")
 

@@ -11,8 +11,8 @@ import pytest
 import chronik
 from chronik.testing import Connection
 from tests.support.group_requests import timeline_events
-from tests.support.processes import SERVER
 from tests.support.registry import Registry, optional, record
+from tests.support.servers import SERVER
 
 TOPIC = "__schemas"
 INVALID_TOPIC_EXCEPTION = 17

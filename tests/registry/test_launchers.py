@@ -15,7 +15,7 @@ from chronik.testcontainers import RedpandaContainer
 from chronik.testing import Connection, wait_for
 from tests.support.cli import CHRONIK, ENVIRONMENT
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER
 from tests.support.web import WebClient
 
 SUBJECTS = """

@@ -29,8 +29,8 @@ from tests.support.backups import (
 from tests.support.cli import run, wait_for_text
 from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
 from tests.support.registry import Registry, record
+from tests.support.servers import SERVER
 from tests.tools.stored_data import DATA_DIR, read_contents, read_users_acls_and_quotas, unpack
 
 # A backup of the data that `fill` writes.

@@ -2,42 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
-from chronik.testing import wait_for
-from tests.support.platforms import OWN_CONSOLE, request_stop
-from tests.support.ports import free_ports
+from tests.support.servers import ENVIRONMENT, SERVER, single_server
 from tests.tools.stored_data import ARCHIVES, archive_id, unpack
 
-SERVER = Path(sys.executable).parent / "chronik-server"
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
 CUSTOMERS = ["Ada", "Grace", "Zoë"]
-
-
-@contextmanager
-def run_node(folder: Path) -> Iterator[str]:
-    """Runs a single node, yields its Kafka address, and shuts it down cleanly."""
-    (port,) = free_ports(1)
-    command = [SERVER, "--data-dir", folder / "data", "--kafka-port", str(port)]
-    with (folder / "log").open("ab") as log:
-        process = subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log, creationflags=OWN_CONSOLE)
-    try:
-        wait_for(lambda: "is ready" in (folder / "log").read_text(), 30)
-        yield f"127.0.0.1:{port}"
-        request_stop(process)
-        assert process.wait(15) == 0
-    finally:
-        process.kill()
-        process.wait(10)
 
 
 def dump(*arguments: str | Path, code: int = 0) -> str:
@@ -64,12 +39,12 @@ def read_files(folder: Path) -> dict[Path, bytes]:
 
 def test_dump_reads_running_and_stopped_nodes_and_reports_corruption(tmp_path):
     data = tmp_path / "data"
-    with run_node(tmp_path) as address:
-        producer = KafkaProducer(bootstrap_servers=address, compression_type="gzip", linger_ms=100)
+    with single_server(data) as server:
+        producer = KafkaProducer(bootstrap_servers=server.address, compression_type="gzip", linger_ms=100)
         for customer in CUSTOMERS:
             producer.send("orders", f'{{"customer": "{customer}"}}'.encode(), b"order", headers=[("shop", b"north")])
         producer.close()
-        consumer = KafkaConsumer(bootstrap_servers=address, group_id="accountants", enable_auto_commit=False)
+        consumer = KafkaConsumer(bootstrap_servers=server.address, group_id="accountants", enable_auto_commit=False)
         consumer.commit({TopicPartition("orders", 0): OffsetAndMetadata(2, "half way", -1)})
         consumer.close()
 
@@ -84,6 +59,7 @@ def test_dump_reads_running_and_stopped_nodes_and_reports_corruption(tmp_path):
             assert f'key "order"  value "{{"customer": "{customer}"}}"  header "shop" "north"' in line
         assert '"accountants"' in dump(data, "--topic", "__consumer_offsets", "--records")
         assert 'name: "orders"' in dump(data, "--topic", "__meta", "--records", "--full")
+        assert server.terminate() == 0
 
     before = read_files(data)
     assert partition_offsets(dump(data))["orders", 0] == (0, 3)

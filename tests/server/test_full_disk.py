@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-import sys
 from collections.abc import Generator
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
@@ -19,14 +18,15 @@ from kafka.structs import TopicPartition
 from chronik.testing import Connection, wait_for
 from tests.support.backups import values
 from tests.support.journals import TOPIC, write_and_cut_power
-from tests.support.ports import free_ports
+from tests.support.servers import SERVER, Server, single_server
 
 pytestmark = pytest.mark.extended(reason="needs unshare and nsenter")
 
 MIB = 1 << 20
 VOLUME_BYTES = 256 * MIB
 REQUEST_TIMED_OUT, KAFKA_STORAGE_ERROR = 7, 56
-SERVER = Path(sys.executable).parent / "chronik-server"
+# The node warns once, possibly while the volume is still being filled, so the free space before this text varies.
+FULL_DISK_WARNING = "MiB free, 64 MiB required; rejecting produce requests"
 
 
 class Volume:
@@ -42,13 +42,21 @@ class Volume:
         if self._holder.stdout.readline() != "mounted\n":
             pytest.skip(f"no mount namespace here: {self._holder.communicate(timeout=10)[1].strip()}")
         self._outside_path = Path(f"/proc/{self._holder.pid}/root{folder}")
-        if self.run("true").wait(10) != 0 or not self._outside_path.is_dir():
+        self._enter = ["nsenter", "--target", str(self._holder.pid), "--user", "--mount", "--preserve-credentials"]
+        self.data = folder / "data"
+        if self.run("true") != 0 or not self._outside_path.is_dir():
             self.close()
             pytest.skip("the mount namespace cannot be entered here")
 
-    def run(self, *command: object, **options: object) -> subprocess.Popen[bytes]:
-        inside = ["nsenter", "--target", str(self._holder.pid), "--user", "--mount", "--preserve-credentials"]
-        return subprocess.Popen([*inside, *map(str, command)], **options)
+    def run(self, *command: str | Path) -> int:
+        return subprocess.call([*self._enter, *command], timeout=30)
+
+    @contextmanager
+    def serve(self) -> Generator[Server]:
+        """Runs a node on the volume. Its log is opened outside the namespace, and so is not on the volume."""
+        with single_server(self.data, program=[*self._enter, SERVER]) as server:
+            yield server
+            assert server.terminate() == 0
 
     def free_bytes(self) -> int:
         stat = os.statvfs(self._outside_path)
@@ -84,38 +92,9 @@ class Volume:
         self._holder.communicate(timeout=10)
 
 
-class Server:
-    """A single node whose data directory is on the volume."""
-
-    def __init__(self, volume: Volume, data_dir: Path, log: Path) -> None:
-        self._volume, self._data_dir, self._log = volume, data_dir, log
-        self._port = free_ports(1)[0]
-        self.address = f"127.0.0.1:{self._port}"
-        self.start()
-
-    def start(self, *flags: str, file_bytes_max: int | None = None) -> None:
-        starts = self.log().count("is ready") if self._log.exists() else 0
-        command = [SERVER, "--data-dir", self._data_dir, "--kafka-port", self._port, *flags]
-        if file_bytes_max:
-            command = ["prlimit", f"--fsize={file_bytes_max}", *command]
-        with self._log.open("ab") as log:
-            self._process = self._volume.run(*command, stdout=log, stderr=log)
-        wait_for(lambda: self.log().count("is ready") > starts, 30, "the node to be ready")
-
-    def log(self) -> str:
-        return self._log.read_text()
-
-    def wait_for_full_disk_warning(self) -> None:
-        # The node warns once, possibly while the volume is still being filled, so the free space in the text varies.
-        wait_for(lambda: "MiB free, 64 MiB required; rejecting produce requests" in self.log(), 10, "the warning")
-
-    def produce(self, topic: str, value: bytes) -> int:
-        with Connection(self.address, timeout=10) as connection:
-            return connection.produce(topic, [value]).error_code
-
-    def stop(self) -> None:
-        self._process.terminate()
-        assert self._process.wait(30) == 0
+def produce(server: Server, topic: str, value: bytes) -> int:
+    with Connection(server.address, timeout=10) as connection:
+        return connection.produce(topic, [value]).error_code
 
 
 @pytest.fixture
@@ -126,19 +105,18 @@ def volume(tmp_path: Path) -> Generator[Volume]:
 
 
 @pytest.fixture
-def server(volume: Volume, tmp_path: Path) -> Generator[Server]:
-    server = Server(volume, tmp_path / "volume" / "data", tmp_path / "server.log")
-    yield server
-    server.stop()
+def server(volume: Volume) -> Generator[Server]:
+    with volume.serve() as server:
+        yield server
 
 
 @pytest.fixture
 def topics(server: Server) -> None:
     with admin_client(server) as admin:
         admin.create_topics([NewTopic("kept", 1, 1), NewTopic("large", 1, 1)])
-    assert server.produce("kept", b"first") == 0
+    assert produce(server, "kept", b"first") == 0
     for _ in range(120):
-        assert server.produce("large", os.urandom(MIB - 1_000)) == 0
+        assert produce(server, "large", os.urandom(MIB - 1_000)) == 0
 
 
 def admin_client(server: Server) -> closing[KafkaAdminClient]:
@@ -163,22 +141,22 @@ def assert_group_can_consume_and_commit(server: Server, end: int) -> None:
 
 def test_nearly_full_disk_rejects_only_produce_requests(volume, server, topics):
     volume.fill(free_bytes=40 * MIB)
-    assert server.produce("kept", b"refused") == KAFKA_STORAGE_ERROR
-    server.wait_for_full_disk_warning()
+    assert produce(server, "kept", b"refused") == KAFKA_STORAGE_ERROR
+    server.wait_for_log(FULL_DISK_WARNING)
     assert_group_can_consume_and_commit(server, end=1)
-    server.stop()
+    assert server.terminate() == 0
     server.start()
     assert_group_can_consume_and_commit(server, end=1)
     with admin_client(server) as admin:
         admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "large", {"retention.bytes": "1000"})])
         admin.delete_topics(["large"])
-    wait_for(lambda: server.produce("kept", b"second") == 0, 20, "produce to succeed again")
+    wait_for(lambda: produce(server, "kept", b"second") == 0, 20, "produce to succeed again")
     wait_for(lambda: "accepting produce requests again" in server.log(), 10)
     assert_group_can_consume_and_commit(server, end=2)
 
 
 def test_full_disk_warning_reports_the_free_space(volume, server):
-    server.stop()
+    assert server.terminate() == 0
     # The extra half MiB covers what the node writes before its first check.
     volume.fill(free_bytes=40 * MIB + MIB // 2)
     server.start()
@@ -186,23 +164,24 @@ def test_full_disk_warning_reports_the_free_space(volume, server):
 
 
 def test_lower_retention_frees_a_nearly_full_disk(volume, server):
-    server.stop()
-    server.start("--set", "log.retention.check.interval.ms=100")
+    assert server.terminate() == 0
+    server.command.append("--set=log.retention.check.interval.ms=100")
+    server.start()
     with admin_client(server) as admin:
         admin.create_topics([NewTopic("large", 1, 1)])
         for _ in range(60):
-            assert server.produce("large", os.urandom(MIB - 1_000)) == 0
+            assert produce(server, "large", os.urandom(MIB - 1_000)) == 0
         volume.fill(free_bytes=40 * MIB)
-        assert server.produce("large", b"refused") == KAFKA_STORAGE_ERROR
+        assert produce(server, "large", b"refused") == KAFKA_STORAGE_ERROR
         admin.alter_configs([ConfigResource(ConfigResourceType.TOPIC, "large", {"retention.ms": "1"})])
-    wait_for(lambda: server.produce("large", b"taken") == 0, 20, "produce to succeed again")
+    wait_for(lambda: produce(server, "large", b"taken") == 0, 20, "produce to succeed again")
 
 
 def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server, topics):
     with volume.keep_full():
-        assert server.produce("kept", b"refused") == KAFKA_STORAGE_ERROR
-        server.wait_for_full_disk_warning()
-        server.stop()
+        assert produce(server, "kept", b"refused") == KAFKA_STORAGE_ERROR
+        server.wait_for_log(FULL_DISK_WARNING)
+        assert server.terminate() == 0
         server.start()
         with admin_client(server) as admin:
             # Write more metadata than fits in the last allocated block of the metadata log.
@@ -210,29 +189,27 @@ def test_topics_can_be_deleted_while_the_disk_is_completely_full(volume, server,
             admin.delete_topics(["large"])
             assert "large" not in admin.list_topics()
     volume.fill(free_bytes=120 * MIB)
-    wait_for(lambda: server.produce("kept", b"second") == 0, 20, "produce to succeed again")
+    wait_for(lambda: produce(server, "kept", b"second") == 0, 20, "produce to succeed again")
 
 
 def test_write_failure_despite_free_space_is_logged_with_its_cause(server):
     """Writes can fail although the volume has free space, as with a disk quota. The test uses a file size limit."""
-    server.stop()
-    server.start(file_bytes_max=MIB // 2)
+    assert server.terminate() == 0
+    server.command = ["prlimit", f"--fsize={MIB // 2}", *server.command]
+    server.start()
     with admin_client(server) as admin:
         admin.create_topics([NewTopic("large", 1, 1)])
     with Connection(server.address) as connection:
         assert connection.produce("large", [bytes(MIB - 1_000)], timeout_ms=100).error_code == REQUEST_TIMED_OUT
     assert "has reached the file size limit; raise the limit" in server.log()
-    assert server.produce("large", b"refused") == KAFKA_STORAGE_ERROR
+    assert produce(server, "large", b"refused") == KAFKA_STORAGE_ERROR
 
 
 def test_journal_is_replayed_on_a_full_disk_with_space_from_the_reserve(volume, tmp_path):
-    crashed, data = tmp_path / "crashed", tmp_path / "volume" / "data"
+    crashed = tmp_path / "crashed"
     # These records do not fit into the last page of their segment.
     written = write_and_cut_power(crashed, unsynced_records=200)
-    assert volume.run("cp", "-r", crashed, data).wait(30) == 0
+    assert volume.run("cp", "-r", crashed, volume.data) == 0
     volume.fill(free_bytes=0)
-    server = Server(volume, data, tmp_path / "server.log")
-    try:
+    with volume.serve() as server:
         assert [value.decode() for value in values(server.address, TOPIC)] == written
-    finally:
-        server.stop()

@@ -9,7 +9,7 @@ import pytest
 import chronik
 from chronik import Acl
 from chronik.testing import wait_for
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER
 from tests.support.web import WebClient
 
 

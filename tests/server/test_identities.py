@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import http.server
 import json
 import re
 import ssl
 import subprocess
 import threading
-from dataclasses import dataclass
-from pathlib import Path
 
 import pytest
 from kafka.protocol.admin import AlterClientQuotasRequest, AlterUserScramCredentialsRequest
@@ -21,7 +18,7 @@ import chronik
 from chronik.testing import wait_for
 from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER, set_flags, single_server
 from tests.support.web import WebClient
 from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, bearer_token, plain_token, try_authentication
 from tests.tools.parity.secured import SaslConnection, credential
@@ -33,47 +30,30 @@ KEY_SET_URL = "sasl.oauthbearer.jwks.endpoint.url"
 uses_openssl = pytest.mark.extended(reason="needs openssl")
 
 
-@dataclass
-class Server:
-    address: str
-    http_port: int
-    log_file: Path
-
-    def log_lines(self, text: str) -> list[str]:
-        return [line for line in self.log_file.read_text().splitlines() if text in line]
-
-
-@contextlib.contextmanager
-def run_server(folder, protocol, config):
-    """Runs a node whose Kafka listener uses `protocol`. The web UI takes its security from that listener."""
+def secured_server(folder, protocol, config):
+    """Prepares a node whose Kafka listener uses `protocol`. The web UI takes its security from that listener."""
     port, raft_port, http_port = free_ports(3)
     config = {"listeners": f"{protocol}://127.0.0.1:{port}", "connection.failed.authentication.delay.ms": 0} | config
-    command = [SERVER, f"--data-dir={folder}/data", f"--raft-addr=127.0.0.1:{raft_port}", "--durability=os"]
-    command += [f"--http=127.0.0.1:{http_port}", *(f"--set={name}={value}" for name, value in config.items())]
-    node = Server(f"127.0.0.1:{port}", http_port, folder / "log")
-    with node.log_file.open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
-        try:
-            wait_for(lambda: process.poll() is not None or node.log_lines("is ready"), TIMEOUT)
-            assert process.poll() is None, node.log_file.read_text()
-            yield node
-        finally:
-            process.kill()
+    flags = [f"--raft-addr=127.0.0.1:{raft_port}", f"--http=127.0.0.1:{http_port}", "--durability=os"]
+    node = single_server(folder / "data", *flags, settings=config)
+    node.ports |= {"http": http_port}
+    return node
 
 
 def test_the_web_ui_accepts_only_the_mechanisms_of_its_listener(tmp_path):
     def accepted_users(node):
-        web = WebClient(f"http://127.0.0.1:{node.http_port}")
+        web = WebClient(f"http://127.0.0.1:{node.ports['http']}")
         return [user for user in ("admin", SHA_256, SHA_512) if web.with_credentials(user, "secret").status("/") == 200]
 
     config = {
         "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required user_admin="secret";'
     }
-    with run_server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": PLAIN}) as node:
+    with secured_server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": PLAIN}) as node:
         with SaslConnection(node.address, "admin", PLAIN, plain_token("admin", "secret")) as admin:
             for mechanism in (SHA_256, SHA_512):
                 admin.ask(AlterUserScramCredentialsRequest, upsertions=[credential(mechanism, "secret", mechanism)])
         assert accepted_users(node) == ["admin", SHA_256, SHA_512]
-    with run_server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": SHA_512}) as node:
+    with secured_server(tmp_path, "SASL_PLAINTEXT", config | {"sasl.enabled.mechanisms": SHA_512}) as node:
         assert accepted_users(node) == [SHA_512]
 
 
@@ -82,11 +62,11 @@ def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
         "sasl.enabled.mechanisms": PLAIN,
         "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required user_bob="secret";',
     }
-    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+    with secured_server(tmp_path, "SASL_PLAINTEXT", config) as node:
         with SaslConnection(node.address, "bob", PLAIN, plain_token("bob", "secret")) as bob:
             for name in ["orders"] * 100 + ["two\nlines"]:
                 bob.ask(MetadataRequest, topics=[{"name": name}])
-        web = WebClient(f"http://127.0.0.1:{node.http_port}").with_credentials("bob", "secret")
+        web = WebClient(f"http://127.0.0.1:{node.ports['http']}").with_credentials("bob", "secret")
         assert web.status("/api/topic?name=plans") == web.status("/metrics") == 403
         wait_for(lambda: node.log_lines("name=kafka-cluster"), TIMEOUT)
         assert [line.rpartition("count=")[2] for line in node.log_lines("name=orders")] == [
@@ -100,14 +80,14 @@ def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
 
 def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
     def unlogged_denial_count():
-        return sum(int(count) for count in re.findall(r"(\d+) denials were not logged", node.log_file.read_text()))
+        return sum(int(count) for count in re.findall(r"(\d+) denials were not logged", node.log()))
 
     config = AUTHORIZER | {
         "sasl.enabled.mechanisms": PLAIN,
         "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{PLAIN_LOGIN_MODULE} required user_bob="secret";',
     }
     topics = [{"name": f"topic-{number}"} for number in range(5_000)]
-    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+    with secured_server(tmp_path, "SASL_PLAINTEXT", config) as node:
         with SaslConnection(node.address, "bob", PLAIN, plain_token("bob", "secret")) as bob:
             bob.ask(MetadataRequest, topics=topics)
         wait_for(lambda: unlogged_denial_count() + len(node.log_lines("authorization denied")) >= len(topics), TIMEOUT)
@@ -124,7 +104,7 @@ def test_quota_for_a_principal_in_release_0_1_format_still_applies(tmp_path):
         "entity": [{"entity_type": "user", "entity_name": "SERIALNUMBER=42"}],
         "ops": [{"key": "producer_byte_rate", "value": 1.0, "remove": False}],
     }
-    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+    with secured_server(tmp_path, "SASL_PLAINTEXT", config) as node:
         with SaslConnection(node.address, user, PLAIN, plain_token(user, "secret")) as client:
             client.ask(AlterClientQuotasRequest, entries=[quota], validate_only=False)
         with SaslConnection(node.address, user, PLAIN, plain_token(user, "secret")) as client:
@@ -166,7 +146,7 @@ def test_release_0_1_principal_names_work_with_a_warning_and_allow_no_impersonat
         context = ssl.create_default_context(cafile=authority.certificate)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.load_cert_chain(authority.issue("client", subject=subject))
-        web = WebClient(f"https://127.0.0.1:{node.http_port}", context)
+        web = WebClient(f"https://127.0.0.1:{node.ports['http']}", context)
         return web.api("cluster")["user"], web.status("/metrics")
 
     authority = CertificateAuthority(tmp_path / "ca")
@@ -177,7 +157,7 @@ def test_release_0_1_principal_names_work_with_a_warning_and_allow_no_impersonat
         "ssl.principal.mapping.rules": "RULE:^EMAIL=([^,]+),.*$/$1/,RULE:^CN=.*CN=([a-z]*)$/$1/,DEFAULT",
         "super.users": "User:admin;User:SERIALNUMBER=42,CN=ops;User:ops@example.org",
     }
-    with run_server(tmp_path, "SSL", config) as node:
+    with secured_server(tmp_path, "SSL", config) as node:
         assert principal_and_metrics_status("/OU=CN=admin/CN=alice") == (r"CN=alice,OU=CN\=admin", 403)
         assert principal_and_metrics_status("/CN=ops/serialNumber=43") == ("2.5.4.5=#13023433,CN=ops", 403)
         assert principal_and_metrics_status("/CN=ops/serialNumber=42")[1] == 200
@@ -193,7 +173,7 @@ def test_empty_jwks_revokes_all_signing_keys(tmp_path):
     key, key_set = TokenKey(tmp_path, "key"), tmp_path / "keys.json"
     key_set.write_text(key.key_set)
     config = {"sasl.enabled.mechanisms": BEARER, KEY_SET_URL: key_set.as_uri()}
-    with run_server(tmp_path, "SASL_PLAINTEXT", config) as node:
+    with secured_server(tmp_path, "SASL_PLAINTEXT", config) as node:
         token = bearer_token(key.token("alice"))
         assert try_authentication(node.address, BEARER, token)["served"]
         key_set.write_text(json.dumps({"keys": []}))
@@ -215,7 +195,7 @@ class RedirectingHandler(http.server.BaseHTTPRequestHandler):
 def test_jwks_download_errors_name_the_redirect_or_the_proxy():
     def check(url, **environment):
         config = {"listeners": "SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms": BEARER, KEY_SET_URL: url}
-        command = [SERVER, "--check", *(f"--set={name}={value}" for name, value in config.items())]
+        command = [SERVER, "--check", *set_flags(config)]
         return subprocess.run(command, env=environment, capture_output=True, text=True, check=False).stderr
 
     with http.server.HTTPServer(("127.0.0.1", 0), RedirectingHandler) as provider:

@@ -1,6 +1,5 @@
 """Keys and certificates as keytool and OpenSSL write them, and the commands that convert the unsupported ones."""
 
-import contextlib
 import re
 import shutil
 import ssl
@@ -14,7 +13,7 @@ import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.certificates import NEW_KEY, CertificateAuthority, needs_openssl, openssl
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER, set_flags, single_server
 
 pytestmark = [pytest.mark.extended(reason="needs openssl and a JDK"), needs_openssl]
 needs_keytool = pytest.mark.skipif(not shutil.which("keytool"), reason="keytool is missing")
@@ -40,7 +39,7 @@ def listener_config(store, **overrides):
 
 def check(config):
     """Runs `chronik-server --check` and returns its exit code and standard error."""
-    command = [SERVER, "--check", *(f"--set={name}={value}" for name, value in config.items())]
+    command = [SERVER, "--check", *set_flags(config)]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert PASSWORD not in result.stdout + result.stderr
     return result.returncode, result.stderr
@@ -53,48 +52,35 @@ def convert(error, folder, options, **names):
     subprocess.run([*words, *options.split()], cwd=folder, capture_output=True, check=True)
 
 
-class Server:
-    """A node that requires client certificates."""
+def tls_server(folder, key_store, trust_store, **overrides):
+    """Prepares a node that requires client certificates."""
+    port, metrics_port = free_ports(2)
+    config = listener_config(key_store, **overrides) | {
+        "listeners": f"SSL://127.0.0.1:{port}",
+        "ssl.truststore.location": trust_store,
+        "ssl.client.auth": "required",
+    }
+    server = single_server(folder / "data", f"--metrics-port={metrics_port}", settings=config)
+    server.ports |= {"metrics": metrics_port}
+    return server
 
-    def __init__(self, folder, key_store, trust_store, **overrides):
-        self.port, self.metrics_port = free_ports(2)
-        self._log = folder / "log"
-        config = listener_config(key_store, **overrides) | {
-            "listeners": f"SSL://127.0.0.1:{self.port}",
-            "ssl.truststore.location": trust_store,
-            "ssl.client.auth": "required",
-        }
-        self._command = [SERVER, f"--data-dir={folder / 'data'}", f"--metrics-port={self.metrics_port}"]
-        self._command += [f"--set={name}={value}" for name, value in config.items()]
 
-    @contextlib.contextmanager
-    def running(self):
-        with self._log.open("w") as log, subprocess.Popen(self._command, stdout=log, stderr=log) as process:
-            try:
-                wait_for(lambda: "is ready" in self.log() or process.poll() is not None, TIMEOUT)
-                assert process.poll() is None, self.log()
-                yield self
-            finally:
-                process.kill()
+def accepts(server, client, trusted=None):
+    with Connection(server.address) as connection:
+        try:
+            connection.socket = context(client, trusted).wrap_socket(connection.socket)
+            return bool(connection.metadata().brokers)
+        except (chronik.ChronikError, ssl.SSLError):
+            return False
 
-    def log(self):
-        return self._log.read_text()
 
-    def accepts(self, client, trusted=None):
-        with Connection(f"127.0.0.1:{self.port}") as connection:
-            try:
-                connection.socket = context(client, trusted).wrap_socket(connection.socket)
-                return bool(connection.metadata().brokers)
-            except (chronik.ChronikError, ssl.SSLError):
-                return False
-
-    def certificate_expiry(self, client):
-        https = urllib.request.HTTPSHandler(context=context(client))
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
-        with opener.open(f"https://127.0.0.1:{self.metrics_port}/metrics") as response:
-            text = response.read().decode()
-        [seconds] = re.findall(r'expiry_timestamp_seconds\{.*listener="SSL",store="keystore"\} (\d+)', text)
-        return int(seconds)
+def certificate_expiry(server, client):
+    https = urllib.request.HTTPSHandler(context=context(client))
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), https)
+    with opener.open(f"https://127.0.0.1:{server.ports['metrics']}/metrics") as response:
+        text = response.read().decode()
+    [seconds] = re.findall(r'expiry_timestamp_seconds\{.*listener="SSL",store="keystore"\} (\d+)', text)
+    return int(seconds)
 
 
 def context(client, trusted=None):
@@ -131,9 +117,9 @@ def test_the_stores_of_a_kafka_broker_work_unchanged(authority, key, options):
     keytool(folder, f"-importcert -alias CARoot -file ca.pem {node_store}")
     keytool(folder, f"-importcert -alias node -file node.crt {node_store}")
     keytool(folder, f"-importcert -alias CARoot -file ca.pem {trust_store}")
-    with Server(folder, folder / "node.p12", folder / "trust.p12", **PASSWORDS).running() as server:
-        assert server.accepts(authority.issue("alice"), authority.certificate)
-        assert not server.accepts(CertificateAuthority(folder / "other").issue("alice"))
+    with tls_server(folder, folder / "node.p12", folder / "trust.p12", **PASSWORDS) as server:
+        assert accepts(server, authority.issue("alice"), authority.certificate)
+        assert not accepts(server, CertificateAuthority(folder / "other").issue("alice"))
     openssl(folder, f"pkcs12 -in node.p12 -legacy -nodes -passin pass:{PASSWORD} -out converted.pem")
     assert check(listener_config(folder / "converted.pem")) == (0, "")
 
@@ -163,10 +149,10 @@ def test_intermediate_ca_is_sent_but_a_key_entrys_chain_is_not_a_trust_anchor(au
     concatenate_files(folder / "cas.pem", authority.certificate, folder / "middle.pem")
     openssl(folder, f"{EXPORT} -in node.crt -inkey node.key -certfile cas.pem -out node.p12")
     alice = authority.issue("alice")
-    with Server(folder, folder / "node.p12", authority.certificate, **PASSWORDS).running() as server:
-        assert server.accepts(alice, authority.certificate)
-    with Server(folder, folder / "node.p12", folder / "node.p12", **PASSWORDS).running() as server:
-        assert not server.accepts(alice)
+    with tls_server(folder, folder / "node.p12", authority.certificate, **PASSWORDS) as server:
+        assert accepts(server, alice, authority.certificate)
+    with tls_server(folder, folder / "node.p12", folder / "node.p12", **PASSWORDS) as server:
+        assert not accepts(server, alice)
 
 
 def test_client_certificate_settings_warn_on_a_listener_without_client_auth(authority):
@@ -247,17 +233,17 @@ def test_x509_v1_and_sha_1_certificates_are_rejected_with_the_cause_logged(autho
     openssl(folder, "x509 -req -CA ca.pem -CAkey ca.key -out old.crt", request)
     old = concatenate_files(folder / "old.pem", folder / "old.key", folder / "old.crt")
     is_version_1 = b"Version: 1" in openssl(folder, "x509 -in old.crt -text")
-    with Server(folder, authority.issue("node"), authority.certificate).running() as server:
-        assert server.accepts(old) != is_version_1
+    with tls_server(folder, authority.issue("node"), authority.certificate) as server:
+        assert accepts(server, old) != is_version_1
         if is_version_1:
-            wait_for(lambda: "is X.509 version 1" in server.log(), TIMEOUT)
+            server.wait_for_log("is X.509 version 1")
             (folder / "old.csr").write_bytes(request)
             names = {"REQUEST": "old.csr", "CA_CERT": "ca.pem", "CA_KEY": "ca.key", "EXTENSIONS": "extensions"}
             convert(check(listener_config(old))[1], folder, "", **names, FILE="new.crt")
-            assert server.accepts(concatenate_files(old, folder / "old.key", folder / "new.crt"))
+            assert accepts(server, concatenate_files(old, folder / "old.key", folder / "new.crt"))
         openssl(folder, "x509 -req -sha1 -CA ca.pem -CAkey ca.key -extfile extensions -out sha1.crt", request)
-        assert not server.accepts(concatenate_files(old, folder / "old.key", folder / "sha1.crt"))
-        wait_for(lambda: "such as SHA-1" in server.log(), TIMEOUT)
+        assert not accepts(server, concatenate_files(old, folder / "old.key", folder / "sha1.crt"))
+        server.wait_for_log("such as SHA-1")
 
 
 def test_trusted_self_signed_client_certificate_cannot_act_as_a_ca(authority):
@@ -274,27 +260,27 @@ def test_trusted_self_signed_client_certificate_cannot_act_as_a_ca(authority):
     node = authority.issue("node")
     request = openssl(folder, f"req {NEW_KEY} -subj /CN=admin -keyout admin.key")
     openssl(folder, "x509 -req -CA bob.crt -CAkey bob.key -extfile extensions -out admin.crt", request)
-    with Server(folder, node, trust_store).running() as server:
-        assert server.accepts(alice)
-        assert server.accepts(bob)
-        assert not server.accepts(server_only)
-        assert not server.accepts(
-            concatenate_files(folder / "expired.pem", folder / "alice.key", folder / "expired.crt")
+    with tls_server(folder, node, trust_store) as server:
+        assert accepts(server, alice)
+        assert accepts(server, bob)
+        assert not accepts(server, server_only)
+        assert not accepts(
+            server, concatenate_files(folder / "expired.pem", folder / "alice.key", folder / "expired.crt")
         )
-        assert not server.accepts(concatenate_files(folder / "admin.pem", folder / "admin.key", folder / "admin.crt"))
-        assert not server.accepts(create_self_signed_store(folder, "alice"))
+        assert not accepts(server, concatenate_files(folder / "admin.pem", folder / "admin.key", folder / "admin.crt"))
+        assert not accepts(server, create_self_signed_store(folder, "alice"))
 
 
 def test_a_revocation_applies_while_the_key_store_is_broken(authority):
     node, alice, bob = (authority.issue(name) for name in ("node", "alice", "bob"))
     crl_config = {"chronik.ssl.crl.location": authority.revoke(authority.issue("earlier"))}
-    with Server(authority.folder, node, authority.certificate, **crl_config).running() as server:
-        assert server.accepts(alice)
+    with tls_server(authority.folder, node, authority.certificate, **crl_config) as server:
+        assert accepts(server, alice)
         node.write_text("half written")
-        wait_for(lambda: server.accepts(bob) and "cannot reload" in server.log(), TIMEOUT)
+        wait_for(lambda: accepts(server, bob) and "cannot reload" in server.log(), TIMEOUT)
         authority.revoke(alice)
-        wait_for(lambda: not server.accepts(alice), TIMEOUT)
-        assert server.accepts(bob)
+        wait_for(lambda: not accepts(server, alice), TIMEOUT)
+        assert accepts(server, bob)
 
 
 def test_certificate_expiry_is_reported_by_a_warning_and_a_metric(authority):
@@ -302,11 +288,11 @@ def test_certificate_expiry_is_reported_by_a_warning_and_a_metric(authority):
     assert code == 0
     assert re.search(r'"CN=soon" in the keystore expires on \S+, within 7 day', warning)
     node, alice = authority.issue("node"), authority.issue("alice")
-    with Server(authority.folder, node, authority.certificate).running() as server:
-        assert server.certificate_expiry(alice) > time.time() + 300 * 86_400
+    with tls_server(authority.folder, node, authority.certificate) as server:
+        assert certificate_expiry(server, alice) > time.time() + 300 * 86_400
         assert "expire" not in server.log()
         authority.issue("node", days=-1)
-        wait_for(lambda: server.certificate_expiry(alice) < time.time(), TIMEOUT)
+        wait_for(lambda: certificate_expiry(server, alice) < time.time(), TIMEOUT)
         assert '"CN=node" in the keystore expired on' in server.log()
 
 

@@ -15,7 +15,7 @@ from tests.support.cli import run
 def create_topic(processes, name, replicas):
     assignments = [{"partition_index": 0, "broker_ids": replicas}]
     topic = {"name": name, "num_partitions": -1, "replication_factor": -1, "assignments": assignments}
-    with Connection(processes.addresses[1], timeout=TIMEOUT) as connection:
+    with Connection(processes[1].address, timeout=TIMEOUT) as connection:
         assert connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)["topics"][0]["error_code"] == 0
 
 
@@ -36,7 +36,7 @@ def in_sync_counts(address):
 
 @pytest.mark.extended(reason="restarts three servers several times")
 def test_survivor_becomes_a_new_cluster_that_fences_old_members_and_grows_again(processes, tmp_path):
-    data, address = tmp_path / "data3", processes.addresses[3]
+    data, address = tmp_path / "data3", processes[3].address
     for name, replicas in [("orders", [1, 2, 3]), ("elsewhere", [1, 2])]:
         create_topic(processes, name, replicas)
         produce(address, name, b"before")
@@ -49,13 +49,13 @@ def test_survivor_becomes_a_new_cluster_that_fences_old_members_and_grows_again(
         "are empty or incomplete: elsewhere: 0"
     )
     assert "in use by another node" in command(data, "recover", code=1)
-    processes.kill(3)
-    produce(processes.addresses[1], "orders", b"lost")
+    processes[3].kill()
+    produce(processes[1].address, "orders", b"lost")
 
     before = tree(data)
-    processes.kill(2)
+    processes[2].kill()
     assert "a majority of the cluster is alive (2 of 3" in command(data, "recover", code=1)
-    processes.kill(1)
+    processes[1].kill()
     dry_run = command(data, "recover", "--dry-run")
     assert tree(data) == before
     for report in (dry_run, command(data, "recover")):
@@ -64,46 +64,45 @@ def test_survivor_becomes_a_new_cluster_that_fences_old_members_and_grows_again(
     assert 'Group "billing" had consumed lost records' in (data / "node/recovered").read_text()
 
     # The old majority returns, and continues the old cluster.
-    processes.start_and_wait(3)
-    processes.start(1)
-    processes.start_and_wait(2)
-    produce(processes.addresses[2], "orders", b"old cluster")
-    wait_for(lambda: all(f"node {id} belongs to another cluster" in processes.log(3) for id in (1, 2)), TIMEOUT)
-    assert "not yet a member" not in processes.log(3)
+    processes[3].start()
+    processes[1].spawn()
+    processes[2].start()
+    produce(processes[2].address, "orders", b"old cluster")
+    wait_for(lambda: all(f"node {id} belongs to another cluster" in processes[3].log() for id in (1, 2)), TIMEOUT)
+    assert "not yet a member" not in processes[3].log()
     for name in ("orders", "elsewhere"):
         produce(address, name, b"after")
     assert [committed_offset(address, name) for name in ("orders", "elsewhere")] == [1, 0]
 
     # An old member that has applied no metadata does not know its cluster id, and is rejected too.
     for id in (1, 2):
-        processes.kill(id)
+        processes[id].kill()
     metadata = tmp_path / "data1" / f"{1:032}-0"
     for file in metadata.iterdir():
         file.unlink()
     (metadata / "state").touch()
-    earlier = len(processes.log(1))
-    processes.start(1)
-    wait_for(lambda: "node 3 belongs to another cluster" in processes.log(1)[earlier:], TIMEOUT)
-    processes.kill(1)
+    processes[1].spawn()
+    processes[1].wait_for_log("node 3 belongs to another cluster")
+    processes[1].kill()
 
     for id in (1, 2):
-        processes.wipe(id)
+        shutil.rmtree(processes[id].data)
     for id in (1, 2):
-        processes.start_and_wait(id)
+        processes[id].start()
     wait_for(lambda: in_sync_counts(address) == {"orders": 3, "elsewhere": 2, "__consumer_offsets": 3}, TIMEOUT)
     assert values(address, "elsewhere") == [b"after"]
-    processes.kill(3)
-    produce(processes.addresses[1], "orders", b"without the survivor")
-    assert values(processes.addresses[1], "orders") == [b"before", b"after", b"without the survivor"]
+    processes[3].kill()
+    produce(processes[1].address, "orders", b"without the survivor")
+    assert values(processes[1].address, "orders") == [b"before", b"after", b"without the survivor"]
 
 
 def test_corrupt_data_is_discarded_only_on_request(processes, tmp_path):
     data = tmp_path / "data1"
     create_topic(processes, "orders", [1, 2, 3])
     for value in (b"intact", b"rotten", b"later"):
-        produce(processes.addresses[1], "orders", value)
+        produce(processes[1].address, "orders", value)
     wait_until_stored(data, b"later")
-    processes.stop()
+    processes.kill()
     (segment,) = (path for path in data.glob("*/*.log") if b"rotten" in path.read_bytes())
     corrupt_record(data, b"rotten")
     unused = shutil.copytree(segment.parent, segment.parent.with_name(f"{segment.parent.name}-7"))

@@ -15,7 +15,7 @@ from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
 from tests.support.idempotent import BackgroundProducer
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER, set_flags
 
 pytestmark = [pytest.mark.extended(reason="needs openssl"), needs_openssl]
 TIMEOUT = 60
@@ -37,15 +37,15 @@ def peer_tls_config(authority, store):
 
 
 def test_rolling_migration_to_peer_tls_loses_no_records(processes, authority):
-    with Connection(processes.addresses[1]) as connection:
+    with Connection(processes[1].address) as connection:
         connection.create_topic("orders", 1, 3)
     with BackgroundProducer(processes.bootstrap_servers, "orders") as sends:
         for required in ("false", "true"):
-            for id in processes.addresses:
-                processes.terminate(id)
+            for id in processes:
+                processes[id].terminate()
                 config = peer_tls_config(authority, authority.issue(f"node{id}"))
                 processes.configure(id, config | {"chronik.raft.ssl.required": required})
-                processes.start_and_wait(id)
+                processes[id].start()
                 goal = len(sends.acknowledged()) + 20
                 wait_for(lambda goal=goal: len(sends.acknowledged()) >= goal, TIMEOUT)
         sent = sends.finish()
@@ -55,15 +55,15 @@ def test_rolling_migration_to_peer_tls_loses_no_records(processes, authority):
 
 def test_nodes_accept_only_peers_with_a_valid_certificate_from_the_trusted_ca(processes, authority, tmp_path):
     def restart(id, config):
-        processes.kill(id)
+        processes[id].kill()
         processes.configure(id, config)
-        processes.start(id)
+        processes[id].spawn()
 
     stolen = authority.issue("stolen")
     trusted_config = peer_tls_config(authority, authority.issue("node")) | {
         "chronik.raft.ssl.crl.location": authority.revoke(stolen)
     }
-    wait_for(lambda: "is ready" in processes.log(3), TIMEOUT)
+    processes[3].wait_for_log("is ready")
     restart(1, trusted_config)
     restart(2, trusted_config)
     for config, logged in [
@@ -73,10 +73,10 @@ def test_nodes_accept_only_peers_with_a_valid_certificate_from_the_trusted_ca(pr
         (peer_tls_config(authority, authority.issue("elsewhere", "DNS:elsewhere.invalid")), "BadCertificate"),
     ]:
         restart(3, config)
-        wait_for(lambda logged=logged: logged in processes.log(1) + processes.log(3), TIMEOUT)
-    assert processes.log(3).count("is ready") == 1
+        wait_for(lambda logged=logged: logged in processes[1].log() + processes[3].log(), TIMEOUT)
+    assert processes[3].log().count("is ready") == 1
     restart(3, trusted_config)
-    wait_for(lambda: processes.log(3).count("is ready") == 2, TIMEOUT)
+    wait_for(lambda: processes[3].log().count("is ready") == 2, TIMEOUT)
 
 
 def test_large_batches_replicate_with_peer_tls_and_a_shared_secret(authority):
@@ -119,14 +119,14 @@ def test_a_test_cluster_trusts_the_applications_ca_in_addition_to_its_own(author
 
 
 def test_pinned_listener_can_use_its_own_security_protocol(processes, authority):
-    with Connection(processes.addresses[1]) as connection:
+    with Connection(processes[1].address) as connection:
         connection.create_topic("orders", 1, 3)
     (port,) = free_ports(1)
-    processes.terminate(3)
-    listeners = f"PLAINTEXT://{processes.addresses[3]},SSL://127.0.0.1:{port}"
+    processes[3].terminate()
+    listeners = f"PLAINTEXT://{processes[3].address},SSL://127.0.0.1:{port}"
     store = authority.issue("node")
     processes.configure(3, ssl_listener_config(store) | {"listeners": listeners, "chronik.pinned.listeners": "SSL"})
-    processes.start_and_wait(3)
+    processes[3].start()
     client = {
         "bootstrap.servers": f"127.0.0.1:{port}",
         "security.protocol": "SSL",
@@ -148,9 +148,8 @@ def test_pinned_listener_can_use_its_own_security_protocol(processes, authority)
 
 def check(config, **environment):
     """Runs `chronik-server --check` and returns its standard error, which must be empty or a single error line."""
-    settings = [f"--set={name}={value}" for name, value in config.items()]
     result = subprocess.run(
-        [SERVER, "--check", *settings], env=environment, capture_output=True, text=True, check=False
+        [SERVER, "--check", *set_flags(config)], env=environment, capture_output=True, text=True, check=False
     )
     assert PASSWORD not in result.stdout + result.stderr
     assert (result.returncode, len(result.stderr.splitlines())) in {(0, 0), (2, 1)}, result.stderr

@@ -2,7 +2,6 @@
 
 import os
 import re
-import signal
 import ssl
 import stat
 import subprocess
@@ -10,9 +9,9 @@ import subprocess
 import pytest
 
 import chronik
-from chronik.testing import Connection, wait_for
+from chronik.testing import Connection
 from tests.support.platforms import FILE_NOT_FOUND, needs_file_modes
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER, set_flags, single_server
 
 SECRET = "tiger-lily-tiger-lily"
 AUTHORIZER = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
@@ -30,8 +29,7 @@ TOPIC_AUTHORIZATION_FAILED = 29
 
 
 def check(config, *arguments, **environment):
-    settings = [f"--set={name}={value}" for name, value in config.items()]
-    command = [SERVER, "--check", *settings, *arguments]
+    command = [SERVER, "--check", *set_flags(config), *arguments]
     result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     assert SECRET not in result.stdout + result.stderr
     return result
@@ -198,45 +196,47 @@ def file_mode(path):
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def start_and_stop_server(data, log):
-    with log.open("w") as file:
-        command = [SERVER, "--data-dir", data, "--kafka-port=0"]
-        with subprocess.Popen(command, stdout=file, stderr=file, umask=0o022) as server:
-            try:
-                wait_for(lambda: "is ready" in log.read_text(), 60)
-            finally:
-                server.send_signal(signal.SIGTERM)
-    return log.read_text()
+@pytest.fixture
+def permissive_umask():
+    """Without this, a strict umask would make the files private even if chronik did not."""
+    umask = os.umask(0o022)
+    yield
+    os.umask(umask)
+
+
+def start_and_stop_server(data):
+    with single_server(data) as server:
+        server.terminate()
+    return server.log()
 
 
 @pytest.mark.parametrize("exists", [False, True])
 @needs_file_modes
+@pytest.mark.usefixtures("permissive_umask")
 def test_a_new_data_directory_is_private(tmp_path, exists):
     data = tmp_path / "data"
     if exists:
         data.mkdir()
         data.chmod(0o755)
-    assert "chmod" not in start_and_stop_server(data, tmp_path / "log")
+    assert "chmod" not in start_and_stop_server(data)
     assert {(path.is_dir(), file_mode(path)) for path in [data, *data.rglob("*")]} == {(True, 0o700), (False, 0o600)}
 
 
 @needs_file_modes
+@pytest.mark.usefixtures("permissive_umask")
 def test_a_readable_data_directory_still_works_with_a_warning(tmp_path):
     data = tmp_path / "data"
-    start_and_stop_server(data, tmp_path / "log")
+    start_and_stop_server(data)
     subprocess.run(["chmod", "-R", "go+rX", data], check=True)
-    [remedy] = re.findall(r"run: (chmod -R go-rwx \S+)", start_and_stop_server(data, tmp_path / "log"))
+    [remedy] = re.findall(r"run: (chmod -R go-rwx \S+)", start_and_stop_server(data))
     assert file_mode(data) == 0o755
     subprocess.run(remedy.split(), check=True)
     assert file_mode(data) == 0o700
 
 
 @needs_file_modes
+@pytest.mark.usefixtures("permissive_umask")
 def test_a_snapshot_file_is_private(tmp_path):
-    umask = os.umask(0o022)
-    try:
-        with chronik.Cluster(1) as cluster:
-            cluster.snapshot().save(tmp_path / "file")
-    finally:
-        os.umask(umask)
+    with chronik.Cluster(1) as cluster:
+        cluster.snapshot().save(tmp_path / "file")
     assert file_mode(tmp_path / "file") == 0o600

@@ -12,8 +12,7 @@ from confluent_kafka import Message, Producer
 import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
 from tests.support.backups import serve, values
-from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import single_server
 from tests.tools.stored_data import (
     ARCHIVES,
     AUTHORIZER,
@@ -112,24 +111,14 @@ def test_data_of_an_earlier_release_is_complete_after_raising_the_cluster_level(
 def test_level_command_raises_the_cluster_level_of_a_single_server(tmp_path):
     unpack(DATA_DIR / "release-0.1" / "secured" / "cluster.tar.xz", tmp_path)
     (identity,) = tmp_path.rglob("node/identity")
-    (port,) = free_ports(1)
-    server = [SERVER, "--data-dir", identity.parent.parent, "--bind", f"127.0.0.1:{port}"]
 
     def run_level_command(*arguments: str) -> str:
-        return subprocess.run([*server, "level", *arguments], capture_output=True, text=True, check=True).stdout
+        return subprocess.run([*server.command, "level", *arguments], capture_output=True, text=True, check=True).stdout
 
-    log = tmp_path / "log"
-    with log.open("wb") as output, subprocess.Popen(server, stdout=output, stderr=output) as process:
-        try:
-            wait_for(
-                lambda: f"all nodes support level {LATEST_LEVEL}" in log.read_text(),
-                3 * TIMEOUT_SECONDS,
-                "the notice in the log",
-            )
-            assert run_level_command() == "The cluster is at level 1.\n"
-            assert run_level_command("--raise") == f"The cluster is at level {LATEST_LEVEL}.\n"
-        finally:
-            process.kill()
+    with single_server(identity.parent.parent) as server:
+        server.wait_for_log(f"all nodes support level {LATEST_LEVEL}")
+        assert run_level_command() == "The cluster is at level 1.\n"
+        assert run_level_command("--raise") == f"The cluster is at level {LATEST_LEVEL}.\n"
     assert identity.read_bytes().startswith(b"CHRIDEN2")
 
 

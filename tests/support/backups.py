@@ -10,44 +10,32 @@ from pathlib import Path
 
 from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
-from chronik.testing import wait_for
-from tests.support.cli import ENVIRONMENT
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import ENVIRONMENT, SERVER, single_server
 
 TIMEOUT = 60
-SETTINGS = [
-    "authorizer.class.name=StandardAuthorizer",
-    "offsets.topic.num.partitions=2",
-    "transaction.state.log.num.partitions=2",
-    "log.retention.check.interval.ms=100",
-    "log.cleaner.backoff.ms=100",
-]
+SETTINGS = {
+    "authorizer.class.name": "StandardAuthorizer",
+    "offsets.topic.num.partitions": 2,
+    "transaction.state.log.num.partitions": 2,
+    "log.retention.check.interval.ms": 100,
+    "log.cleaner.backoff.ms": 100,
+}
 
 
 @dataclass
-class SingleServer:
+class Endpoints:
     address: str
     schema_registry_url: str
 
 
 @contextlib.contextmanager
-def serve(data: Path, *flags: str) -> Iterator[SingleServer]:
-    """Runs a single node on `data`, and kills it at the end."""
-    kafka, registry = free_ports(2)
-    log = data.with_suffix(".log")
-    arguments = ["--data-dir", data, f"--bind=127.0.0.1:{kafka}", f"--schema-registry={registry}", *flags]
-    arguments += [f"--set={setting}" for setting in SETTINGS]
-    with log.open("wb") as output:
-        process = subprocess.Popen([SERVER, *arguments], stdout=output, stderr=output, env=ENVIRONMENT)
-    try:
-        wait_for(lambda: "is ready" in log.read_text() or process.poll() is not None, TIMEOUT)
-        assert process.poll() is None, log.read_text()
-        yield SingleServer(f"127.0.0.1:{kafka}", f"http://127.0.0.1:{registry}")
-    finally:
-        process.kill()
-        process.wait()
-    assert "ERROR" not in log.read_text(), log.read_text()
+def serve(data: Path, *flags: str) -> Iterator[Endpoints]:
+    """Runs a single node with a Schema Registry on `data`, kills it at the end, and checks that it logged no error."""
+    (registry,) = free_ports(1)
+    with single_server(data, f"--schema-registry={registry}", *flags, settings=SETTINGS) as server:
+        yield Endpoints(server.address, f"http://127.0.0.1:{registry}")
+    assert "ERROR" not in server.log(), server.log()
 
 
 def command(data: Path, *arguments: str | Path, code: int = 0) -> str:

@@ -21,7 +21,7 @@ import yaml
 from chronik.testing import wait_for
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER
 from tests.support.web import WebClient
 
 CHART = "packaging/helm/chronik"

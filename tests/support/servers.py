@@ -107,14 +107,14 @@ class Server:
         return [line for line in self.log().splitlines() if text in line]
 
     def wait_for_log(self, text: str) -> None:
-        """Waits until the most recently started process has logged `text`."""
-        self.wait_for(lambda: text in self.log()[self._earlier_log_length :], repr(text))
+        """Waits until the most recently started process has logged `text`. Fails as soon as it exits instead."""
 
-    def wait_for(self, predicate: Callable[[], object], message: str) -> None:
-        """Waits for a condition, but fails as soon as the process has exited without meeting it."""
-        wait_for(lambda: not self.is_running() or predicate(), self.timeout, f"{message}; see {self.log_file}")
-        if not (self.is_running() or predicate()):
-            raise RuntimeError(f"expected {message}, but the exit status is {self.process.returncode}:\n{self.log()}")
+        def is_logged() -> bool:
+            return text in self.log()[self._earlier_log_length :]
+
+        wait_for(lambda: is_logged() or not self.is_running(), self.timeout, f"{text!r} in {self.log_file}")
+        if not is_logged():
+            raise RuntimeError(f"exited with status {self.process.returncode} before logging {text!r}:\n{self.log()}")
 
     def metadata(self, topics: Sequence[str] | None = ()) -> MetadataResult | None:
         """Requests the metadata of `topics`, or of all topics for None. Returns None if the node does not respond."""

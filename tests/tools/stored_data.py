@@ -32,7 +32,8 @@ from chronik import cli
 from chronik.testing import Connection, FetchResult, ListOffsetsResult, ProduceResult, encode_batch, wait_for
 from tests.support import journals
 from tests.support.paths import ROOT
-from tests.tools.chaos.servers import NODES, Servers
+from tests.support.servers import NODES
+from tests.tools.chaos.servers import ProxiedServers
 from tests.tools.stored_schemas import read_schemas, write_schemas
 
 PartitionId = tuple[str, int]
@@ -100,28 +101,17 @@ def run_in_process(
                 node.kill()
 
 
-class ConfiguredServers(Servers):
-    """Three server processes with additional broker settings in their configuration files."""
-
-    def __init__(self, folder: Path, config: Mapping[str, str]) -> None:
-        self._config = config
-        super().__init__(folder)
-
-    def _write_config(self, id: int) -> None:
-        super()._write_config(id)
-        with (self._folder / f"node{id}.toml").open("a") as file:
-            file.write("\n[config]\n" + "".join(f'"{name}" = "{value}"\n' for name, value in self._config.items()))
-
-
 @contextmanager
 def run_servers(
     folder: Path, *, kill: bool = False, config: Mapping[str, str] = AUTHORIZER
 ) -> Iterator[RunningCluster]:
     """Runs three `chronik-server` processes on the data under `folder`. With `kill`, they end by SIGKILL."""
-    running = ConfiguredServers(folder, config)
+    running = ProxiedServers(folder, config)
     try:
         pinned = list(running.pinned_addresses.values())
-        yield RunningCluster(running.bootstrap_servers, pinned, lambda: "\n".join(map(running.log, NODES)))
+        yield RunningCluster(
+            running.bootstrap_servers, pinned, lambda: "\n".join(node.log() for node in running.nodes.values())
+        )
         if not kill:
             assert [running.terminate(id) for id in NODES] == [0] * len(NODES)
     finally:

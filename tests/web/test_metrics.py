@@ -19,7 +19,7 @@ from chronik import cli
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports, is_listening
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER
 from tests.support.web import WebClient
 
 GROUP = 'a "quoted"\\\nname'

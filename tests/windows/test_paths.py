@@ -9,7 +9,7 @@ import chronik
 from tests.support.certificates import TokenKey, needs_openssl
 from tests.support.cli import ENVIRONMENT
 from tests.support.paths import ROOT
-from tests.support.processes import SERVER
+from tests.support.servers import SERVER
 
 
 def test_tilde_is_the_user_profile(tmp_path):

@@ -14,7 +14,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.tools.parity.reference import missing_tool
+from tests.support.apache_kafka import missing_tool
 
 from .apache_kafka import run_kafka
 from .preload import PreloadedData

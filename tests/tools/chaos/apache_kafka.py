@@ -7,36 +7,38 @@ checker requires.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 from signal import SIGTERM
 
 from chronik.testing import Recording
-from tests.tools.parity.reference import cluster_node_settings, format_storage, java
+from tests.support.apache_kafka import CLUSTER_LISTENERS, TIMEOUT_SECONDS, kafka_cluster
+from tests.support.listeners import format_listeners
+from tests.support.servers import Servers
 
 from .faults import Faults
 from .preload import PreloadedData
 from .run import HISTORY_FILE, TOPIC, create_topics, format_failovers, measure_failovers
-from .servers import NODES, Servers
+from .servers import ProxiedServers
 
 FAULTS = (Faults.kill_leader, Faults.kill_node, Faults.kill_all, Faults.freeze, Faults.rolling_restart)
-HEAP = "-Xmx2G"
+HEAP = "2G"
 
 
-class KafkaServers(Servers):
+class KafkaServers(ProxiedServers):
     """Three combined broker and controller nodes with Kafka's default timeouts. Clients use the proxies."""
 
-    # After `kill -9`, a broker reads all of its unsynced data before it serves requests.
-    start_seconds = recovery_seconds = 900.0
+    recovery_seconds = TIMEOUT_SECONDS
     status_after_sigterm = 128 + SIGTERM
 
-    def _command(self, id: int) -> list[str]:
-        return java(HEAP, "kafka.Kafka", str(self._folder / f"node{id}.properties"))
+    def _prepare_nodes(self, folder: Path, settings: Mapping[str, str]) -> Servers:
+        ports = {id: dict(zip(CLUSTER_LISTENERS, own.values(), strict=True)) for id, own in self._ports.items()}
 
-    def _write_config(self, id: int) -> None:
-        listen, controllers = self._listen_addresses[id], {other: self._listen_addresses[other].raft for other in NODES}
-        addresses = {"brokers": listen.pinned, "clients": listen.kafka, "advertised": self.addresses[id]}
-        settings = cluster_node_settings(id, self._folder / f"data{id}", controllers, **addresses)
-        format_storage(self._folder / f"node{id}.properties", settings)
+        def node_settings(id: int) -> dict[str, str]:
+            advertised = ports[id] | {"CLIENTS": self.network.kafka_port(id)}
+            return {"advertised.listeners": format_listeners(advertised), **settings}
+
+        return kafka_cluster(folder, node_settings, ports=ports, heap=HEAP)
 
 
 def run_kafka(folder: Path, seed: int, seconds: float, preload: PreloadedData | None) -> None:

@@ -11,8 +11,9 @@ from functools import partial
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 
 from chronik.testing import History
+from tests.support.servers import NODES
 
-from .servers import NODES, Servers
+from .servers import ProxiedServers
 
 DELIVERY_MS = 120_000
 IN_FLIGHT_MAX = 200
@@ -34,7 +35,7 @@ class KafkaPythonClients:
     `failures` lists the sends that the producer gave up on, and the clients that crashed or did not stop.
     """
 
-    def __init__(self, servers: Servers, history: History, topic: str) -> None:
+    def __init__(self, servers: ProxiedServers, history: History, topic: str) -> None:
         self._servers = servers
         self._history = history
         self._topic = topic

@@ -14,8 +14,9 @@ from contextlib import contextmanager
 
 from chronik.errors import ClusterTimeoutError
 from chronik.testing import Recording
+from tests.support.servers import NODES
 
-from .servers import NODES, Servers
+from .servers import ProxiedServers
 
 TARGET_LEADER_PROBABILITY = 0.7
 WAIT_FOR_HEALTH_PROBABILITY = 0.8
@@ -34,7 +35,7 @@ RUN_EACH_TIME_SCALE = 0.2
 class Faults:
     """Injects the faults of one run, records them in the history, and counts them by kind."""
 
-    def __init__(self, servers: Servers, history: Recording, topic: str, seed: int) -> None:
+    def __init__(self, servers: ProxiedServers, history: Recording, topic: str, seed: int) -> None:
         self._time_scale = 1.0
         self._servers = servers
         self._network = servers.network
@@ -67,7 +68,7 @@ class Faults:
     def heal(self) -> None:
         """Restarts stopped nodes, restores all links, and waits until the cluster is healthy."""
         for id in NODES:
-            if not self._servers.is_running(id):
+            if not self._servers.nodes[id].is_running():
                 self._servers.start(id)
         self._network.recover()
         self._wait_until_healthy()
@@ -76,7 +77,7 @@ class Faults:
 
     def kill_leader(self) -> None:
         self._wait_until_healthy()
-        leader = self._servers.leader(self._topic)
+        leader = self._servers.nodes.leader(self._topic)
         if leader < 0:
             return
         self.leader_kills_ns.append(time.monotonic_ns())
@@ -216,7 +217,7 @@ class Faults:
         self._network.recover()
 
     def _choose_node(self) -> int:
-        leader = self._servers.leader(self._topic)
+        leader = self._servers.nodes.leader(self._topic)
         return (
             leader if leader > 0 and self._random.random() < TARGET_LEADER_PROBABILITY else self._random.choice(NODES)
         )
@@ -230,7 +231,7 @@ class Faults:
         time.sleep(self._time_scale * self._random.uniform(*seconds))
 
     def _wait_until_healthy(self) -> None:
-        self._servers.wait_until_healthy(self._topic, self._recovery_seconds)
+        self._servers.nodes.wait_until_healthy([self._topic])
 
     def _wait_for_a_write(self) -> None:
         try:

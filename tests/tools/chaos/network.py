@@ -12,29 +12,22 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from pathlib import Path
 
+from tests.support.listeners import HOST
+
 PROXY = Path(__file__).with_name("proxy.py")
-
-
-@dataclass(frozen=True)
-class ListenAddresses:
-    """The addresses on which a node listens, behind the proxies."""
-
-    kafka: str
-    pinned: str
-    raft: str
 
 
 class Network:
     """Controls the proxy process that carries all links. Traffic flows normally until a fault is injected."""
 
-    def __init__(self, nodes: Mapping[int, ListenAddresses]) -> None:
+    def __init__(self, nodes: Mapping[int, Mapping[str, int]]) -> None:
+        """`nodes` has the `kafka`, `pinned` and `raft` ports on which each node listens, behind the proxies."""
         self._nodes = tuple(nodes)
-        links = [(f"client>{id}", listen.kafka) for id, listen in nodes.items()]
-        links += [(f"client>{id}-pinned", listen.pinned) for id, listen in nodes.items()]
-        links += [(f"{a}>{b}", nodes[b].raft) for a in nodes for b in nodes if a != b]
+        links = [(f"client>{id}", f"{HOST}:{ports['kafka']}") for id, ports in nodes.items()]
+        links += [(f"client>{id}-pinned", f"{HOST}:{ports['pinned']}") for id, ports in nodes.items()]
+        links += [(f"{a}>{b}", f"{HOST}:{nodes[b]['raft']}") for a in nodes for b in nodes if a != b]
         self._names = [name for name, _ in links]
         self._lock = threading.Lock()
         self._process = subprocess.Popen(

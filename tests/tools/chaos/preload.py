@@ -13,8 +13,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 from confluent_kafka.admin import AdminClient, NewTopic, OffsetSpec
 
 from chronik.testing import wait_for
-
-from .servers import NODES
+from tests.support.servers import NODES
 
 PARTITIONS_PER_TOPIC = 1_000
 VALUE_BYTES = 100_000

@@ -10,11 +10,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from chronik.testing import Connection, Recording
+from tests.support.servers import NODES
 
 from .clients import KafkaPythonClients
 from .faults import Faults
 from .preload import PreloadedData
-from .servers import NODES, Servers
+from .servers import ProxiedServers
 
 TOPIC = "chaos"
 HISTORY_FILE = "history.jsonl"
@@ -51,7 +52,7 @@ def run(
     """
     folder.mkdir(parents=True, exist_ok=True)
     result = RunResult(seed, folder)
-    servers = Servers(folder, read_gate=read_gate)
+    servers = ProxiedServers(folder, {} if read_gate else {"chronik.test.gate": "off"})
     try:
         create_topics(servers, preload)
         history = Recording(servers.addresses, TOPIC, pinned=servers.pinned_addresses, seed=seed)
@@ -70,9 +71,9 @@ def run(
             result.problems.append(str(check_result))
         result.failovers_seconds = measure_failovers(folder / HISTORY_FILE, faults.leader_kills_ns)
         result.problems += servers.unexpected_exits()
-        result.problems += [f"node {id} panicked, see its log" for id in NODES if "panicked" in servers.log(id)]
+        result.problems += [f"node {id} panicked, see its log" for id in NODES if "panicked" in servers.nodes[id].log()]
         if timeline or result.problems:
-            logs = {id: servers.log(id) for id in NODES}
+            logs = {id: servers.nodes[id].log() for id in NODES}
             # Leave out the checker's anomalies, because the timeline page marks them itself.
             others = [problem for problem in result.problems if problem != str(check_result)]
             servers.timeline.write(folder / TIMELINE_FILE, f"chaos, seed {seed}", history, logs, others)
@@ -81,17 +82,17 @@ def run(
     return result
 
 
-def create_topics(servers: Servers, preload: PreloadedData | None) -> None:
+def create_topics(servers: ProxiedServers, preload: PreloadedData | None) -> None:
     """Creates the history's topic, waits until all its replicas are in sync, and writes the preloaded data."""
     with Connection(servers.addresses[NODES[0]]) as connection:
         connection.create_topic(TOPIC, 1, len(NODES))
-    servers.wait_until_healthy(TOPIC)
+    servers.nodes.wait_until_healthy([TOPIC])
     if preload:
         preload.write(servers.bootstrap_servers)
 
 
 def _run_workload(
-    servers: Servers,
+    servers: ProxiedServers,
     history: Recording,
     faults: Faults,
     inject_faults: Callable[[Faults], None],

@@ -53,7 +53,7 @@ def secured_server(
             f'org.apache.kafka.common.security.plain.PlainLoginModule required user_{user}="{password}";'
         ),
     }
-    with server(folder, ports["PLAINTEXT"], **settings) as port:
+    with server(folder, **settings) as port:
         set_scram_credentials(port, user, password)
         yield ports
 

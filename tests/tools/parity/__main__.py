@@ -9,15 +9,19 @@ broker for the areas that have no settings of their own.
 from __future__ import annotations
 
 import argparse
+import shutil
 import sys
-from collections.abc import Iterator
-from contextlib import ExitStack
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from itertools import groupby
 from typing import Any
 
+from tests.support.apache_kafka import missing_tool, single_kafka
+from tests.support.paths import ROOT
+
 from . import identities, recording
+from .broker import wait_for_coordinators
 from .compare import IntentionalDifferences, differences
-from .reference import apache_kafka, missing_tool
 from .scenarios import AREAS, SETTINGS, run_area, settings
 from .subject import chronik_broker
 
@@ -59,13 +63,24 @@ def run_areas(options: argparse.Namespace) -> Iterator[tuple[str, dict[str, Any]
             broker_settings = dict(area_settings)
             reference = options.kafka if broker_settings == SETTINGS else None
             if not (options.recorded or reference):
-                reference = brokers.enter_context(apache_kafka(broker_settings))
+                reference = brokers.enter_context(kafka_broker(broker_settings))
             subject = brokers.enter_context(chronik_broker(broker_settings))
             for area in areas:
                 kafka = recording.read(area) if options.recorded else recording.as_json(run_area(area, reference))
                 if options.record:
                     recording.write(area, kafka)
                 yield area, kafka, recording.as_json(run_area(area, subject))
+
+
+@contextmanager
+def kafka_broker(broker_settings: Mapping[str, str]) -> Iterator[str]:
+    """Runs Apache Kafka and yields its address. Its output is kept in `target/parity/kafka.log`."""
+    data = ROOT / "target" / "parity" / "kafka"
+    shutil.rmtree(data, ignore_errors=True)
+    with single_kafka(data, broker_settings) as kafka:
+        wait_for_coordinators(kafka.address)
+        yield kafka.address
+    shutil.rmtree(data)
 
 
 def _sorted_settings(area: str) -> list[tuple[str, str]]:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from tests.support.apache_kafka import VERSION
+
 from .compare import HERE
-from .reference import VERSION
 
 FOLDER = HERE / f"kafka-{VERSION}"
 WIDTH = 120

@@ -11,9 +11,10 @@ from typing import Any
 
 from kafka.protocol.admin import AlterUserScramCredentialsRequest, CreateAclsRequest
 
+from tests.support.listeners import PROTOCOL_MAP_KEY
+
 from . import configs
 from .broker import Broker, error_name
-from .listeners import PROTOCOL_MAP_KEY
 from .sasl import BEARER, HOUR_MS, PLAIN, SHA_256, SHA_512, Token, authenticate, salt_password, scram_tokens
 
 PASSWORD = "secret"

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import tempfile
 import warnings
 from collections.abc import Iterator, Mapping
@@ -11,11 +9,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 import chronik
-from chronik.testing import wait_for
+from tests.support.listeners import HOST, PROTOCOL_MAP_KEY
 from tests.support.ports import free_ports
+from tests.support.servers import single_server
 
-from .broker import READY_SECONDS, wait_for_coordinators
-from .listeners import HOST, PROTOCOL_MAP_KEY, Listeners
+from .broker import wait_for_coordinators
 
 
 @contextmanager
@@ -42,21 +40,9 @@ def _embedded_cluster(settings: Mapping[str, str]) -> Iterator[str]:
 
 @contextmanager
 def _server_process(settings: Mapping[str, str]) -> Iterator[str]:
-    port, raft_port = free_ports(2)
-    listeners = Listeners(settings, PLAINTEXT=port)
-    with tempfile.TemporaryDirectory(prefix="chronik-parity-") as folder:
-        log = Path(folder, "log")
-        command = [str(Path(sys.executable).parent / "chronik-server"), "--data-dir", f"{folder}/data"]
-        command += ["--raft-addr", f"{HOST}:{raft_port}", "--rack", "rack-1", "--durability", "os"]
-        for name, value in listeners.settings.items():
-            command += ["--set", f"{name}={value}"]
-        with log.open("wb") as output, subprocess.Popen(command, stdout=output, stderr=output) as process:
-            try:
-                wait_for(
-                    lambda: process.poll() is not None or listeners.are_listening(), READY_SECONDS, "chronik-server"
-                )
-                if process.poll() is not None:
-                    raise RuntimeError(f"chronik-server exited during startup: {log.read_text()}")
-                yield f"{HOST}:{port}"
-            finally:
-                process.kill()
+    flags = [f"--raft-addr={HOST}:{free_ports(1)[0]}", "--rack=rack-1", "--durability=os"]
+    with (
+        tempfile.TemporaryDirectory(prefix="chronik-parity-") as folder,
+        single_server(Path(folder, "data"), *flags, settings=settings) as server,
+    ):
+        yield server.address

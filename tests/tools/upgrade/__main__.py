@@ -7,7 +7,7 @@ import shutil
 import tempfile
 from pathlib import Path
 
-from tests.tools.chaos.servers import SERVER_BINARY
+from tests.support.servers import SERVER
 
 from . import old_release
 from .run import run
@@ -29,7 +29,7 @@ def main() -> None:
 def upgrade_from(old: Path) -> None:
     folder = Path(tempfile.mkdtemp(prefix="chronik-upgrade-"))
     try:
-        run(folder, old=old.absolute(), new=SERVER_BINARY)
+        run(folder, old=old.absolute(), new=SERVER)
     except BaseException:
         print(f"failed; the logs and data directories are in {folder}")
         raise

@@ -9,11 +9,12 @@ from typing import Any
 
 import chronik
 from chronik.testing import Connection, wait_for
+from tests.support.servers import NODES
 from tests.tools.parity.broker import Broker
 from tests.tools.parity.every_request import RequestCatalog
 from tests.tools.parity.secured import Operation, Resource, acl, credential
 
-from .servers import NODES, TIMEOUT_SECONDS, Servers
+from .servers import TIMEOUT_SECONDS, SecuredServers
 
 TOPIC, BROKER, GROUP = 2, 4, 32
 DYNAMIC_SOURCES = {1, 2, 3, 8}
@@ -52,7 +53,7 @@ def request_ok(
 class Admin:
     """Sends admin requests and remembers the acknowledged changes, to detect a node that skips or reverts one."""
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: SecuredServers) -> None:
         self._servers = servers
         self._retention: dict[str, str] = {}
 

@@ -11,7 +11,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 
 from chronik.testing import Connection, wait_for
 
-from .servers import TIMEOUT_SECONDS, Servers
+from .servers import TIMEOUT_SECONDS, SecuredServers
 
 ORDERS, PAYMENTS = "orders", "payments"
 PARTITIONS = 3
@@ -27,7 +27,7 @@ class Load:
     Record values are consecutive numbers. Number n goes to partition n % PARTITIONS of `orders`.
     """
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: SecuredServers) -> None:
         self._settings = servers.client_settings()
         with Connection(servers.addresses[1], timeout=TIMEOUT_SECONDS) as connection:
             for topic in (ORDERS, PAYMENTS):

@@ -8,18 +8,20 @@ from contextlib import closing
 from pathlib import Path
 
 from chronik.testing import wait_for
+from tests.support.listeners import HOST
+from tests.support.servers import NODES, Server
 
 from .admin import Admin
 from .load import Load
-from .servers import ENVIRONMENT, NODES, TIMEOUT_SECONDS, Servers
+from .servers import TIMEOUT_SECONDS, SecuredServers
 
 LATEST_LEVEL = 5
 
 
 def run(folder: Path, *, old: Path, new: Path) -> None:
-    with closing(Servers(folder)) as servers:
+    with closing(SecuredServers(folder)) as servers:
         for id in NODES:
-            servers.start(id, old)
+            servers.spawn(id, old)
         servers.wait_until_in_sync()
         with closing(Load(servers)) as load:
             Upgrade(servers, load, old, new).run()
@@ -29,8 +31,8 @@ def run(folder: Path, *, old: Path, new: Path) -> None:
         check_logs(servers)
 
 
-def check_logs(servers: Servers) -> None:
-    lines = [line for id in NODES for line in servers.log(id).splitlines()]
+def check_logs(servers: SecuredServers) -> None:
+    lines = [line for id in NODES for line in servers[id].log().splitlines()]
     errors = [line for line in lines if any(word in line for word in ("ERROR", "panicked", "decode"))]
     assert not errors, "\n".join(errors)
 
@@ -42,7 +44,7 @@ def checksums(folder: Path) -> dict[Path, bytes]:
 class Upgrade:
     """The steps of the procedure, on a cluster under load whose nodes all start with the old binary."""
 
-    def __init__(self, servers: Servers, load: Load, old: Path, new: Path) -> None:
+    def __init__(self, servers: SecuredServers, load: Load, old: Path, new: Path) -> None:
         self._servers, self._load, self._old, self._new = servers, load, old, new
         self._old_version = subprocess.check_output([old, "-V"], text=True).split()[-1]
         self._admin = Admin(servers)
@@ -54,7 +56,7 @@ class Upgrade:
             self._check_level_cannot_be_raised()
             self._restart_with(id, self._new)
         notice = f"all nodes support level {LATEST_LEVEL}"
-        wait_for(lambda: notice in self._servers.log(1), TIMEOUT_SECONDS, "the notice in the log")
+        wait_for(lambda: notice in self._servers[1].log(), TIMEOUT_SECONDS, "the notice in the log")
         for id in reversed(NODES):
             self._restart_with(id, self._old)
             self._check_level_cannot_be_raised()
@@ -68,13 +70,13 @@ class Upgrade:
         self._servers.stop(3)
         self._check_old_binary_rejects_data_dir(3)
         self._check_old_binary_cannot_join(3)
-        self._servers.start(3, self._new)
+        self._servers.spawn(3, self._new)
         self._exercise_and_check_cluster()
 
     def _restart_with(self, id: int, binary: Path) -> None:
         self._servers.stop(id)
         self._load.wait_for_progress()
-        self._servers.start(id, binary)
+        self._servers.spawn(id, binary)
         self._binaries[id] = binary
         self._exercise_and_check_cluster()
 
@@ -99,32 +101,30 @@ class Upgrade:
             assert all(f"node {id} runs release {self._old_version}" in output for id in outdated), output
 
     def _check_old_binary_rejects_data_dir(self, id: int) -> None:
-        before = checksums(self._servers.data_dir(id))
+        before = checksums(self._servers[id].data)
         status, output = self._servers.run(self._old, id)
         print("old binary on its directory:", output.splitlines()[-1])
         assert status == 1
         # Release 0.1 does not know levels, so it reports the file that stores them as corrupt.
         assert ("node/identity" if self._old_version == "0.1.0" else f"level {LATEST_LEVEL}") in output, output
-        assert checksums(self._servers.data_dir(id)) == before
+        assert checksums(self._servers[id].data) == before
 
     def _check_old_binary_cannot_join(self, id: int) -> None:
         """Starts the old binary with an empty data directory, first as an initial node and then with --join."""
         servers = self._servers
         requirement = f"the cluster requires level {LATEST_LEVEL}"
         reason = f"{requirement}, but node {id} runs release {self._old_version}"
-        for name, arguments in {"rejoin": [], "join": ["--join", servers.raft_addresses[1]]}.items():
-            path, logged = servers.folder / f"{name}.log", servers.log(1).count(reason)
-            command = servers.command(self._old, id, "--data-dir", str(servers.folder / name), *arguments)
-            with path.open("wb") as log, subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log) as process:
-                try:
-                    if arguments and self._old_version != "0.1.0":
-                        # A release that knows levels gives up at the handshake, before it sends its join request.
-                        wait_for(lambda path=path: requirement in path.read_text(), TIMEOUT_SECONDS, requirement)
-                    else:
-                        wait_for(lambda n=logged: servers.log(1).count(reason) >= n + 3, TIMEOUT_SECONDS, reason)
-                finally:
-                    process.kill()
-            assert "is ready" not in path.read_text()
+        for name, arguments in {"rejoin": [], "join": ["--join", f"{HOST}:{servers[1].ports['raft']}"]}.items():
+            data, logged = servers[id].data.with_name(name), servers[1].log().count(reason)
+            command = servers.command(self._old, id, "--data-dir", str(data), *arguments)
+            with closing(Server(command, servers[id].ports, data, data.with_suffix(".log"))) as old:
+                old.spawn()
+                if arguments and self._old_version != "0.1.0":
+                    # A release that knows levels gives up at the handshake, before it sends its join request.
+                    old.wait_for_log(requirement)
+                else:
+                    wait_for(lambda n=logged: servers[1].log().count(reason) >= n + 3, TIMEOUT_SECONDS, reason)
+            assert "is ready" not in old.log()
             # Release 0.1 can show the reason only in response to --join.
             expected = reason if self._old_version == "0.1.0" else requirement
-            assert not arguments or expected in path.read_text()
+            assert not arguments or expected in old.log()

@@ -2,55 +2,43 @@
 
 from __future__ import annotations
 
-import json
-import os
 import secrets
 import ssl
 import subprocess
 from pathlib import Path
 
-import chronik
 from chronik._kafka.connection import credential_registry
-from chronik.testing import Connection, wait_for
 from tests.support.certificates import CertificateAuthority
-from tests.support.ports import free_ports
+from tests.support.listeners import HOST
+from tests.support.servers import ENVIRONMENT, Servers, free_node_ports, server_cluster
 
-NODES = (1, 2, 3)
 TIMEOUT_SECONDS = 90.0
 USER = "admin"
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "RUST_LOG"))}
 
 
-class Servers:
+class SecuredServers(Servers):
     """The server processes. The configuration, data directory and log of every node are under one folder."""
 
     def __init__(self, folder: Path) -> None:
-        self.folder = folder
         self._authority = CertificateAuthority(folder / "authority")
         self._password, self._secret = secrets.token_hex(8), secrets.token_hex(32)
-        self.addresses = {id: f"127.0.0.1:{port}" for id, port in zip(NODES, free_ports(3), strict=True)}
-        self.raft_addresses = {id: f"127.0.0.1:{port}" for id, port in zip(NODES, free_ports(3), strict=True)}
-        self._running: dict[int, subprocess.Popen[bytes]] = {}
+        ports = free_node_ports("kafka", "raft")
+        super().__init__(server_cluster(folder, lambda node: self._config(node, ports[node]["kafka"]), ports=ports))
         context = ssl.create_default_context(cafile=self._authority.certificate)
         # The test certificates lack extensions that Python 3.13 requires by default.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        for id in NODES:
-            self._write_configuration(id)
-            credential_registry.register(
-                self.addresses[id], credential_registry.Credentials(USER, self._password, context)
-            )
+        for address in self.addresses.values():
+            credential_registry.register(address, credential_registry.Credentials(USER, self._password, context))
 
     def close(self) -> None:
-        for process in self._running.values():
-            process.kill()
-            process.wait()
+        self.kill()
         for address in self.addresses.values():
             credential_registry.unregister(address)
 
     def client_settings(self) -> dict[str, str]:
         """Returns the settings for a librdkafka client."""
         return {
-            "bootstrap.servers": ",".join(self.addresses.values()),
+            "bootstrap.servers": self.bootstrap_servers,
             "security.protocol": "SASL_SSL",
             "ssl.ca.location": str(self._authority.certificate),
             "sasl.mechanism": "PLAIN",
@@ -60,14 +48,8 @@ class Servers:
             "log_level": "0",
         }
 
-    def data_dir(self, id: int) -> Path:
-        return self.folder / f"data{id}"
-
-    def log(self, id: int) -> str:
-        return (self.folder / f"node{id}.log").read_text(errors="replace")
-
-    def command(self, binary: Path, id: int, *arguments: str) -> list[str]:
-        return [str(binary), "--config", str(self.folder / f"node{id}.toml"), *arguments]
+    def command(self, binary: Path, id: int, *arguments: str) -> list[str | Path]:
+        return [binary, *self[id].command[1:], *arguments]
 
     def run(self, binary: Path, id: int, *arguments: str) -> tuple[int, str]:
         """Runs a command with the configuration of a node. Returns the exit status and all output."""
@@ -77,37 +59,23 @@ class Servers:
         )
         return result.returncode, result.stdout + result.stderr
 
-    def start(self, id: int, binary: Path) -> None:
-        with (self.folder / f"node{id}.log").open("ab") as log:
-            self._running[id] = subprocess.Popen(self.command(binary, id), env=ENVIRONMENT, stdout=log, stderr=log)
+    def spawn(self, id: int, binary: Path) -> None:
+        self[id].command = self.command(binary, id)
+        self[id].spawn()
 
     def stop(self, id: int) -> None:
-        self._running[id].terminate()
-        status = self._running[id].wait(TIMEOUT_SECONDS)
-        del self._running[id]
+        status = self[id].terminate()
         assert status == 0, f"node {id} exited with status {status}"
 
     def wait_until_in_sync(self) -> None:
         """Waits until all replicas are in sync, as an operator does before stopping the next node."""
-        wait_for(lambda: all(map(self._reports_all_in_sync, NODES)), TIMEOUT_SECONDS, "all replicas to be in sync")
+        self.wait_until_healthy(topics=None)
 
-    def _reports_all_in_sync(self, id: int) -> bool:
-        assert self._running[id].poll() is None, f"node {id} has exited"
-        try:
-            with Connection(self.addresses[id]) as connection:
-                metadata = connection.metadata()
-        except chronik.ChronikError:
-            return False
-        partitions = [partition for topic in metadata.topics for partition in topic.partitions]
-        return len(metadata.brokers) == len(NODES) and all(
-            partition.leader > 0 and set(partition.in_sync) == set(partition.replicas) for partition in partitions
-        )
-
-    def _write_configuration(self, id: int) -> None:
+    def _config(self, id: int, port: int) -> dict[str, object]:
         keystore = str(self._authority.issue(f"node{id}"))
         module = "org.apache.kafka.common.security.plain.PlainLoginModule"
         config = {
-            "listeners": f"CLIENTS://{self.addresses[id]}",
+            "listeners": f"CLIENTS://{HOST}:{port}",
             "listener.security.protocol.map": "CLIENTS:SASL_SSL",
             "ssl.keystore.location": keystore,
             "sasl.enabled.mechanisms": "SCRAM-SHA-256,PLAIN",
@@ -122,10 +90,4 @@ class Servers:
             "transaction.state.log.num.partitions": "3",
             "share.coordinator.state.topic.num.partitions": "3",
         }
-        lines = [f"node_id = {id}", f'data_dir = "{self.data_dir(id)}"', "shards = 2"]
-        lines += ["replication_factor = 3", "min_insync_replicas = 2"]
-        for peer in NODES:
-            lines += ["[[peers]]", f"id = {peer}", f'addr = "{self.addresses[peer]}"']
-            lines += [f'raft = "{self.raft_addresses[peer]}"']
-        lines += ["[config]", *(f'"{name}" = {json.dumps(value)}' for name, value in config.items())]
-        (self.folder / f"node{id}.toml").write_text("\n".join(lines) + "\n")
+        return {"shards": 2, "replication_factor": 3, "min_insync_replicas": 2, "config": config}

@@ -12,8 +12,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+from tests.support.apache_kafka import TIMEOUT_SECONDS, java
+
 from .. import recording
-from ..reference import START_SECONDS, java
 from .cases import KINDS
 
 NAME = "identities"
@@ -30,7 +31,7 @@ def compare_with_recording(*, record: bool) -> list[str]:
     cases = [(kind, case) for kind, generate in KINDS.items() for case in generate()]
     lines = "\n".join(json.dumps({"kind": kind} | case) for kind, case in cases)
     command = java("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", str(Path(__file__).with_name("Identities.java")))
-    output = subprocess.run(command, input=lines.encode(), stdout=subprocess.PIPE, check=True, timeout=START_SECONDS)
+    output = subprocess.run(command, input=lines.encode(), stdout=subprocess.PIPE, check=True, timeout=TIMEOUT_SECONDS)
     results: dict[str, list[dict[str, Any]]] = {kind: [] for kind in KINDS}
     for (kind, case), line in zip(cases, output.stdout.splitlines(), strict=True):
         results[kind].append(case | {"kafka": json.loads(line)})
