@@ -404,7 +404,10 @@ static BROKERS: &[(&str, &str)] = &[
         "How long the group coordinator waits before it retries initializing the state of a share group's \
          partition.",
     ),
-    ("group.share.max.share.sessions", "The maximum number of share sessions on one broker."),
+    (
+        "group.share.max.share.sessions",
+        "The maximum number of share sessions on one broker. Values above 2,000 count as 2,000.",
+    ),
     ("group.share.max.size", "The maximum number of members of a share group."),
     ("group.streams.max.size", "The maximum number of members of a streams group."),
     (

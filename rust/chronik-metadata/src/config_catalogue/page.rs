@@ -1,10 +1,12 @@
-//! Generates the settings page of the manual, `docs/reference/settings.md`, from the catalogue and tests that it is up
-//! to date.
+//! Generates `docs/reference/settings.md` from the catalogue and tests that it is up to date.
 
 use std::fmt::Write;
 use std::path::Path;
 
-use super::{ConfigEffect, ConfigKey, ConfigScope, broker_keys, descriptions, group_keys, topic_keys};
+use super::security::AUTHENTICATING_CLASSES;
+use super::{
+    ConfigEffect, ConfigKey, ConfigScope, ValueRule, broker_keys, descriptions, group_keys, topic_keys,
+};
 
 const INTRODUCTION: &str = "# Settings
 
@@ -21,20 +23,31 @@ Topic settings, group settings and the broker settings marked as dynamic can be 
 `chronik configs`, `kafka-configs.sh` or any admin client. A topic or group that does not set a value uses the
 corresponding broker setting.
 
-The defaults in the tables are Kafka's, with a few [differences](../concepts/differences.md). Two environments override some of them:
+The defaults in the tables are Kafka's, with a few [differences](../concepts/differences.md).
+Two environments override some of them:
 
 - A [server](chronik-server.md#settings) has its own defaults for addresses, directories, the segment size and
   `min.insync.replicas`.
-- A [cluster in a test process](../testing/pytest.md) has no initial rebalance delay, 100 ms heartbeats for the consumer, share and
-  streams protocols, a minimum session timeout of 1 ms, and 4 partitions in `__consumer_offsets` and
-  `__transaction_state`. It does not balance leaders automatically.
+- A test cluster has [defaults that avoid waiting](test-defaults.md).
+
+Some [limits](limits.md), such as those on batches, fetches and connections, apply even if a setting is higher.
+";
+
+const RESTRICTED: &str = "
+## Settings that can prevent the start
+
+chronik does not implement these settings, and ignoring them would be unsafe. A broker with any other value does not start,
+and such a topic setting is rejected.
+
+| Name | Applies to | Accepted values |
+|---|---|---|
 ";
 
 const WITHOUT_EFFECT: &str = "
 ## Settings without effect
 
-chronik stores these settings and returns them from DescribeConfigs, but they do not change its behaviour. It warns about
-a broker setting at startup, and about a topic setting in the broker's log.
+chronik validates these settings, stores them and returns them from DescribeConfigs, but they do not change its behaviour.
+It warns about a broker setting at startup, and about a topic setting in the broker's log.
 ";
 
 fn render_page() -> String {
@@ -42,12 +55,18 @@ fn render_page() -> String {
     append_table(&mut page, "Topics", topic_keys(), descriptions::describe_topic_key, false);
     append_table(&mut page, "Groups", group_keys(), descriptions::describe_group_key, false);
     append_table(&mut page, "Brokers", broker_keys(), descriptions::describe_broker_key, true);
+    let resource_types = [("Topics", topic_keys()), ("Groups", group_keys()), ("Brokers", broker_keys())];
+    page.push_str(RESTRICTED);
+    for (resource_type, keys) in resource_types {
+        for key in without_effect(keys) {
+            if let Some(values) = restriction(key) {
+                let _ = writeln!(page, "| `{}` | {resource_type} | {values} |", key.name);
+            }
+        }
+    }
     page.push_str(WITHOUT_EFFECT);
-    for (resource_type, keys) in
-        [("Topics", topic_keys()), ("Groups", group_keys()), ("Brokers", broker_keys())]
-    {
-        let names: Vec<_> =
-            keys.iter().filter(|key| key.effect == ConfigEffect::None && !key.is_internal()).collect();
+    for (resource_type, keys) in resource_types {
+        let names: Vec<_> = without_effect(keys).filter(|key| restriction(key).is_none()).collect();
         let _ = write!(page, "\n{resource_type}:\n");
         let mut line = String::new();
         for (index, key) in names.iter().enumerate() {
@@ -62,6 +81,19 @@ fn render_page() -> String {
         let _ = writeln!(page, "{line}");
     }
     page
+}
+
+fn without_effect(keys: &[ConfigKey]) -> impl Iterator<Item = &ConfigKey> {
+    keys.iter().filter(|key| key.effect == ConfigEffect::None && !key.is_internal())
+}
+
+/// Returns the accepted values of a setting for which Apache Kafka accepts more.
+fn restriction(key: &ConfigKey) -> Option<&'static str> {
+    if key.rule == ValueRule::OnlyFalse {
+        Some("`false`")
+    } else {
+        AUTHENTICATING_CLASSES.contains(&key.name).then_some("empty, or a class in `org.apache.kafka`")
+    }
 }
 
 fn append_table(

@@ -29,7 +29,7 @@ const AUTHORIZERS: [&str; 4] = [
 ];
 
 /// Settings that name a Java class that takes part in authenticating clients.
-const AUTHENTICATING_CLASSES: [&str; 4] = [
+pub(super) const AUTHENTICATING_CLASSES: [&str; 4] = [
     "principal.builder.class",
     "sasl.oauthbearer.jwt.validator.class",
     "sasl.server.callback.handler.class",
