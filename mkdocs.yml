@@ -27,53 +27,67 @@ validation:
 not_in_nav: /repository/
 
 nav:
-  - Overview: index.md
+  - Contents: README.md
+  - Overview: repository/README.md
   - Start:
+      - start/install.md
       - start/first-test.md
+      - start/first-server.md
   - Testing:
       - testing/migrating.md
-      - testing/recipes.md
       - testing/pytest.md
       - testing/records.md
+      - testing/schemas.md
       - testing/client-faults.md
       - testing/node-faults.md
       - testing/cluster-control.md
       - testing/snapshots.md
       - testing/security.md
       - testing/timeline.md
+      - testing/recipes.md
       - testing/integrations.md
-      - testing/environments.md
       - testing/troubleshooting.md
   - Operating:
-      - operating/schema-registry.md
       - operating/deploy.md
-      - operating/runbooks.md
-      - operating/operations.md
-      - operating/scaling.md
       - operating/kubernetes.md
+      - operating/security.md
+      - operating/schema-registry.md
+      - operating/monitoring.md
+      - operating/scaling.md
+      - operating/restart-and-upgrade.md
       - operating/backup.md
       - operating/recovery.md
-      - operating/restart-and-upgrade.md
-      - operating/security.md
-      - operating/web-ui.md
   - Concepts:
+      - concepts/how-it-works.md
+      - concepts/follower-reads.md
       - concepts/durability.md
       - concepts/guarantees.md
       - concepts/differences.md
+      - concepts/glossary.md
   - Reference:
-      - reference/api.md
+      - Python:
+          - reference/python/cluster.md
+          - reference/python/node.md
+          - reference/python/records.md
+          - reference/python/testing.md
+          - reference/python/testcontainers.md
+          - reference/python/errors.md
+      - reference/pytest.md
       - reference/chronik.md
       - reference/chronik-server.md
-      - reference/metrics.md
       - reference/settings.md
+      - reference/test-defaults.md
+      - reference/metrics.md
+      - reference/limits.md
       - reference/kafka-apis.md
+      - reference/schema-compatibility.md
       - reference/clients.md
       - reference/platforms.md
       - reference/benchmarks.md
-      - reference/limits.md
+      - reference/versioning.md
   - Internals:
-      - internals/data-format.md
-  - Contributing:
-      - repository/CONTRIBUTING.md
       - repository/rust/README.md
+      - internals/data-format.md
+      - internals/testing.md
       - repository/tests/README.md
+      - repository/CONTRIBUTING.md

@@ -1,4 +1,4 @@
-"""Runs each example in docs/testing/integrations.md as a reader would, in an environment that has the frameworks."""
+"""Runs the framework examples in docs/testing/integrations.md as a reader would, in an environment of their own."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ import pytest
 
 from tests.clients.builds import BUILD_DIR, ToolMissingError, streams
 from tests.support.environments import NESTED_PYTEST, ensure_environment, link_chronik
-from tests.support.markdown import Block, code_blocks
-from tests.support.paths import DOCS, ROOT
+from tests.support.markdown import Block, framework_blocks
+from tests.support.paths import ROOT
 
 REQUIREMENTS = ROOT / "tests" / "frameworks.txt"
-EXAMPLES = [block for block in code_blocks(DOCS / "testing/integrations.md") if block.language == "python"]
+EXAMPLES = [block for block in framework_blocks() if block.language == "python"]
 CHRONIK_FRAME = re.compile(r"chronik/[\w/]+\.py:\d+: in ")
 
 pytestmark = [

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import ast
+import dataclasses
+import importlib
 import inspect
 import re
 
@@ -10,17 +12,54 @@ import pytest
 
 import chronik
 from tests.support.markdown import code_blocks
-from tests.tools.manual import api_reference, chart
+from tests.tools.manual import api_reference, chart, cluster_defaults
+from tests.tools.manual.reference_layout import PAGES, TASKS
+
+PUBLIC = {name: value for page in PAGES for name, value in api_reference.entries(page).items()}
+CLASSES = {value.__name__: value for value in PUBLIC.values() if inspect.isclass(value)}
+REMEDY = "run: .venv/bin/python -m tests.tools.manual"
 
 
-@pytest.mark.parametrize("generator", [api_reference, chart], ids=["api", "chart"])
+def describes(docstring: str, name: str) -> bool:
+    """Whether a docstring has an entry for an argument or attribute."""
+    return bool(re.search(rf"^ +\**(\w+, )*{name}(, \w+)*:", docstring, re.MULTILINE))
+
+
+def field_names(owner: type) -> list[str]:
+    """Returns the public fields of a dataclass or named tuple."""
+    if dataclasses.is_dataclass(owner):
+        return [field.name for field in dataclasses.fields(owner) if not field.name.startswith("_")]
+    return list(getattr(owner, "_fields", ()))
+
+
+@pytest.mark.parametrize("generator", [cluster_defaults, chart], ids=["defaults", "chart"])
 def test_a_generated_file_is_current(generator):
-    assert generator.PATH.read_text() == generator.render(), "run: .venv/bin/python -m tests.tools.manual"
+    assert generator.PATH.read_text() == generator.render(), REMEDY
+
+
+def test_the_python_reference_is_current():
+    assert {path: path.read_text() for path in api_reference.FOLDER.iterdir()} == api_reference.render_pages(), REMEDY
+
+
+def test_the_layout_shows_every_exported_name_once():
+    exported = {name for page in PAGES for name in importlib.import_module(page.module).__all__}
+    assert sorted(name for page in PAGES for name in page.names.split()) == sorted(exported - {"__version__"})
+
+
+@pytest.mark.parametrize("owner", TASKS)
+def test_the_layout_gives_every_member_one_task(owner):
+    assert sorted(" ".join(TASKS[owner].values()).split()) == list(api_reference.members(CLASSES[owner]))
+
+
+def test_every_field_is_documented():
+    fields = [(owner, name) for owner in CLASSES.values() for name in field_names(owner)]
+    assert (chronik.LogLine, "level") in fields
+    assert [f"{owner.__name__}.{name}" for owner, name in fields if not describes(inspect.getdoc(owner), name)] == []
 
 
 def test_every_public_name_has_a_docstring():
     documented = {}
-    for name, value in api_reference.public_names():
+    for name, value in PUBLIC.items():
         if inspect.isclass(value) or inspect.isfunction(value):
             documented[name] = value
         if inspect.isclass(value):
@@ -39,13 +78,15 @@ def test_every_argument_is_documented(owner):
         f"{name}({argument})"
         for name, method, text in described
         for argument in inspect.signature(method).parameters
-        if argument not in ("self", "cls") and not re.search(rf"^ +\**(\w+, )*{argument}(, \w+)*:", text, re.MULTILINE)
+        if argument not in ("self", "cls") and not describes(text, argument)
     ]
     assert missing == []
 
 
 def test_the_examples_are_python_and_use_methods_that_exist():
-    examples = [block for block in code_blocks(api_reference.PATH) if block.language == "python"]
+    examples = [
+        block for page in api_reference.FOLDER.iterdir() for block in code_blocks(page) if block.language == "python"
+    ]
     used = {
         node.attr
         for block in examples

@@ -1,6 +1,7 @@
 """Checks the code, commands and references in the README, the pages under docs/ and the examples.
 
 - Each `python` block runs on its own in an empty folder: under pytest if it defines a test, otherwise as a script.
+  If "It prints:" and a `text` block follow, that must be its output.
   `test_frameworks.py` runs the framework examples, and `test_generated.py` checks the fragments in the API reference.
 - Each `toml` block must pass `chronik-server --check` without a warning. If the block configures pytest instead,
   pytest runs with it on free ports.
@@ -9,7 +10,7 @@
   or the crate names. For `docker` and `sudo`, only the named files and the flags passed to the server are checked.
 - The servers in the README and in the section "Three nodes" of docs/operating/deploy.md are started on free ports.
   `test_runbooks.py` runs the runbooks.
-- Links and anchors must resolve, guarantees must name existing tests, quoted log lines must occur in the sources, and
+- Guarantees must name existing tests, quoted log lines must occur in the sources, and
   docs/reference/chronik-server.md must list every flag and environment variable.
 """
 
@@ -32,16 +33,14 @@ from confluent_kafka.admin import AdminClient
 import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.environments import NESTED_PYTEST
-from tests.support.markdown import Block, code_blocks, page_name
+from tests.support.markdown import Block, code_blocks, framework_blocks, page_name, prose
 from tests.support.paths import DOCS, ROOT, rust_crates
 from tests.support.ports import free_ports, is_listening
 
 BIN = Path(sys.executable).parent
 README = ROOT / "README.md"
 PAGES = [README, *sorted(DOCS.rglob("*.md"))]
-DEVELOPER_PAGES = ["CONTRIBUTING.md", "SECURITY.md", "rust/README.md", "tests/README.md"]
 EXAMPLES = sorted((ROOT / "examples").glob("*.py"))
-CHECKED_ELSEWHERE = ("integrations.md", "api.md", "runbooks.md")
 NEEDS_OPENSSL = pytest.mark.extended(reason="needs openssl")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith(("CHRONIK_", "PYTEST_"))} | {
     "PATH": f"{BIN}{os.pathsep}{os.environ['PATH']}",
@@ -50,11 +49,7 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.sta
 
 
 BLOCKS = [block for page in PAGES for block in code_blocks(page)]
-
-
-def prose(page: Path) -> str:
-    """Returns the text of a page without its fenced code blocks."""
-    return re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+CHECKED_ELSEWHERE = {*framework_blocks(), *(block for block in BLOCKS if block.page.parent.name == "python")}
 
 
 def inline_code(text: str) -> list[str]:
@@ -66,7 +61,7 @@ def page_marks(page: Path) -> list[pytest.MarkDecorator]:
 
 
 def parametrize_blocks(language: str) -> pytest.MarkDecorator:
-    chosen = [block for block in BLOCKS if block.language == language and block.page.name not in CHECKED_ELSEWHERE]
+    chosen = [block for block in BLOCKS if block.language == language and block not in CHECKED_ELSEWHERE]
     return pytest.mark.parametrize(
         "block", [pytest.param(block, marks=page_marks(block.page)) for block in chosen], ids=str
     )
@@ -78,20 +73,30 @@ def run(command: Iterable[str | Path], folder: Path) -> subprocess.CompletedProc
     )
 
 
-def run_python(script: Path, folder: Path, *, is_test: bool) -> None:
+def run_python(script: Path, folder: Path, *, is_test: bool) -> str:
     pytest_arguments = [*NESTED_PYTEST, "-q", "-p", "no:cacheprovider"] if is_test else []
     result = run([sys.executable, *pytest_arguments, script], folder)
     assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
 # Python code.
+
+
+def documented_output(block: Block) -> str | None:
+    match = re.search(
+        re.escape(block.text) + r"```\n\nIt prints:\n\n```text\n(.*?)```", block.page.read_text(), re.DOTALL
+    )
+    return match[1] if match else None
 
 
 @parametrize_blocks("python")
 def test_a_python_block_runs(block: Block, tmp_path: Path):
     script = tmp_path / "test_block.py"
     script.write_text(block.text)
-    run_python(script, tmp_path, is_test="def test_" in block.text)
+    output = run_python(script, tmp_path, is_test="def test_" in block.text)
+    if expected := documented_output(block):
+        assert output == expected
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=[path.name for path in EXAMPLES])
@@ -116,13 +121,9 @@ def test_no_example_can_hang():
     assert [name for name, code in programs.items() if can_hang(code)] == []
 
 
-def test_the_site_navigation_lists_every_page():
-    listed = set(re.findall(r"[\w/-]+\.md", (ROOT / "mkdocs.yml").read_text()))
-    assert {page.relative_to(DOCS).as_posix() for page in PAGES[1:]} <= listed
-
-
 def test_examples_and_code_blocks_are_discovered():
     assert len(EXAMPLES) >= 5
+    assert any(documented_output(block) for block in BLOCKS)
     # A `text` block shows output or a signature.
     assert {block.language for block in BLOCKS} - {"text"} == {"python", "sh", "toml"}, (
         "a code block has a language that no test checks"
@@ -327,6 +328,20 @@ def test_readme_server_commands_produce_and_consume_a_record(terminal: Terminal)
     wait_for(lambda: "hello" in terminal.output(1).read_text(), 30)
 
 
+def test_the_first_server_prints_what_the_page_shows_and_keeps_its_record(terminal: Terminal, tmp_path: Path):
+    start, commands, _ = code_blocks(DOCS / "start/first-server.md")
+    port = terminal.ports[9092]
+    steps = [(commands.text, documented_output(commands)), ("chronik consume greetings", "hello\n")]
+    for number, (script, expected) in enumerate(steps):
+        server = terminal.start(start.text, CHRONIK_KAFKA_PORT=str(port))
+        log = terminal.output(number)
+        wait_for(lambda log=log: "node 1 is ready" in log.read_text(), 30)
+        result = run(["env", f"CHRONIK_BOOTSTRAP_SERVER=localhost:{port}", "bash", "-ec", script], tmp_path)
+        assert result.stdout == expected, result.stderr
+        server.kill()
+        server.wait(10)
+
+
 def test_documented_commands_start_three_nodes_then_add_and_remove_one(terminal: Terminal, tmp_path: Path):
     (tmp_path / "examples").mkdir()
     for path in (ROOT / "examples").glob("*.toml"):
@@ -372,34 +387,7 @@ def test_client_connects_to_a_server_set_up_as_on_the_security_page(terminal: Te
     assert AdminClient(client).list_topics(timeout=20).brokers
 
 
-# Links and references.
-
-
-def anchors(page: Path) -> set[str]:
-    """Returns the anchors that GitHub generates for the headings of a page."""
-    headings = re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)
-    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
-
-
-@pytest.mark.parametrize(
-    "page",
-    [
-        *(pytest.param(page, id=page_name(page)) for page in PAGES),
-        *(pytest.param(ROOT / name, id=name) for name in DEVELOPER_PAGES),
-    ],
-)
-def test_every_relative_link_and_anchor_resolves(page: Path):
-    for target in re.findall(r"\]\(([^)\s]+)\)", prose(page)):
-        if target.startswith("https://"):
-            continue
-        path, _, anchor = target.partition("#")
-        target_path = (page.parent / path).resolve() if path else page
-        assert target_path.exists(), target
-        assert not anchor or anchor in anchors(target_path), target
-
-
-def test_readme_links_to_every_page():
-    assert {page_name(page) for page in PAGES[1:]} <= set(re.findall(r"\]\(([^)#]+)\)", README.read_text()))
+# References to the sources.
 
 
 def test_every_guarantee_names_tests_that_exist():

@@ -1,12 +1,13 @@
-"""Extracts the fenced code blocks of a Markdown page."""
+"""Extracts the code blocks, prose and anchors of a Markdown page."""
 
 from __future__ import annotations
 
+import re
 import shlex
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.support.paths import ROOT
+from tests.support.paths import DOCS, ROOT
 
 
 def page_name(page: Path) -> str:
@@ -46,3 +47,24 @@ def code_blocks(page: Path) -> list[Block]:
             heading = line.lstrip("#").strip()
     assert opened is None, f"{page.name}: a code block has no closing fence"
     return blocks
+
+
+def framework_blocks() -> list[Block]:
+    """Returns the blocks of the manual that need a framework, which the test environment does not have."""
+    page = DOCS / "testing" / "integrations.md"
+    start = page.read_text().splitlines().index("## Frameworks")
+    return [block for block in code_blocks(page) if block.line > start]
+
+
+def prose(page: Path) -> str:
+    """Returns the text of a page without its fenced code blocks."""
+    return re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+def anchor(heading: str) -> str:
+    """Returns the anchor that GitHub generates for a heading."""
+    return re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
+
+
+def anchors(page: Path) -> set[str]:
+    return {anchor(heading) for heading in re.findall(r"^#+ (.+)$", prose(page), re.MULTILINE)}

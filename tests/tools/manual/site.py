@@ -1,6 +1,6 @@
 """MkDocs hooks that let the pages keep the links that work in the repository.
 
-The README becomes the home page. Every other file outside docs/ that a page links to is added to the site below
+docs/README.md is the home page. Every file outside docs/ that a page links to is added to the site below
 `repository/`: Markdown as it is, and anything else as a page that shows its text.
 """
 
@@ -28,8 +28,6 @@ def linked_file(page: Path, link: str) -> Path:
 
 
 def site_path(source: Path) -> str:
-    if source == ROOT / "README.md":
-        return "index.md"
     if source.is_relative_to(DOCS):
         return source.relative_to(DOCS).as_posix()
     # MkDocs ignores hidden files and folders.
@@ -48,7 +46,7 @@ def page_text(source: Path) -> str:
 
 def on_files(files: Files, config: MkDocsConfig) -> Files:
     _sources.clear()
-    pending = [ROOT / "README.md", *DOCS.rglob("*.md")]
+    pending = list(DOCS.rglob("*.md"))
     seen = set(pending)
     while pending:
         source = pending.pop()

@@ -1,0 +1,123 @@
+"""The pages of the Python reference, and the order in which they show the public names."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import chronik.errors
+
+
+class Page(NamedTuple):
+    """A page that shows names of one module. Names are separated by spaces."""
+
+    file: str
+    title: str
+    introduction: str
+    module: str
+    names: str
+
+
+PAGES = [
+    Page(
+        "cluster.md",
+        "Cluster",
+        "The Python reference is generated from the docstrings, which `help()` also shows. In its examples, `cluster` "
+        "is a running `Cluster`. The [fixtures and the marker](../pytest.md) have their own page.",
+        "chronik",
+        "Cluster AsyncCluster Interception AsyncInterception InterceptedRequest Snapshot Acl ClusterFactory "
+        "ClusterOptions OpenOptions AclOperation ApiName ClientCertificate ClientLibrary Durability Duration ErrorName "
+        "KafkaVersion SaslMechanism SecurityProtocol ServerCertificate Transport",
+    ),
+    Page(
+        "node.md",
+        "Node",
+        "The guide is [Node and network faults](../../testing/node-faults.md).",
+        "chronik",
+        "Node AsyncNode LogLine Unsynced",
+    ),
+    Page(
+        "records.md",
+        "Records",
+        "These are the arguments and results of the [methods that write and read](cluster.md#write-and-read-records).",
+        "chronik",
+        "Record Schema Data Headers SchemaLike",
+    ),
+    Page(
+        "testing.md",
+        "chronik.testing",
+        "This module sends [single requests](../../testing/node-faults.md#see-what-one-node-responds) to one node, and "
+        "[checks histories](../../testing/node-faults.md#check-consistency) of requests for consistency.",
+        "chronik.testing",
+        "wait_for fetch_at list_offsets_at Connection encode_batch decode_records FetchPartition FetchResult "
+        "ListOffsetsResult MetadataResult ProduceResult ProducerIdentity History Recording ClusterRecording Operation "
+        "Verdict",
+    ),
+    Page(
+        "testcontainers.md",
+        "chronik.testcontainers",
+        "These classes [replace those of testcontainers-python](../../testing/migrating.md#from-testcontainers).",
+        "chronik.testcontainers",
+        "KafkaContainer RedpandaContainer",
+    ),
+    Page(
+        "errors.md",
+        "Errors",
+        "Every exception derives from `ChronikError`. Most also derive from a built-in class, such as `TimeoutError`.",
+        "chronik",
+        " ".join(chronik.errors.__all__),
+    ),
+]
+
+# The members of the large classes, by task. Other classes list their members in alphabetical order.
+TASKS = {
+    "Cluster": {
+        "Start and connect": "start stop is_running bootstrap_servers client_config schema_registry_url "
+        "schema_registry_config http_url",
+        "Manage topics": "create_topic delete_topic topics",
+        "Write and read records": "produce produce_many load records end_offsets",
+        "Wait": "wait_for_records wait_for_members wait_for_group wait_for",
+        "Inspect and control groups": "committed lag rebalance evict",
+        "Inject client faults": "intercept unreachable disconnect set_quota",
+        "Find a node": "nodes node leader followers controller coordinator",
+        "Inject node and network faults": "cut isolate delay drop power_cut recover heal history",
+        "Change leaders and members": "transfer_leader add_node remove_node cancel_removal",
+        "Advance time and compact": "advance compact",
+        "Save and restore": "snapshot restore reset open",
+        "Change users and certificates": "set_password token add_acls remove_acls use_certificate",
+        "Observe": "stats logs mark timeline",
+    },
+    "Node": {
+        "Connect": "id rack host port bootstrap_servers pinned_bootstrap_servers schema_registry_url",
+        "Inject faults": "stop kill crash restart freeze thaw wipe readmit",
+        "Observe": "is_running has_vote stats logs",
+    },
+    "Connection": {
+        "Write and read": "produce start_produce finish_produce init_producer_id fetch fetch_many list_offsets",
+        "Topics and metadata": "create_topic delete_topic metadata api_versions",
+        "Send any request": "ask start finish call send receive",
+        "Disconnect": "close abort",
+    },
+    "KafkaContainer": {
+        "Configure": "with_env with_envs with_env_file with_bind_ports with_name",
+        "Run": "start stop status cluster get_bootstrap_server get_container_host_ip get_exposed_port get_logs",
+        "Ignored": "with_kraft with_kwargs with_exposed_ports waiting_for maybe_emulate_amd64 reload",
+        "Not supported": "with_network with_network_aliases with_volume_mapping with_command with_cluster_id exec "
+        "get_wrapped_container",
+    },
+}
+
+# The classes whose constructor is shown.
+CONSTRUCTED_BY_USERS = [
+    "Acl",
+    "AsyncCluster",
+    "Cluster",
+    "Connection",
+    "FetchPartition",
+    "KafkaContainer",
+    "Recording",
+    "RedpandaContainer",
+    "Schema",
+]
+
+# Members without an underscore that only the package itself uses.
+HIDDEN = ["Acl.plain"]
