@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
-from pathlib import Path
-
 import pytest
 
 import chronik
 from chronik.testing import Connection, wait_for
-from tests.support.cli import ENVIRONMENT, run_json
+from tests.support.cli import run_json
 from tests.support.ports import free_ports, is_listening
+from tests.support.servers import single_server
 
 
 def brokers(address: str) -> list[tuple[int, str, int]]:
@@ -130,15 +127,10 @@ def test_advertised_listeners_alone_describes_the_default_listener():
 
 
 def test_the_server_accepts_advertised_listeners_alone(tmp_path):
-    port, proxy = free_ports(2)
-    command = [Path(sys.executable).with_name("chronik-server"), "--kafka-port", str(port), "--data-dir", tmp_path]
-    command += ["--set", f"advertised.listeners=PLAINTEXT://localhost:{proxy}"]
-    with subprocess.Popen(command, env=ENVIRONMENT) as server:
-        try:
-            wait_for(lambda: is_listening(port), 60)
-            wait_for(lambda: brokers(f"127.0.0.1:{port}") == [(1, "localhost", proxy)], 60)
-        finally:
-            server.terminate()
+    (proxy,) = free_ports(1)
+    settings = {"advertised.listeners": f"PLAINTEXT://localhost:{proxy}"}
+    with single_server(tmp_path / "data", settings=settings) as server:
+        wait_for(lambda: brokers(server.address) == [(1, "localhost", proxy)], 60)
 
 
 @pytest.mark.filterwarnings("error")

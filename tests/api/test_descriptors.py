@@ -8,14 +8,12 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import NewTopic
 
-from chronik.testing import wait_for
-from tests.support.ports import free_ports, is_listening
+from tests.support.servers import SERVER, single_server
 
 resource = pytest.importorskip("resource", reason="Windows has no limit on open files")
 
@@ -49,34 +47,19 @@ def test_embedded_cluster_raises_the_soft_limit_to_the_select_maximum():
 
 @pytest.mark.skipif(sys.platform != "linux", reason="reads the limit of another process from /proc")
 def test_server_raises_the_soft_limit_to_the_hard_limit(tmp_path):
-    (port,) = free_ports(1)
-    server_binary = Path(sys.executable).parent / "chronik-server"
-    command = with_low_file_limit(server_binary, "--data-dir", tmp_path, "--kafka-port", port)
-    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
-        try:
-            # Until the server listens, the process may still have the shell's limit from before or after `ulimit`.
-            wait_for(lambda: is_listening(port))
-            assert open_files_limit(server.pid) in {HARD_LIMIT, -1}
-        finally:
-            server.terminate()
+    with single_server(tmp_path / "data", program=with_low_file_limit(SERVER)) as server:
+        assert open_files_limit(server.process.pid) in {HARD_LIMIT, -1}
 
 
 def test_server_can_host_more_partitions_than_it_has_file_descriptors(tmp_path):
-    (port,) = free_ports(1)
-    address, partitions = f"127.0.0.1:{port}", 2 * LOW_LIMIT
-    server_binary = Path(sys.executable).parent / "chronik-server"
-    command = with_low_file_limit(server_binary, "--data-dir", tmp_path, "--kafka-port", port, limit="-HS")
-    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
-        try:
-            wait_for(lambda: is_listening(port))
-            with KafkaAdminClient(bootstrap_servers=address) as admin:
-                admin.create_topics([NewTopic("many", partitions, 1)])
-            with KafkaProducer(bootstrap_servers=address) as producer:
-                for value in (b"one", b"two"):
-                    sent = [producer.send("many", value, partition=number) for number in range(partitions)]
-                    assert {future.get(30).partition for future in sent} == set(range(partitions))
-        finally:
-            server.terminate()
+    partitions = 2 * LOW_LIMIT
+    with single_server(tmp_path / "data", program=with_low_file_limit(SERVER, limit="-HS")) as server:
+        with KafkaAdminClient(bootstrap_servers=server.address) as admin:
+            admin.create_topics([NewTopic("many", partitions, 1)])
+        with KafkaProducer(bootstrap_servers=server.address) as producer:
+            for value in (b"one", b"two"):
+                sent = [producer.send("many", value, partition=number) for number in range(partitions)]
+                assert {future.get(30).partition for future in sent} == set(range(partitions))
 
 
 def open_files_limit(pid: int) -> int:

@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import os
 import socket
-import subprocess
-import sys
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -16,6 +12,7 @@ import chronik
 from chronik.errors import ChronikError
 from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.ports import free_ports
+from tests.support.servers import free_node_ports, server_cluster
 
 # An ApiVersions v0 request, including its length prefix.
 API_VERSIONS_REQUEST = b"\0\0\0\x0a" + b"\0\x12" + b"\0\0" + b"\0\0\0\x07" + b"\xff\xff"
@@ -67,25 +64,17 @@ def test_metadata_advertises_the_listener_that_the_client_connected_to():
 
 
 def test_servers_may_list_their_listeners_in_different_orders(tmp_path: Path):
-    ports = free_ports(6)
-    network, host, raft = ports[:2], ports[2:4], ports[4:]
-    peers = [f'[[peers]]\nid = {id + 1}\naddr = "127.0.0.1:{network[id]}"\nraft_port = {raft[id]}\n' for id in (0, 1)]
-    with ExitStack() as running:
-        for id in (0, 1):
-            listeners = [f"NETWORK://127.0.0.1:{network[id]}", f"HOST://127.0.0.1:{host[id]}"][:: 1 - 2 * id]
-            config = f'[config]\n"listeners" = "{",".join(listeners)}"\n'
-            file = tmp_path / f"{id}.toml"
-            file.write_text(f"node_id = {id + 1}\n{''.join(peers)}{config}")
-            environment = os.environ | {
-                "CHRONIK_CLUSTER_CONFIG": str(file),
-                "CHRONIK_DATA_DIR": str(tmp_path / str(id)),
-            }
-            server = Path(sys.executable).parent / "chronik-server"
-            process = running.enter_context(subprocess.Popen([server, "standalone"], env=environment))
-            running.callback(process.terminate)
-        for group in (network, host):
+    ports = free_node_ports("kafka", "host", "raft")
+
+    def config(id: int) -> dict[str, object]:
+        listeners = [f"NETWORK://127.0.0.1:{ports[id]['kafka']}", f"HOST://127.0.0.1:{ports[id]['host']}"]
+        return {"config": {"listeners": ",".join(reversed(listeners) if id == 2 else listeners)}}
+
+    with server_cluster(tmp_path, config, ports=ports):
+        for name in ("kafka", "host"):
+            group = {own[name] for own in ports.values()}
             for port in group:
-                wait_for(lambda port=port, group=group: advertised_ports(port) == set(group), 30)
+                wait_for(lambda port=port, group=group: advertised_ports(port) == group, 30)
 
 
 def advertised_ports(port: int) -> set[int]:

@@ -7,7 +7,6 @@ import os
 import re
 import signal
 import socket
-import subprocess
 import sys
 from contextlib import closing, contextmanager
 
@@ -19,7 +18,7 @@ from chronik import cli
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports, is_listening
-from tests.support.servers import SERVER
+from tests.support.servers import single_server
 from tests.support.web import WebClient
 
 GROUP = 'a "quoted"\\\nname'
@@ -227,20 +226,6 @@ def test_compaction_reports_progress():
 
 
 @contextmanager
-def run_server(folder, *arguments, **variables):
-    """Runs a server and yields a function that returns its log output so far."""
-    log = folder / "log"
-    with log.open("wb") as file:
-        command = [SERVER, "--data-dir", folder / "data", *map(str, arguments)]
-        process = subprocess.Popen(command, stdout=file, stderr=file, env=os.environ | variables)
-    try:
-        yield log.read_text
-    finally:
-        process.terminate()
-        process.wait(30)
-
-
-@contextmanager
 def block_replica_open(folder, partition):
     """Blocks the server from opening the only replica with this partition number, until the yielded file is closed."""
     [state] = folder.glob(f"data/*-{partition}/state")
@@ -254,20 +239,20 @@ def block_replica_open(folder, partition):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="delays startup with a Linux file lease")
 def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
-    kafka, http = free_ports(2)
-    arguments = ("--kafka-port", kafka, "--http", http, "--set", "offsets.topic.num.partitions=2")
+    (http,) = free_ports(1)
+    server = single_server(tmp_path / "data", f"--http={http}", settings={"offsets.topic.num.partitions": 2})
     web = WebClient(f"http://127.0.0.1:{http}")
 
     def list_groups_error_code():
-        with Connection(f"127.0.0.1:{kafka}") as connection:
+        with Connection(server.address) as connection:
             connection.ask("FindCoordinator", 1, key="readers")
             return connection.ask("ListGroups", 2)["error_code"]
 
-    with run_server(tmp_path, *arguments) as log:
-        wait_for(
-            lambda: "is ready" in log() and list_groups_error_code() == 0 and any(tmp_path.glob("data/*-1/state")), 30
-        )
-    with block_replica_open(tmp_path, partition=1) as leased_file, run_server(tmp_path, *arguments):
+    with server:
+        wait_for(lambda: list_groups_error_code() == 0 and any(tmp_path.glob("data/*-1/state")), 30)
+        server.terminate()
+    with block_replica_open(tmp_path, partition=1) as leased_file, closing(server):
+        server.spawn()
         wait_for(lambda: is_listening(http) and "1 of 2 replicas are open" in web.request("/readyz")[2], 30)
         assert list_groups_error_code() == COORDINATOR_LOAD_IN_PROGRESS
         leased_file.close()
@@ -276,35 +261,38 @@ def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="delays startup with a Linux file lease")
 def test_starting_server_serves_open_replicas_and_reports_progress(tmp_path, capfd):
-    kafka, http = free_ports(2)
-    arguments, web = ("--kafka-port", kafka, "--http", http, "--shards", 1), WebClient(f"http://127.0.0.1:{http}")
-    with run_server(tmp_path, *arguments) as log:
-        wait_for(lambda: "is ready" in log(), 30)
-        with Connection(f"127.0.0.1:{kafka}") as connection:
+    (http,) = free_ports(1)
+    server = single_server(tmp_path / "data", f"--http={http}", "--shards=1")
+    web = WebClient(f"http://127.0.0.1:{http}")
+    with server:
+        with Connection(server.address) as connection:
             connection.create_topic("orders", 5, 1)
-    with block_replica_open(tmp_path, partition=3) as leased_file, run_server(tmp_path, *arguments) as log:
-        wait_for(lambda: "4 of 5 replicas are open" in log(), 30)
-        with Connection(f"127.0.0.1:{kafka}") as connection:
+        server.terminate()
+    with block_replica_open(tmp_path, partition=3) as leased_file, closing(server):
+        server.spawn()
+        server.wait_for_log("4 of 5 replicas are open")
+        with Connection(server.address) as connection:
             assert connection.produce("orders", [b"x"], partition=4).error_code == 0
             assert connection.produce("orders", [b"x"], partition=3).error_code == NOT_LEADER_OR_FOLLOWER
             # The node applies metadata changes while it is still opening replicas.
             connection.create_topic("later", 1, 1)
             assert connection.produce("later", [b"x"]).error_code == 0
-        assert "is ready" not in log()
+        assert server.log().count("is ready") == 1, "only the first start has completed"
         assert web.request("/readyz")[::2] == (503, "node 1 is starting: 4 of 5 replicas are open\n")
         assert web.status("/healthz") == 200
         assert [(task["done"], task["total"]) for task in web.api("progress")["work"]] == [(4, 5)]
         assert web.scrape().values("chronik_work_done_ratio", kind="opening") == [0.8]
-        cli.main(["cluster", "describe", "-b", f"127.0.0.1:{kafka}", "--http", web.url, "--timeout", "1"])
+        cli.main(["cluster", "describe", "-b", server.address, "--http", web.url, "--timeout", "1"])
         assert re.search(r"opening.*80 ?%", capfd.readouterr().out)
         leased_file.close()
         wait_for(lambda: web.status("/readyz") == 200, 30)
 
 
 def test_metrics_port_does_not_serve_the_web_ui(tmp_path):
-    kafka, port = free_ports(2)
-    with run_server(tmp_path, "--kafka-port", kafka, "--http-hosts", "one.test", CHRONIK_METRICS_PORT=str(port)) as log:
-        wait_for(lambda: "is ready" in log(), 30)
+    (port,) = free_ports(1)
+    server = single_server(tmp_path / "data", "--http-hosts=one.test")
+    server.environment["CHRONIK_METRICS_PORT"] = str(port)
+    with server:
         web = WebClient(f"http://127.0.0.1:{port}")
         assert [web.status(path) for path in ("/metrics", "/healthz", "/", "/api/topics")] == [200, 200, 404, 404]
         assert (web.status("/metrics", Host="one.test"), web.status("/metrics", Host="two.test")) == (200, 403)
@@ -313,8 +301,8 @@ def test_metrics_port_does_not_serve_the_web_ui(tmp_path):
 def test_http_or_metrics_port_in_use_is_logged(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
-        with run_server(tmp_path, "--kafka-port", 0, "--http", port) as log:
-            wait_for(lambda: re.search(f"port {port} is in use.*--http", log()), 30)
-        with run_server(tmp_path, "--kafka-port", 0, "--metrics-port", port) as log:
-            wait_for(lambda: "is ready" in log(), 30)
-            assert f"cannot serve metrics on port {port}" in log()
+        with closing(single_server(tmp_path / "data", f"--http={port}")) as server:
+            server.spawn()
+            wait_for(lambda: re.search(f"port {port} is in use.*--http", server.log()), 30)
+        with single_server(tmp_path / "data", f"--metrics-port={port}") as server:
+            assert f"cannot serve metrics on port {port}" in server.log()
