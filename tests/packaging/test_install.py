@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import tarfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -14,14 +15,14 @@ import pytest
 from tests.support.paths import ROOT, rust_crates
 
 BIN = Path(sys.executable).parent
-# These tests check packaging, so they use the profile that builds fastest, and share the compiled dependencies.
-BUILD_ENVIRONMENT = {
-    "MATURIN_PEP517_ARGS": "--profile demo",
-    "CARGO_PROFILE_DEMO_DEBUG": "false",
-    "CARGO_TARGET_DIR": str(ROOT / "target"),
-    "PYO3_BUILD_EXTENSION_MODULE": "1",
-}
-# Only a bound on hangs: the build compiles the whole workspace while other tests compete for the cores.
+WHEEL_BUILD = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "pip"
+# A git hook that gives each unchanged file of a new clone the modification time that it has in the checkout.
+RESTORE_TIMES_HOOK = """#!/bin/sh
+git ls-files | while read -r file; do
+  if cmp -s "$CHECKOUT/$file" "$file"; then touch -r "$CHECKOUT/$file" "$file"; fi
+done
+"""
+# Only a bound on hangs: without `make wheel`, pip compiles the whole workspace while other tests compete for the cores.
 BUILD_TIMEOUT_SECONDS = 1800
 DEMO_VERDICT = "verified: a follower served the reads"
 
@@ -33,13 +34,32 @@ def archive(tmp_path_factory) -> Path:
     return next(folder.glob("chronik-*.tar.gz"))
 
 
-def check_package(source: str) -> str:
+@pytest.fixture
+def build_variables(tmp_path: Path) -> Iterator[dict[str, str]]:
+    """Environment variables with which pip reuses the crates that `make wheel` compiled, except for the binding.
+
+    Cargo reuses a crate only if every file that the compiler read exists and is older than the build, so a source that
+    lacks a file still fails. The files in the source archive have a fixed time in the past; a clone needs the hook.
+    """
+    target, template = tmp_path / "target", tmp_path / "git-template"
+    # Use a copy, or the next `make wheel` could package a crate that was compiled without the uncommitted changes.
+    if WHEEL_BUILD.is_dir():
+        shutil.copytree(WHEEL_BUILD, target / WHEEL_BUILD.name, symlinks=True)
+    hook = template / "hooks" / "post-checkout"
+    hook.parent.mkdir(parents=True)
+    hook.write_text(RESTORE_TIMES_HOOK)
+    hook.chmod(0o755)
+    yield {"CARGO_TARGET_DIR": str(target), "GIT_TEMPLATE_DIR": str(template), "CHECKOUT": str(ROOT)}
+    shutil.rmtree(target, ignore_errors=True)
+
+
+def check_package(source: str, variables: dict[str, str]) -> str:
     """Installs `source` and runs the demo with `.ci/check-package`, and returns the output.
 
     The same script checks every wheel of a release.
     """
     command = ["bash", str(ROOT / ".ci" / "check-package"), source, sys.executable]
-    result = subprocess.run(command, env=os.environ | BUILD_ENVIRONMENT, capture_output=True, text=True, check=False)
+    result = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
 
@@ -58,11 +78,10 @@ def test_source_archive_contains_every_crate_and_no_build_artifacts(archive):
 @pytest.mark.timeout(BUILD_TIMEOUT_SECONDS)
 @pytest.mark.skipif(not (ROOT / ".git").exists(), reason="not a git checkout")
 @pytest.mark.extended(reason="compiles and installs the package")
-def test_git_url_and_source_archive_install_and_run_the_demo(archive):
-    # The order saves a second build. A new clone is always compiled. The archive's files have older modification times,
-    # so cargo reuses that build if the archive contains every file that the compiler read.
-    assert DEMO_VERDICT in check_package(f"git+file://{ROOT}")
-    assert DEMO_VERDICT in check_package(str(archive))
+def test_git_url_and_source_archive_install_and_run_the_demo(archive, build_variables):
+    # The clone comes last, because it lacks uncommitted changes and the archive would reuse whatever it compiles.
+    assert DEMO_VERDICT in check_package(str(archive), build_variables)
+    assert DEMO_VERDICT in check_package(f"git+file://{ROOT}", build_variables)
 
 
 class StubToolchain:
