@@ -1,6 +1,6 @@
 """Checks the code, commands and references in the README, the pages under docs/ and the examples.
 
-- Each `python` block runs on its own in an empty folder: under pytest if it defines a test, otherwise as a script.
+- Each `python` block runs as a file of its own: under pytest if it defines a test, otherwise as a script.
   If "It prints:" and a `text` block follow, that must be its output.
   `test_frameworks.py` runs the framework examples, and `test_generated.py` checks the fragments in the API reference.
 - Each `toml` block must pass `chronik-server --check` without a warning. If the block configures pytest instead,
@@ -60,8 +60,11 @@ def page_marks(page: Path) -> list[pytest.MarkDecorator]:
     return [NEEDS_OPENSSL] if re.search(r"(^|`)openssl ", page.read_text(), re.MULTILINE) else []
 
 
-def parametrize_blocks(language: str) -> pytest.MarkDecorator:
-    chosen = [block for block in BLOCKS if block.language == language and block not in CHECKED_ELSEWHERE]
+def blocks_in(language: str) -> list[Block]:
+    return [block for block in BLOCKS if block.language == language and block not in CHECKED_ELSEWHERE]
+
+
+def parametrize_blocks(chosen: Iterable[Block]) -> pytest.MarkDecorator:
     return pytest.mark.parametrize(
         "block", [pytest.param(block, marks=page_marks(block.page)) for block in chosen], ids=str
     )
@@ -82,6 +85,11 @@ def run_python(script: Path, folder: Path, *, is_test: bool) -> str:
 
 # Python code.
 
+TEST_BLOCKS = [block for block in blocks_in("python") if "def test_" in block.text]
+SLOW_EXAMPLES = {
+    "test_chaos.py": pytest.mark.extended(reason="waits for ten failovers; the manual has a short version")
+}
+
 
 def documented_output(block: Block) -> str | None:
     match = re.search(
@@ -90,16 +98,27 @@ def documented_output(block: Block) -> str | None:
     return match[1] if match else None
 
 
-@parametrize_blocks("python")
-def test_a_python_block_runs(block: Block, tmp_path: Path):
-    script = tmp_path / "test_block.py"
+@parametrize_blocks(block for block in blocks_in("python") if block not in TEST_BLOCKS)
+def test_a_script_runs_and_prints_what_the_page_shows(block: Block, tmp_path: Path):
+    script = tmp_path / "block.py"
     script.write_text(block.text)
-    output = run_python(script, tmp_path, is_test="def test_" in block.text)
+    output = run_python(script, tmp_path, is_test=False)
     if expected := documented_output(block):
         assert output == expected
 
 
-@pytest.mark.parametrize("example", EXAMPLES, ids=[path.name for path in EXAMPLES])
+@pytest.mark.parametrize("page", sorted({block.page for block in TEST_BLOCKS}), ids=page_name)
+def test_the_tests_on_a_page_pass(page: Path, tmp_path: Path):
+    # They share one process, because starting pytest and importing a client takes longer than most of them.
+    for block in TEST_BLOCKS:
+        if block.page == page:
+            (tmp_path / f"test_line_{block.line}.py").write_text(block.text)
+    run_python(tmp_path, tmp_path, is_test=True)
+
+
+@pytest.mark.parametrize(
+    "example", [pytest.param(path, id=path.name, marks=SLOW_EXAMPLES.get(path.name, ())) for path in EXAMPLES]
+)
 def test_an_example_runs(example: Path, tmp_path: Path):
     # Run a copy outside the repository, as a user would, so that this suite's pytest configuration does not apply.
     copy = Path(shutil.copy(example, tmp_path))
@@ -230,7 +249,7 @@ def check_command(command: str) -> None:
         CHECKS[words[0]](words)
 
 
-@parametrize_blocks("sh")
+@parametrize_blocks(blocks_in("sh"))
 def test_the_commands_of_a_block_exist_with_their_flags(block: Block):
     assert block.commands()
     for command in block.commands():
@@ -253,7 +272,7 @@ def check_pytest_configuration(text: str, folder: Path) -> None:
     assert result.returncode == 0, result.stdout + result.stderr
 
 
-@parametrize_blocks("toml")
+@parametrize_blocks(blocks_in("toml"))
 def test_toml_block_is_accepted_without_a_warning(block: Block, tmp_path: Path):
     if block.text.startswith("[tool.pytest"):
         check_pytest_configuration(block.text, tmp_path)
