@@ -8,8 +8,8 @@
 - Each command, in a `sh` block or inline, must exist and accept its flags. `chronik-server` commands run with
   `--check`. Others are compared with their `--help` output, the Makefile, the package extras, the pinned requirements
   or the crate names. For `docker` and `sudo`, only the named files and the flags passed to the server are checked.
-- The servers in the README and in the section "Three nodes" of docs/operating/deploy.md are started on free ports.
-  `test_runbooks.py` runs the runbooks.
+- The single servers of the README and the guides are started on free ports. `test_runbooks.py` runs the procedures
+  that work on a cluster.py` runs the runbooks.
 - Guarantees must name existing tests, quoted log lines must occur in the sources, and
   docs/reference/chronik-server.md must list every flag and environment variable.
 """
@@ -30,10 +30,9 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AdminClient
 
-import chronik
-from chronik.testing import Connection, wait_for
+from chronik.testing import wait_for
 from tests.support.environments import NESTED_PYTEST
-from tests.support.markdown import Block, code_blocks, framework_blocks, page_name, prose
+from tests.support.markdown import Block, code_blocks, framework_blocks, page_name, procedure_blocks, prose
 from tests.support.paths import DOCS, ROOT, rust_crates
 from tests.support.ports import free_ports, is_listening
 
@@ -49,7 +48,11 @@ ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.sta
 
 
 BLOCKS = [block for page in PAGES for block in code_blocks(page)]
-CHECKED_ELSEWHERE = {*framework_blocks(), *(block for block in BLOCKS if block.page.parent.name == "python")}
+CHECKED_ELSEWHERE = {
+    *framework_blocks(),
+    *procedure_blocks(),
+    *(block for block in BLOCKS if block.page.parent.name == "python"),
+}
 
 
 def inline_code(text: str) -> list[str]:
@@ -202,7 +205,7 @@ def check_docker(words: list[str]) -> None:
 
 def check_kubectl(words: list[str]) -> None:
     if words[1] == "exec":
-        check_server(words[words.index("--") + 1 :])
+        check_server(list(itertools.takewhile(lambda word: word != ">", words[words.index("--") + 1 :])))
 
 
 def check_script(words: list[str]) -> None:
@@ -323,7 +326,7 @@ class Terminal:
 
 @pytest.fixture
 def terminal(tmp_path: Path) -> Generator[Terminal]:
-    new_terminal = Terminal(tmp_path, (9092, 9093, 9094, 9095, 5001, 5002, 5003, 5004))
+    new_terminal = Terminal(tmp_path, (9092, 9093))
     yield new_terminal
     new_terminal.close()
 
@@ -361,31 +364,6 @@ def test_the_first_server_prints_what_the_page_shows_and_keeps_its_record(termin
         server.wait(10)
 
 
-def test_documented_commands_start_three_nodes_then_add_and_remove_one(terminal: Terminal, tmp_path: Path):
-    (tmp_path / "examples").mkdir()
-    for path in (ROOT / "examples").glob("*.toml"):
-        (tmp_path / "examples" / path.name).write_text(terminal.replace_ports(path.read_text()))
-
-    def wait_for_nodes(*ids: int) -> None:
-        def has_expected_brokers() -> bool:
-            try:
-                with Connection(f"127.0.0.1:{terminal.ports[9092]}") as connection:
-                    return {broker.node_id for broker in connection.metadata([]).brokers} == set(ids)
-            except chronik.ChronikError:
-                return False
-
-        wait_for(has_expected_brokers, 30, f"the cluster to consist of the nodes {ids}")
-
-    _, second, _ = [terminal.start(command) for command in commands_under(DOCS / "operating/deploy.md", "Three nodes")]
-    wait_for_nodes(1, 2, 3)
-    join, remove = commands_under(DOCS / "operating/deploy.md", "Join and remove")
-    terminal.start(join)
-    wait_for_nodes(1, 2, 3, 4)
-    terminal.run(remove)
-    wait_for_nodes(1, 3, 4)
-    assert second.wait(30) == 0
-
-
 @NEEDS_OPENSSL
 def test_client_connects_to_a_server_set_up_as_on_the_security_page(terminal: Terminal, tmp_path: Path):
     page = DOCS / "operating/security.md"
@@ -411,16 +389,16 @@ def test_client_connects_to_a_server_set_up_as_on_the_security_page(terminal: Te
 
 def test_every_guarantee_names_tests_that_exist():
     python = "\n".join(path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
-    rust = "\n".join(path.read_text() for crate in rust_crates() for path in crate.glob("tests/**/*.rs"))
-    rows = [
-        line for line in (DOCS / "concepts/guarantees.md").read_text().splitlines() if re.match(r"\| P\d+ \|", line)
-    ]
-    assert {row.split()[1] for row in rows} == {f"P{number}" for number in range(1, 18)}
-    for row in rows:
-        named = re.findall(r"`(\w+)`", row.rsplit("|", 2)[1])
-        assert named, row
-        for name in named:
-            assert f"def {name}(" in python or f"#[test]\nfn {name}(" in rust, name
+    rust = {crate.name: "\n".join(path.read_text() for path in crate.glob("tests/**/*.rs")) for crate in rust_crates()}
+    guarantees = re.findall(r"^- \*\*(P\d+)\.", (DOCS / "concepts/guarantees.md").read_text(), re.MULTILINE)
+    rows = dict(re.findall(r"^\| (P\d+) \|(.*)", (DOCS / "internals/testing.md").read_text(), re.MULTILINE))
+    assert guarantees == list(rows) == [f"P{number}" for number in range(1, 18)]
+    for guarantee, row in rows.items():
+        assert inline_code(row), guarantee
+        for test in inline_code(row):
+            crate, _, name = test.rpartition("::")
+            exists = f"#[test]\nfn {name}(" in rust[crate] if crate else f"def {name}(" in python
+            assert exists, test
 
 
 def test_the_server_page_has_every_flag_and_variable():
@@ -429,9 +407,10 @@ def test_the_server_page_has_every_flag_and_variable():
     assert set(re.findall(r"--[a-z][\w-]*|\bCHRONIK_\w+|RUST_LOG", help_output)) - {"--help", "--version"} <= documented
 
 
-def test_quoted_log_lines_are_in_the_sources():
+@pytest.mark.parametrize(("page", "column"), [("monitoring.md", "Message"), ("recovery.md", "Symptom")])
+def test_quoted_log_lines_are_in_the_sources(page: str, column: str):
     sources = "\n".join(path.read_text() for crate in rust_crates() for path in crate.glob("src/**/*.rs"))
-    table = (DOCS / "operating/operations.md").read_text().partition("| Message | Meaning |")[2].partition("\n\n")[0]
-    lines = [inline_code(row)[0] for row in table.splitlines() if "`" in row]
+    table = (DOCS / "operating" / page).read_text().partition(f"| {column} |")[2].partition("\n\n")[0]
+    lines = [line for row in table.splitlines()[1:] for line in inline_code(row.split("|")[1])]
     assert lines
     assert [line for line in lines if line not in sources] == []

@@ -1,4 +1,7 @@
-"""Runs the commands of docs/operating/runbooks.md in a shell, against server processes. Only the ports differ."""
+"""Runs the procedures of the operating guides in a shell, against server processes on free ports.
+
+A `text` block shows output of the commands in its section. Each of its lines must be printed, apart from its numbers.
+"""
 
 from __future__ import annotations
 
@@ -17,23 +20,32 @@ from confluent_kafka import Producer
 
 from chronik.testing import wait_for
 from tests.support import cli
-from tests.support.markdown import code_blocks
-from tests.support.paths import DOCS, ROOT
+from tests.support.markdown import procedure_blocks
+from tests.support.paths import ROOT
 from tests.support.ports import free_ports
 from tests.support.servers import SERVER
 
-pytestmark = pytest.mark.extended(reason="starts dozens of server processes")
+LONG = pytest.mark.extended(reason="takes several server processes through a whole procedure")
 
-BLOCKS = code_blocks(DOCS / "operating/runbooks.md")
+BLOCKS = procedure_blocks()
 DOCUMENTED_PORTS = ("9092", "9093", "9094", "9095", "5001", "5002", "5003", "5004")
 PARTITIONS = 12
 TIMEOUT_SECONDS = 150
 
 
+def blocks_under(heading, language):
+    return [block.text for block in BLOCKS if (block.heading, block.language) == (heading, language)]
+
+
 def scripts(heading):
-    found = [block.text for block in BLOCKS if block.heading == heading]
+    found = blocks_under(heading, "sh")
     assert found, heading
     return found
+
+
+def normalize(output):
+    """Removes what differs between runs: cluster ids, numbers, sizes and the widths of columns."""
+    return " ".join(re.sub(r"cluster [\w-]{22}|\d[\d.]*( ([KM]i?)?B)?", "#", output).split())
 
 
 class Operator:
@@ -70,6 +82,11 @@ class Operator:
         for script in scripts(heading):
             self.run(script)
 
+    def check_output(self, heading):
+        printed = normalize(self._output.read_text())
+        (shown,) = blocks_under(heading, "text")
+        assert [line for line in shown.splitlines() if line != "..." and normalize(line) not in printed] == []
+
     def destroy(self, *nodes):
         for node in nodes:
             self.run(f"kill -9 $node{node}; wait $node{node} || rm -r data/{node}")
@@ -104,11 +121,17 @@ class Operator:
     def partitions(self, topic="orders"):
         return cli.run_json(self, f"topics describe {topic}")["partitions"]
 
+    def is_balanced(self, *nodes):
+        replicas = Counter(node for partition in self.partitions() for node in partition["replicas"])
+        return replicas == dict.fromkeys(nodes, 3 * PARTITIONS // len(nodes))
+
+    def wait_for_voters(self, *nodes):
+        wait_for(lambda: cli.run_json(self, "cluster describe")["voters"] == list(nodes), TIMEOUT_SECONDS)
+
     def check_cluster(self, *nodes):
         """The nodes share the replicas equally, accept writes, and have each acknowledged record exactly once."""
-        replicas = Counter(node for partition in self.partitions() for node in partition["replicas"])
-        assert replicas == dict.fromkeys(nodes, 3 * PARTITIONS // len(nodes))
-        wait_for(lambda: cli.run_json(self, "cluster describe")["voters"] == list(nodes), TIMEOUT_SECONDS)
+        assert self.is_balanced(*nodes), self.partitions()
+        self.wait_for_voters(*nodes)
         wait_for(lambda: all(partition["state"] == "ok" for partition in self.partitions()), TIMEOUT_SECONDS)
         self.produce()
         assert sorted(cli.run(self, "consume orders").lines) == sorted(self._acknowledged)
@@ -123,7 +146,7 @@ class Operator:
 @pytest.fixture
 def operator(tmp_path):
     with contextlib.closing(Operator(tmp_path)) as operator:
-        operator.follow("Start a practice cluster")
+        operator.follow("Three nodes")
         # Every node then has every acknowledged record, so no runbook may lose one.
         cli.run(operator, "configs set --topic orders min.insync.replicas=3")
         operator.produce()
@@ -131,45 +154,82 @@ def operator(tmp_path):
         yield operator
 
 
-def test_every_runbook_is_followed_by_a_test(request):
-    assert [block.heading for block in BLOCKS if f'("{block.heading}")' not in request.path.read_text()] == []
+def test_every_procedure_is_followed_by_a_test(request):
+    source = request.path.read_text()
+    for block in BLOCKS:
+        call = "check_output" if block.language == "text" else "(follow|scripts)"
+        assert re.search(rf'{call}\("{block.heading}"\)', source), block
 
 
-def test_scale_out_and_in(operator):
-    with operator.under_load():
-        operator.follow("Scale out")
-    operator.check_cluster(1, 2, 3, 4)
-    with operator.under_load():
-        operator.follow("Scale in")
+def test_start_a_cluster_then_add_and_remove_a_node(operator):
+    operator.check_output("Three nodes")
+    operator.follow("Add a node")
+    operator.wait_for_voters(1, 2, 3, 4)
+    operator.follow("Remove a node")
     operator.check_cluster(1, 2, 3)
 
 
+@LONG
+def test_scale_out_and_in(operator):
+    with operator.under_load():
+        operator.follow("Add a node")
+        operator.follow("Rebalance")
+    operator.check_output("Rebalance")
+    operator.check_cluster(1, 2, 3, 4)
+    with operator.under_load():
+        operator.follow("Remove a node")
+        operator.follow("Rebalance")
+    operator.check_cluster(1, 2, 3)
+
+
+@LONG
+def test_continuous_balancing_moves_replicas_to_a_new_node(operator):
+    operator.follow("Throttles")
+    operator.follow("Continuous balancing")
+    operator.follow("Add a node")
+    wait_for(lambda: operator.is_balanced(1, 2, 3, 4), TIMEOUT_SECONDS)
+    operator.check_cluster(1, 2, 3, 4)
+
+
+def replace_node_3(operator):
+    operator.follow("Add a node")
+    operator.follow("Replace a node")
+    operator.follow("Rebalance")
+
+
+@LONG
 def test_replace_a_dead_node(operator):
     with operator.under_load():
         operator.destroy(3)
-        operator.follow("Replace a dead node")
+        replace_node_3(operator)
     operator.check_cluster(1, 2, 4)
 
 
+@LONG
 def test_replace_a_disk(operator):
     with operator.under_load():
         operator.destroy(3)
-        operator.follow("Replace a disk")
+        operator.follow("Lost disk")
     operator.check_cluster(1, 2, 3)
     operator.destroy(2)
     operator.produce()
 
 
+@LONG
 def test_rolling_restart(operator):
     restart, elect = scripts("Rolling restart")
     with operator.under_load():
         for node in (1, 2, 3):
             operator.run(restart.replace("node1", f"node{node}").replace("data/1", f"data/{node}"))
         operator.run(elect)
+        operator.follow("Rolling upgrade")
+    operator.check_output("Rolling restart")
+    operator.check_output("Rolling upgrade")
     wait_for(lambda: {partition["leader"] for partition in operator.partitions()} == {1, 2, 3}, TIMEOUT_SECONDS)
     operator.check_cluster(1, 2, 3)
 
 
+@LONG
 def test_recover_partitions(operator):
     cli.run(operator, "topics create pairs --partitions 3 --replication-factor 2")
     for partition in range(3):
@@ -181,21 +241,26 @@ def test_recover_partitions(operator):
         return [partition["topic"] for partition in unhealthy if partition["state"] == "offline"]
 
     wait_for(lambda: offline_topics() == ["pairs"] * 2, TIMEOUT_SECONDS)
-    operator.follow("Recover partitions")
+    operator.follow("Offline partition")
+    operator.check_output("Offline partition")
     assert cli.run(operator, "consume pairs").lines == ["kept"] * 3
-    operator.follow("Replace a dead node")
+    replace_node_3(operator)
     operator.check_cluster(1, 2, 4)
 
 
+@LONG
 def test_recover_from_one_node(operator):
     operator.destroy(2, 3)
-    operator.follow("Recover from one node")
+    operator.follow("Lost majority")
+    operator.check_output("Lost majority")
     operator.follow("Start the new cluster")
     operator.check_cluster(1, 2, 3)
 
 
+@LONG
 def test_back_up_and_restore(operator):
-    operator.follow("Back up")
+    operator.follow("Back up a node")
+    operator.check_output("Back up a node")
     operator.destroy(1, 2, 3)
     operator.follow("Restore a backup")
     operator.follow("Start the new cluster")
