@@ -13,6 +13,7 @@ import struct
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from types import TracebackType
+from typing import TYPE_CHECKING
 
 from ... import _chronik
 from ..._common.durations import Duration, duration, milliseconds
@@ -34,8 +35,12 @@ from ..protocol.messages import (
     to_fetch_results,
     to_metadata_result,
 )
-from . import limited_nodes
+from ..protocol.versions import VERSIONS
+from . import limited_nodes, sasl
 from .credential_registry import Credentials, credentials_for
+
+if TYPE_CHECKING:
+    import ssl
 
 _FRAME_BYTES_MAX = 100 << 20
 _FETCH_RACK_VERSION_MIN = 11
@@ -102,18 +107,19 @@ class Connection:
 
     def _secure_with(self, credentials: Credentials) -> None:
         if credentials.context is not None:
-            host, _ = parse_address(self.address)
-            try:
-                self.socket = credentials.context.wrap_socket(self.socket, server_hostname=host)
-            except OSError as error:
-                raise AddressError(f"TLS handshake with {self.address} failed: {error}") from error
-        if credentials.password is not None:
-            response = self.ask("SaslHandshake", 1, mechanism="PLAIN")
-            raise_for_error(response["error_code"], f"SASL PLAIN handshake with {self.address}")
-            response = self.ask(
-                "SaslAuthenticate", 0, auth_bytes=f"\0{credentials.user}\0{credentials.password}".encode()
-            )
-            raise_for_error(response["error_code"], f"authenticating to {self.address}")
+            self._start_tls(credentials.context)
+        if (password := credentials.password) is not None:
+            identity = sasl.Identity("PLAIN", credentials.user, lambda: password)
+            sasl.authenticate(self._request_in_oldest_version, self.address, identity)
+
+    def _request_in_oldest_version(self, api: str, /, **fields: object) -> FieldDict:
+        return self.ask(api, VERSIONS[api][0], **fields)
+
+    def _start_tls(self, context: ssl.SSLContext) -> None:
+        try:
+            self.socket = context.wrap_socket(self.socket, server_hostname=parse_address(self.address)[0])
+        except OSError as error:
+            raise AddressError(f"TLS handshake with {self.address} failed: {error}") from error
 
     def __enter__(self) -> Connection:
         return self
