@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from .._formats.record_json import to_json
 from .._formats.times import format_local_time
 from .._kafka.client.brokers import Brokers, require_partitions
-from .._kafka.client.consumer import NO_END, Consumer, Cursor, FetchedBatch
+from .._kafka.client.consumer import Consumer
 from .._kafka.client.coordinator import GroupState, commit, read_group
+from .._kafka.client.fetcher import NO_END, Cursor, FetchedBatch
 from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve_position
 from .._kafka.protocol.batch import Record
 from .._platform import system

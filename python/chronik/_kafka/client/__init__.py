@@ -8,6 +8,7 @@
 - ``progress``: the lag of a group;
 - ``producer``: an idempotent producer;
 - ``writer``: a producer for tests, which returns the records that it wrote;
+- ``fetcher``: the fetch loop of the next two modules;
 - ``consumer``: a consumer that fetches from leaders or from chosen replicas;
 - ``reader``: reads a whole topic into memory.
 """

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterator, Mapping
 
-from ... import _chronik
-from ...errors import AddressError, ClusterTimeoutError
+from ...errors import AddressError, ChronikError, ClusterTimeoutError
 from .. import limits
-from ..exceptions import raise_for_error
 from ..protocol.batch import Record
 from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED, FieldDict
 from .brokers import Brokers, require_partitions
-from .consumer import decode_batches
+from .fetcher import NO_END, Cursor, Fetcher
 from .offsets import try_list_offsets
 
 
-class TopicReader:
+class TopicReader(Fetcher):
     """Collects the records of a topic from its leaders. Each ``read`` continues where the previous one stopped."""
 
     def __init__(
@@ -27,10 +25,12 @@ class TopicReader:
         starts: Mapping[int, int] | None = None,
     ) -> None:
         """Reads all partitions or only ``partition``, from the offsets in ``starts`` or from the beginning."""
-        self._brokers, self._topic, self._isolation, self._partition = brokers, topic, isolation, partition
+        super().__init__(brokers, topic, isolation)
+        self._partition = partition
         self._topic_id: str | None = None
         self._leaders: dict[int, list[int]] = {}
-        self._offsets = dict(starts or {})
+        self._ends: dict[int, int] = {}
+        self.cursors = {partition_id: Cursor(start, 0) for partition_id, start in (starts or {}).items()}
         # The records read so far, by partition. A list only grows; if the log is truncated or the topic recreated, a
         # new list replaces it.
         self.records: dict[int, list[Record]] = {}
@@ -46,21 +46,26 @@ class TopicReader:
         topic = self._brokers.find_topic(self._topic)
         topic_id = None if topic is None else topic.get("topic_id", "")
         if self._topic_id not in (None, topic_id):
-            self._offsets, self.records = {}, {}
+            self.cursors, self.records = {}, {}
         self._topic_id, self._leaders, self.has_open_transaction = topic_id, {}, False
         if topic is None:
             return False
         if self._partition is not None:
             require_partitions(self._topic, [self._partition], len(topic["partitions"]))
-        for partition in topic["partitions"]:
-            partition_id = partition["partition_index"]
-            if self._partition in (None, partition_id):
-                if partition["leader_id"] < 0:
-                    raise AddressError(f"{self._topic}/{partition_id} has no leader")
-                self._leaders.setdefault(partition["leader_id"], []).append(partition_id)
-        ends = self._list_end_offsets()
-        for leader, unread in self._leaders.items():
-            self._fetch_from_leader(leader, unread, ends)
+        self.partitions = {partition["partition_index"]: partition for partition in topic["partitions"]}
+        # A partition can disappear when a snapshot is restored, so the last read's ends no longer apply.
+        for cursor in self.cursors.values():
+            cursor.end = 0
+        for partition_id in self.partitions if self._partition is None else [self._partition]:
+            if (leader := self._leader(partition_id)) < 0:
+                raise AddressError(f"{self._topic}/{partition_id} has no leader")
+            self._leaders.setdefault(leader, []).append(partition_id)
+            # Every partition is fetched at least once, to detect a truncation or an open transaction.
+            self.cursors.setdefault(partition_id, Cursor(0, 0)).end = NO_END
+        self._ends = self._list_end_offsets()
+        while not self.is_done():
+            for batch in self.poll():
+                self.records.setdefault(batch.partition, []).extend(batch.records)
         return True
 
     def wait_for_more(self, seconds: float) -> None:
@@ -70,8 +75,7 @@ class TopicReader:
             return
         # The responses are discarded, so the size limit is 1 byte. The broker then returns at most one batch.
         fetches = {
-            leader: self._fetch_request(partitions, 1) | {"min_bytes": 1, "max_wait_ms": round(seconds * 1000)}
-            for leader, partitions in self._leaders.items()
+            leader: self._request(partitions, 1, round(seconds * 1000)) for leader, partitions in self._leaders.items()
         }
         self._brokers.wait_for_any("Fetch", fetches, seconds + limits.BEST_EFFORT_SECONDS)
 
@@ -88,67 +92,46 @@ class TopicReader:
         ends = try_list_offsets(self._brokers, requested, LATEST, self._isolation)
         return {partition_id: end for (_, partition_id), end in ends.items()}
 
-    def _fetch_from_leader(self, leader: int, unread: list[int], ends: dict[int, int]) -> None:
-        while unread:
-            response = self._brokers.request(
-                leader, "Fetch", **self._fetch_request(unread, limits.FETCH_PARTITION_BYTES)
-            )
-            raise_for_error(response.get("error_code", 0), f"reading topic {self._topic!r} at node {leader}")
-            results = [result for topic in response["responses"] for result in topic["partitions"]]
+    def _fetch(self) -> Iterator[tuple[int, FieldDict]]:
+        for leader, partition_ids in self._leaders.items():
+            unread = [id for id in partition_ids if self.cursors[id].offset < self.cursors[id].end]
+            if not unread:
+                continue
+            request = self._request(unread, limits.FETCH_PARTITION_BYTES)
+            results = self._results(leader, self._brokers.request(leader, "Fetch", **request))
             if len(results) < len(unread):
                 # A broker omits the partitions when the client is over its quota.
                 raise ClusterTimeoutError(f"node {leader} throttled a fetch of topic {self._topic!r}")
             is_exhausted = not any(result["records"] or result["error_code"] for result in results)
             for result in results:
-                self._process_partition(result, ends, is_exhausted=is_exhausted)
-            unread = [
-                partition_id
-                for partition_id in unread
-                if partition_id not in ends or self._offsets[partition_id] < ends[partition_id]
-            ]
+                if not result["error_code"]:
+                    self._update_end(result, is_exhausted=is_exhausted)
+                yield leader, result
 
-    def _process_partition(self, result: FieldDict, ends: dict[int, int], *, is_exhausted: bool) -> None:
+    def _update_end(self, result: FieldDict, *, is_exhausted: bool) -> None:
+        """Sets the end of a partition's cursor, and moves the cursor there if the leader has no more records."""
         partition_id = result["partition_index"]
-        offset = self._offsets.setdefault(partition_id, 0)
-        if result["error_code"]:
-            if _chronik.error_name(result["error_code"]) == "OFFSET_OUT_OF_RANGE":
-                self._move_to_log_start(partition_id)
-                return
-            raise_for_error(result["error_code"], f"reading {self._topic}/{partition_id}")
+        cursor = self.cursors[partition_id]
         reported = result["last_stable_offset" if self._isolation == READ_COMMITTED else "high_watermark"]
         self.has_open_transaction |= result["last_stable_offset"] < result["high_watermark"]
         # The first reported end offset is kept, so that a busy producer cannot prolong the read.
-        end = ends.setdefault(partition_id, reported)
-        records = self.records.setdefault(partition_id, [])
-        for batch, next_offset in decode_batches(self._topic, result, self._brokers.settings.hints.unreadable_batch):
-            if batch and batch[0].offset < offset:
-                records += [record for record in batch if record.offset >= offset]
-            else:
-                records += batch
-            offset = self._offsets[partition_id] = max(offset, next_offset)
-        if is_exhausted and offset < end:
+        cursor.end = end = self._ends.setdefault(partition_id, reported)
+        if is_exhausted and cursor.offset < end:
             if reported < end:
                 raise ClusterTimeoutError(f"the leader of {self._topic}/{partition_id} has not reached offset {end}")
             # Compaction has removed the remaining records.
-            self._offsets[partition_id] = end
+            cursor.offset = end
 
-    def _move_to_log_start(self, partition_id: int) -> None:
+    def _handle_missing_offset(self, node: int, partition_id: int) -> None:
+        """Moves the cursor to the start of the log."""
+        cursor = self.cursors[partition_id]
         (start,) = try_list_offsets(self._brokers, [(self._topic, partition_id)], EARLIEST).values()
-        if start == self._offsets[partition_id]:
+        if start == cursor.offset:
             raise ClusterTimeoutError(f"{self._topic}/{partition_id} rejects its own log start offset {start}")
-        if start < self._offsets[partition_id]:
+        if start < cursor.offset:
             # The log was truncated, for example by restoring a snapshot.
             self.records[partition_id] = []
-        self._offsets[partition_id] = start
+        cursor.offset = start
 
-    def _fetch_request(self, partitions: Iterable[int], max_bytes: int) -> FieldDict:
-        requested = [
-            {
-                "partition": partition_id,
-                "fetch_offset": self._offsets.get(partition_id, 0),
-                "partition_max_bytes": max_bytes,
-            }
-            for partition_id in partitions
-        ]
-        topics = [{"topic": self._topic, "partitions": requested}]
-        return {"max_bytes": limits.FETCH_BYTES, "isolation_level": self._isolation, "topics": topics}
+    def _handle_error(self, partition_id: int, error: ChronikError) -> None:
+        raise error
