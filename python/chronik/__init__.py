@@ -20,17 +20,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from ._chronik import Snapshot, __version__
-    from ._cluster.auth import Acl
-    from ._cluster.interception import InterceptedRequest, Interception
     from ._cluster.kafka_names import ApiName, ErrorName
     from ._cluster.option_types import (
         AclOperation,
         ClientCertificate,
         ClientLibrary,
-        ClusterOptions,
         Durability,
         KafkaVersion,
-        OpenOptions,
         SaslMechanism,
         SecurityProtocol,
         ServerCertificate,
@@ -39,11 +35,10 @@ if TYPE_CHECKING:
     )
     from ._cluster.serialization import Data, Headers
     from ._common.durations import Duration
-    from ._kafka.protocol.batch import Record
-    from ._plugin.fixture_types import ClusterFactory
-    from ._schemas.sources import Schema, SchemaLike
+    from .acl import Acl
     from .aio import AsyncCluster, AsyncInterception, AsyncNode
     from .cluster import Cluster
+    from .cluster_options import ClusterOptions, OpenOptions
     from .errors import (
         AddressError,
         ChronikError,
@@ -61,7 +56,11 @@ if TYPE_CHECKING:
         SystemRefusedError,
         TopicExistsError,
     )
+    from .fixture_types import ClusterFactory
+    from .interception import InterceptedRequest, Interception
     from .node import LogLine, Node
+    from .record import Record
+    from .schema import Schema, SchemaLike
 
 __all__ = [
     "Acl",
@@ -118,8 +117,10 @@ __all__ = [
 _on_start: list[Callable[[Cluster], None]] = []
 
 # The module that defines each lazily imported name. Names that are not listed come from `errors`.
+# Classes are defined in public modules, because users see that module in reprs, tracebacks and pickles. Assigning to
+# `__module__` instead would break `inspect.getsource` and `typing.get_type_hints`.
 _MODULES = {
-    "Acl": "_cluster.auth",
+    "Acl": "acl",
     "AclOperation": "_cluster.option_types",
     "ApiName": "_cluster.kafka_names",
     "AsyncCluster": "aio",
@@ -128,23 +129,23 @@ _MODULES = {
     "ClientCertificate": "_cluster.option_types",
     "ClientLibrary": "_cluster.option_types",
     "Cluster": "cluster",
-    "ClusterFactory": "_plugin.fixture_types",
-    "ClusterOptions": "_cluster.option_types",
+    "ClusterFactory": "fixture_types",
+    "ClusterOptions": "cluster_options",
     "Data": "_cluster.serialization",
     "Durability": "_cluster.option_types",
     "Duration": "_common.durations",
     "ErrorName": "_cluster.kafka_names",
     "Headers": "_cluster.serialization",
-    "InterceptedRequest": "_cluster.interception",
-    "Interception": "_cluster.interception",
+    "InterceptedRequest": "interception",
+    "Interception": "interception",
     "KafkaVersion": "_cluster.option_types",
     "LogLine": "node",
     "Node": "node",
-    "OpenOptions": "_cluster.option_types",
-    "Record": "_kafka.protocol.batch",
+    "OpenOptions": "cluster_options",
+    "Record": "record",
     "SaslMechanism": "_cluster.option_types",
-    "Schema": "_schemas.sources",
-    "SchemaLike": "_schemas.sources",
+    "Schema": "schema",
+    "SchemaLike": "schema",
     "SecurityProtocol": "_cluster.option_types",
     "ServerCertificate": "_cluster.option_types",
     "Snapshot": "_chronik",

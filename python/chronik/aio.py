@@ -14,20 +14,21 @@ from typing import TYPE_CHECKING
 from ._cluster.async_records import AsyncRecords
 from ._cluster.base import runtime_of
 from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
-from ._cluster.interception import InterceptedRequest, Interception, waiting_for
-from ._cluster.option_types import ClusterOptions, OpenOptions
 from ._cluster.unknown_names import SuggestsAttributes
 from ._common.durations import Duration
 from ._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread, run_to_completion, sleep, wait_for
 from ._waiting.blocking import poll_intervals
 from .cluster import Cluster
+from .cluster_options import ClusterOptions, OpenOptions
+from .interception import InterceptedRequest, Interception, waiting_for
 from .node import Node
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from ._cluster.kafka_names import ApiName, ErrorName
-    from ._history import ClusterRecording, Verdict
+    from .testing.cluster_recording import ClusterRecording
+    from .verdict import Verdict
 
 
 class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
@@ -117,7 +118,7 @@ class AsyncRecording:
 
     def __init__(self, recording: ClusterRecording) -> None:
         """For internal use; call :meth:`AsyncCluster.history`."""
-        from ._history.recording import conditions_of
+        from .testing.recording import conditions_of
 
         self.history = recording
         self._conditions = conditions_of(recording)

@@ -12,13 +12,12 @@ from typing import TYPE_CHECKING, Literal
 from . import _chronik, _on_start
 from ._chronik import Snapshot
 from ._cluster import auth, group_waits, initial_topics, options
-from ._cluster.auth import Acl
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
 from ._cluster.initial_topics import PARTITIONS_MAX
 from ._cluster.links import LinkFaults
-from ._cluster.option_types import Durability, KafkaVersion, OpenOptions, SecurityProtocol, Transport
+from ._cluster.option_types import Durability, KafkaVersion, SecurityProtocol, Transport
 from ._cluster.records import Records
 from ._cluster.runtime import Runtime
 from ._cluster.security import Security
@@ -29,13 +28,15 @@ from ._kafka.client.brokers import Brokers
 from ._kafka.protocol.security import PROTOCOLS
 from ._schemas.registry import Registry
 from ._waiting.blocking import wait_for
+from .acl import Acl, validate_acls
+from .cluster_options import OpenOptions
 from .errors import ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._history import ClusterRecording
+    from .testing.cluster_recording import ClusterRecording
 
 HISTORY_WRITERS_MAX = 64
 _REPR_LEADERS_MAX = 8
@@ -140,7 +141,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             name=name,
             security=security,
             users=self._users,
-            acls=None if acls is None else auth.validate_acls("acls", acls),
+            acls=None if acls is None else validate_acls("acls", acls),
             timeline=timeline,
             http=http,
             schema_registry=schema_registry,
@@ -570,8 +571,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
                 history.wait_for_writes(100)
             history.check()
         """
-        from ._history import ClusterRecording
-        from ._history.events import log_of
+        from .testing.cluster_recording import ClusterRecording
+        from .testing.history import log_of
 
         self._runtime.running_engine()
         options.integer("partitions", partitions, 1, PARTITIONS_MAX)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ._history import Verdict
+    from .verdict import Verdict
 
 __all__ = [
     "AddressError",

@@ -34,11 +34,11 @@ if TYPE_CHECKING:
     import pluggy
 
     from ._plugin.external import ExternalCluster
-    from ._plugin.fixture_types import ClusterFactory
     from ._plugin.pool import Pool
     from ._plugin.report import ClusterWatch
     from ._plugin.timelines import Timelines
     from .cluster import Cluster
+    from .fixture_types import ClusterFactory
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from chronik._history import readers
 from chronik.errors import ClusterTimeoutError
+from chronik.testing import _readers
 
 STALL_TIMEOUT_SECONDS = 0.2
 
@@ -14,7 +14,7 @@ STALL_TIMEOUT_SECONDS = 0.2
 def history(chronik_cluster, monkeypatch):
     with chronik_cluster.history() as history:
         history.wait_for_writes(1)
-    monkeypatch.setattr(readers, "STALL_TIMEOUT_SECONDS", STALL_TIMEOUT_SECONDS)
+    monkeypatch.setattr(_readers, "STALL_TIMEOUT_SECONDS", STALL_TIMEOUT_SECONDS)
     return history
 
 

@@ -13,8 +13,8 @@ import chronik
 from chronik import _chronik
 from chronik._cluster.base import runtime_of
 from chronik._cluster.timeline import events_of
-from chronik._kafka.protocol.messages import FetchPartition
 from chronik.testing import Connection, encode_batch
+from chronik.testing.responses import FetchPartition
 
 REQUEST_TIMED_OUT = 7
 NETWORK_EXCEPTION = 13

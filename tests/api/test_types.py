@@ -16,6 +16,7 @@ import chronik
 from chronik._cluster import auth
 from chronik._cluster.timeline import events_of
 from chronik._kafka.protocol.security import MECHANISMS, PROTOCOLS
+from chronik.acl import _OPERATIONS
 from chronik.testing import Connection, fetch_at, list_offsets_at
 
 # mypy must report the lines that end in "# error", and no others.
@@ -92,7 +93,7 @@ def test_literal_types_match_the_accepted_values():
     assert get_args(chronik.SecurityProtocol) == PROTOCOLS
     assert get_args(chronik.SaslMechanism) == MECHANISMS
     assert get_args(chronik.ClientLibrary) == tuple(auth.CLIENTS)
-    assert get_args(chronik.AclOperation) == tuple(auth._OPERATIONS)
+    assert get_args(chronik.AclOperation) == tuple(_OPERATIONS)
 
 
 @pytest.mark.parametrize(

@@ -250,7 +250,7 @@ def send_fetch(connection: Connection, topic: str, offset: int, *, wait_ms: int 
 
 
 def receive_fetch(connection: Connection, correlation: int) -> FetchResult:
-    from chronik._kafka.protocol.messages import to_fetch_results
+    from chronik.testing.responses import to_fetch_results
 
     return to_fetch_results(connection.finish("Fetch", 11, correlation))[0]
 

@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import Consumer
 
 from chronik._kafka.connection import negotiated as versions
+from chronik._kafka.connection.basic import SocketConnection
 from chronik.testing import Connection, wait_for
 from tests.support.cli import run, run_json
 from tests.support.ports import free_ports
@@ -107,7 +108,7 @@ def test_commands_work_with_the_oldest_supported_request_versions(chronik_cluste
     monkeypatch.setattr(versions, "VERSIONS", {api: (old, old) for api, (old, _) in versions.VERSIONS.items()})
     for line in ("topics create t", "produce t", "consume t -g g", "groups", "configs", "cluster", "topics delete t"):
         run(chronik_cluster, line, input=b"a\n")
-    monkeypatch.setattr(Connection, "api_versions", lambda _: {3: (0, 3)})
+    monkeypatch.setattr(SocketConnection, "api_versions", lambda _: {3: (0, 3)})
     assert "does not support Metadata" in run(chronik_cluster, "topics", code=1).errors
 
 

@@ -10,8 +10,8 @@ from playwright.sync_api import Page, expect
 
 import chronik
 from chronik._cluster import timeline
-from chronik._history.events import log_of
 from chronik.testing import Connection, History
+from chronik.testing.history import log_of
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.extended(reason="needs Chromium")

@@ -12,8 +12,8 @@ from .._common.suggestions import did_you_mean
 from .._formats import times
 from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
-from .._schemas import sources
 from .._schemas.registry import Registry
+from ..schema import FORMATS as SCHEMA_FORMATS
 from . import cluster, configs, elections, groups, limits, parsing, schemas, topics
 from .completion import SCRIPTS
 from .consume import ISOLATION_LEVELS, consume
@@ -337,7 +337,7 @@ def _add_schemas_actions(command: Parser) -> None:
     for add in (register.add_argument, check.add_argument):
         add("subject", metavar="SUBJECT")
         add("file", metavar="FILE", help="the schema; - means standard input")
-        add("--format", choices=sources.FORMATS, help="default: detected from the file name and the text")
+        add("--format", choices=SCHEMA_FORMATS, help="default: detected from the file name and the text")
         add(
             "--reference",
             dest="references",

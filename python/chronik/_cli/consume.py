@@ -16,10 +16,10 @@ from .._kafka.client.consumer import Consumer
 from .._kafka.client.coordinator import GroupState, commit, read_group
 from .._kafka.client.fetcher import NO_END, Cursor, FetchedBatch
 from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve_position
-from .._kafka.protocol.batch import Record
 from .._platform import system
 from .._schemas.decoding import Decoder
 from ..errors import ChronikError
+from ..record import Record
 from . import limits
 from .decoded import DecodedRecord, decode_record
 from .registry_connection import configured_url, open_registry

@@ -6,9 +6,9 @@ import dataclasses
 import json
 from typing import NamedTuple
 
-from .._kafka.protocol.batch import Record
 from .._schemas.decoding import Decoder, schema_id_header
 from ..errors import ChronikError
+from ..record import Record
 
 # The first byte of data that starts with a schema's id or guid.
 _MAGIC_BYTES = (b"\x00", b"\x01")

@@ -10,9 +10,9 @@
 - ``launch``: the options that the pytest plugin and ``chronik run`` share;
 - ``topic_admin``: the base class for topics and leadership;
 - ``option_types`` and ``unknown_names``: the types of options, and errors for misspelled options and attributes;
-- ``auth``: users, ACLs, certificates, and the settings with which clients authenticate;
+- ``auth``: users, certificates, and the settings with which clients authenticate;
 - ``client_files``: temporary files for client settings that must be paths;
-- ``client_faults``, ``interception`` and ``kafka_names``: faults between clients and brokers;
+- ``client_faults`` and ``kafka_names``: faults between clients and brokers;
 - ``internal_client``: the Kafka client that the methods of ``Cluster`` use to reach the brokers;
 - ``records`` and ``async_records``: the base classes for writing and reading records and offsets;
 - ``serialization`` and ``loading``: records from Python values and from files;

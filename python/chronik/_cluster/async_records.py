@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from .._common.durations import Duration
-from .._kafka.protocol.batch import Record
-from .._schemas.sources import SchemaLike
 from .._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread
+from ..record import Record
+from ..schema import SchemaLike
 from .base import runtime_of
 from .records import Records, V, create_record_wait
 from .serialization import Data

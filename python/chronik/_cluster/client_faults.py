@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from .. import _chronik
 from .._common.durations import Duration, duration
 from ..errors import InvalidValueError, NotFoundError
+from ..interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
 from . import options
 from .base import ClusterBase
-from .interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
 
 if TYPE_CHECKING:
     from ..node import Node

@@ -2,14 +2,7 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Literal, TypeAlias, TypedDict
-
-if TYPE_CHECKING:
-    from .auth import Acl
-    from .initial_topics import Topics
-    from .options import ConfigValue
+from typing import Literal, TypeAlias
 
 Durability: TypeAlias = Literal["fsync", "os"]
 """When a record is acknowledged: once a majority has synced it to disk, or has written it to the OS page cache."""
@@ -66,37 +59,3 @@ AclOperation: TypeAlias = Literal[
     "idempotent_write",
 ]
 """An operation in a Kafka ACL."""
-
-
-class OpenOptions(TypedDict, total=False):
-    """The keyword options of ``Cluster.open``: those of :class:`chronik.Cluster` that a snapshot does not determine."""
-
-    topics: Topics | None
-    ports: Sequence[int] | None
-    host: str
-    durability: Durability
-    transport: Transport
-    shards: int
-    config: Mapping[str, ConfigValue] | None
-    kafka_version: KafkaVersion | None
-    clock: Literal["real"]
-    name: str | None
-    security: SecurityProtocol | None
-    users: Mapping[str, str] | None
-    acls: Sequence[Acl] | None
-    timeline: bool
-    http: bool | int
-    schema_registry: bool | int
-
-
-class ClusterOptions(OpenOptions, total=False):
-    """The keyword options of :class:`chronik.Cluster` and :class:`chronik.AsyncCluster`, except ``nodes``.
-
-    Example:
-        options: chronik.ClusterOptions = {"durability": "os", "topics": {"orders": 3}}
-        cluster = chronik.Cluster(3, **options)
-    """
-
-    racks: Sequence[str] | None
-    data_dir: str | os.PathLike[str] | None
-    first_node_id: int

@@ -14,9 +14,9 @@ from .._kafka import limits
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.retry import is_retriable
-from .._kafka.protocol.batch import DecodeFunction, Record, enable_decoding
 from .._waiting.predicates import RequireAwait
 from ..errors import ChronikError, ClusterStateError, ClusterTimeoutError, InvalidTypeError
+from ..record import DecodeFunction, Record, enable_decoding
 from . import summaries
 
 # The maximum wait time of one Fetch. New partitions are discovered only between fetches.

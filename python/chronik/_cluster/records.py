@@ -18,13 +18,13 @@ from .._kafka.client.progress import read_progress, topics_of
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
-from .._kafka.protocol.batch import DecodeFunction, Record, enable_decoding
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
 from .._schemas.decoding import Decoder
 from .._schemas.encoding import EncodedColumn
 from .._schemas.registry import Registry
-from .._schemas.sources import SchemaLike
 from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, NotFoundError
+from ..record import DecodeFunction, Record, enable_decoding
+from ..schema import SchemaLike
 from . import options, serialization, summaries
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .record_waits import RecordWait

@@ -24,8 +24,8 @@ from .options import Options
 from .steps import StepLog
 
 if TYPE_CHECKING:
-    from .._history.events import EventLog, History
     from ..node import Node
+    from ..testing.history import EventLog, History
 
 SEEDS_MAX = 20
 TIMELINE_HISTORIES_MAX = 4

@@ -8,9 +8,9 @@ from typing import Any, get_args
 from .._common.durations import Duration
 from .._common.suggestions import did_you_mean
 from .._kafka.protocol.security import MECHANISMS, OAUTHBEARER
+from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
 from . import auth, options
-from .auth import Acl
 from .base import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
 
@@ -209,7 +209,7 @@ class Security(ClusterBase):
         Example:
             cluster.add_acls([chronik.Acl("alice", "write", topic="orders")])
         """
-        self._runtime.running_engine().add_acls(auth.validate_acls("acls", acls))
+        self._runtime.running_engine().add_acls(validate_acls("acls", acls))
 
     def remove_acls(self, acls: Sequence[Acl]) -> None:
         """Removes ACLs. A client that loses a permission gets an error for its next request.
@@ -224,7 +224,7 @@ class Security(ClusterBase):
         Example:
             cluster.remove_acls([chronik.Acl("alice", "write", topic="orders")])
         """
-        self._runtime.running_engine().remove_acls(auth.validate_acls("acls", acls))
+        self._runtime.running_engine().remove_acls(validate_acls("acls", acls))
 
     def use_certificate(self, certificate: ServerCertificate) -> None:
         """Changes the TLS certificate that the nodes present to new connections.

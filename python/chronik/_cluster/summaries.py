@@ -9,9 +9,9 @@ from typing import Final
 from .._kafka.client import coordinator
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import try_list_offsets
-from .._kafka.protocol.batch import Record
 from .._kafka.protocol.messages import EARLIEST, LATEST
 from ..errors import ChronikError
+from ..record import Record
 
 RECORDS_SHOWN_MAX: Final = 5
 _HEADERS_SHOWN_MAX: Final = 4

@@ -13,8 +13,8 @@ from ..errors import ClusterStateError, InvalidTypeError, SystemRefusedError
 from .base import runtime_of
 
 if TYPE_CHECKING:
-    from .._history.events import EventLog
     from ..cluster import Cluster
+    from ..testing.history import EventLog
 
 Note = tuple[int, Mapping[str, Any]]
 """A ``clock.monotonic_ns()`` timestamp and an event from outside the cluster, such as the failure of a test."""

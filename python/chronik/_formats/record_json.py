@@ -7,8 +7,8 @@ import json
 from typing import Any
 
 from .._kafka.client.producer import Header, NewRecord
-from .._kafka.protocol.batch import Record
 from .._kafka.protocol.messages import FieldDict
+from ..record import Record
 from .times import parse_timestamp
 
 # A JSON object that has all of these fields is recognized as output of `consume --json`.

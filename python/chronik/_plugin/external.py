@@ -15,13 +15,13 @@ from .._cluster.records import Records
 from .._common import clock
 from .._common.durations import Duration
 from .._kafka.client.brokers import Brokers
-from .._kafka.connection.basic import Connection
-from .._kafka.protocol.messages import BrokerInfo, MetadataResult
 from .._schemas.registry import Registry
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
 from ..errors import KafkaError, NotFoundError
 from ..node import Node
+from ..testing.connection import Connection
+from ..testing.responses import BrokerInfo, MetadataResult
 
 
 def _skip_unsupported(kind: type, name: str) -> NoReturn:

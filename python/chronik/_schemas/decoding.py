@@ -6,8 +6,8 @@ from typing import Any
 
 from .. import _chronik
 from .._common import clock
-from .._kafka.protocol.batch import Record
 from ..errors import ChronikError
+from ..record import Record
 from . import limits
 from .registry import Registry
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ..errors import InvalidTypeError, InvalidValueError, NotFoundError
+from ..schema import Schema, SchemaLike
 from .registry import Definition, Registry
-from .sources import Schema, SchemaLike, read_definition, to_schema
+from .sources import read_definition, to_schema
 
 
 class EncodedColumn:

@@ -11,8 +11,8 @@ from datetime import datetime
 from pathlib import Path
 
 from chronik._cluster import timeline
-from chronik._history.events import log_of
 from chronik.testing import History
+from chronik.testing.history import log_of
 
 CHANGES_MAX = 10_000
 LINES_PER_NODE_MAX = 2_000

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from confluent_kafka import KafkaError, Message, Producer
 
 import chronik
-from chronik._kafka.protocol.messages import PartitionInfo
 from chronik.testing import Connection, wait_for
+from chronik.testing.responses import PartitionInfo
 
 from .brokers import resident_bytes
 from .measurements import VALUE, create_topic, write_records

@@ -10,9 +10,10 @@ from typing import NamedTuple
 
 from ... import _chronik
 from ...errors import ChronikError, DecodeError
+from ...record import Record
 from .. import limits
 from ..exceptions import kafka_error, raise_for_error
-from ..protocol.batch import Record, decode_records
+from ..protocol.batch import decode_records
 from ..protocol.messages import FieldDict
 from .brokers import Brokers
 from .retry import Backoff

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from ...errors import AddressError, ChronikError, ClusterTimeoutError
+from ...record import Record
 from .. import limits
-from ..protocol.batch import Record
 from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED, FieldDict
 from .brokers import Brokers, require_partitions
 from .fetcher import NO_END, Cursor, Fetcher

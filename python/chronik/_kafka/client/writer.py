@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
+from ...record import Record, records_from_columns
 from .. import limits
-from ..protocol.batch import Record, records_from_columns
 from ..protocol.messages import FieldDict
 from .brokers import Brokers
 from .producer import RECORD_OVERHEAD, Batch, ColumnBatch, NewRecord, Producer, murmur2

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from ... import _chronik
 from ..exceptions import raise_for_error
 from ..protocol.messages import FieldDict
-from .basic import Connection
+from .basic import SocketConnection
 from .in_process import InProcessConnection
 
 GROUP_ID_NOT_FOUND = 69
@@ -54,14 +54,14 @@ class Group:
         return subscribed | {topic for member in self.members for topic, _ in member.partitions}
 
 
-def list_groups(connection: Connection | InProcessConnection) -> list[str]:
+def list_groups(connection: SocketConnection | InProcessConnection) -> list[str]:
     """Returns the names of the consumer and Kafka Streams groups that this broker coordinates."""
     response = connection.ask("ListGroups", 2)
     raise_for_error(response["error_code"], f"listing the groups at {connection.address}")
     return [group["group_id"] for group in response["groups"] if group["protocol_type"] in _CONSUMING_PROTOCOL_TYPES]
 
 
-def committed_offsets(connection: Connection | InProcessConnection, group: str) -> dict[tuple[str, int], int]:
+def committed_offsets(connection: SocketConnection | InProcessConnection, group: str) -> dict[tuple[str, int], int]:
     """Returns the committed offsets of a group by topic and partition. The connection must lead to its coordinator."""
     response = connection.ask("OffsetFetch", 5, group_id=group)
     found = [(topic["name"], partition) for topic in response["topics"] for partition in topic["partitions"]]
@@ -71,7 +71,7 @@ def committed_offsets(connection: Connection | InProcessConnection, group: str) 
     return {partition: offset for partition, offset in committed.items() if offset >= 0}
 
 
-def describe_group(connection: Connection | InProcessConnection, group: str) -> Group:
+def describe_group(connection: SocketConnection | InProcessConnection, group: str) -> Group:
     """Describes a classic, consumer or streams group. A group that does not exist has the state ``Dead``.
 
     The connection must lead to the group's coordinator.
@@ -87,7 +87,7 @@ def describe_group(connection: Connection | InProcessConnection, group: str) -> 
     return described
 
 
-def describe_share_group(connection: Connection | InProcessConnection, group: str) -> Group:
+def describe_share_group(connection: SocketConnection | InProcessConnection, group: str) -> Group:
     """Like ``describe_group``, for a share group. The state is also ``Dead`` if the broker has no share groups."""
     if connection.api_versions().get(_SHARE_GROUP_DESCRIBE, (0, 0))[1] < 1:
         return Group(group, _DEAD)
@@ -95,7 +95,7 @@ def describe_share_group(connection: Connection | InProcessConnection, group: st
 
 
 def _describe(
-    connection: Connection | InProcessConnection,
+    connection: SocketConnection | InProcessConnection,
     group: str,
     api: str,
     version: int,

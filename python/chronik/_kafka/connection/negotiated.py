@@ -10,15 +10,15 @@ from ..protocol.messages import FieldDict
 from ..protocol.security import OAUTHBEARER
 from ..protocol.versions import VERSIONS
 from . import sasl
-from .basic import Connection
+from .basic import SocketConnection
 from .settings import Settings
 
 if TYPE_CHECKING:
     import ssl
 
 
-class NegotiatedConnection(Connection):
-    """A ``Connection`` that has negotiated request versions, and set up TLS and SASL according to ``Settings``."""
+class NegotiatedConnection(SocketConnection):
+    """A connection that has negotiated request versions, and set up TLS and SASL according to ``Settings``."""
 
     def __init__(self, address: str, settings: Settings) -> None:
         """Connects, negotiates versions and authenticates."""

@@ -7,12 +7,13 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from .._common.durations import milliseconds
-from .._kafka.connection.basic import Connection
-from .._kafka.protocol.messages import LATEST, FetchResult, ListOffsetsResult, ProduceResult
+from .._kafka.protocol.messages import LATEST
 from ..errors import ChronikError
+from .connection import Connection
+from .responses import FetchResult, ListOffsetsResult, ProduceResult
 
 if TYPE_CHECKING:
-    from .events import History, Operation
+    from .history import History, Operation
 
 ACKS_ALL = -1
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")

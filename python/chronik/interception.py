@@ -8,15 +8,15 @@ from contextlib import AbstractContextManager, contextmanager
 from types import TracebackType
 from typing import TYPE_CHECKING, NamedTuple
 
-from .._common.durations import Duration
-from .._common.suggestions import did_you_mean
-from .._waiting.blocking import Condition, wait_for
-from ..errors import ClusterTimeoutError, NotFoundError
-from . import lifetime, options
+from ._cluster import lifetime, options
+from ._common.durations import Duration
+from ._common.suggestions import did_you_mean
+from ._waiting.blocking import Condition, wait_for
+from .errors import ClusterTimeoutError, NotFoundError
 
 if TYPE_CHECKING:
-    from .. import _chronik
-    from .steps import FaultSpan
+    from . import _chronik
+    from ._cluster.steps import FaultSpan
 
 REQUESTS_MAX = 2**63 - 1
 _CLIENT_IDS_LISTED_MAX = 10

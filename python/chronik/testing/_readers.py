@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from .._common import clock
-from .._kafka.connection.basic import Connection
-from .._kafka.protocol.messages import FetchResult
 from ..errors import AddressError, ClusterTimeoutError
-from .connections import RecordedConnection, next_position
+from ._recorded_connection import RecordedConnection, next_position
+from .connection import Connection
 from .recording import BACKOFF_SECONDS, READ_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
+from .responses import FetchResult
 
 LATEST, EARLIEST = -1, -2
 PROBE_BYTES = 4096

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .._cluster.base import runtime_of
-from .._kafka.connection.basic import Connection
-from .._kafka.protocol.messages import TopicInfo
+from .connection import Connection
 from .recording import Recording
+from .responses import TopicInfo
 
 if TYPE_CHECKING:
     from ..cluster import Cluster

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from .._kafka.protocol.batch import encode_batch
-from .._kafka.protocol.messages import ProducerIdentity
 from ..errors import AddressError, ClusterTimeoutError
-from .connections import ACKS_ALL, INDETERMINATE_ERRORS, RecordedConnection
-from .events import Operation
+from ._recorded_connection import ACKS_ALL, INDETERMINATE_ERRORS, RecordedConnection
+from .history import Operation
 from .recording import WRITE_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
+from .responses import ProducerIdentity
 
 REQUEST_TIMEOUT_MS = 1000
 IN_FLIGHT_MAX = 5

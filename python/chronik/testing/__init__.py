@@ -5,6 +5,8 @@
 including the errors that client libraries hide.
 - :class:`History` checks recorded requests against the consistency guarantees. ``Cluster.history`` records one on an
 in-process cluster, and :class:`Recording` does so on any running nodes.
+
+Import all names from this package, not from its modules.
 """
 
 from __future__ import annotations
@@ -12,22 +14,19 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from ._common.durations import Duration
-from ._history import ClusterRecording, History, Operation, Recording, Verdict
-from ._kafka.connection.basic import Connection
-from ._kafka.protocol.batch import Record, decode_records, encode_batch
-from ._kafka.protocol.messages import (
-    FetchPartition,
-    FetchResult,
-    ListOffsetsResult,
-    MetadataResult,
-    ProduceResult,
-    ProducerIdentity,
-)
-from ._waiting.blocking import wait_for
+from .._common.durations import Duration
+from .._kafka.protocol.batch import decode_records, encode_batch
+from .._waiting.blocking import wait_for
+from ..record import Record
+from ..verdict import Verdict
+from .cluster_recording import ClusterRecording
+from .connection import Connection
+from .history import History, Operation
+from .recording import Recording
+from .responses import FetchPartition, FetchResult, ListOffsetsResult, MetadataResult, ProduceResult, ProducerIdentity
 
 if TYPE_CHECKING:
-    from .node import Node
+    from ..node import Node
 
 __all__ = [
     "ClusterRecording",

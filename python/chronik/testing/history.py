@@ -7,35 +7,14 @@ import os
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
 from typing import Any
 
 from .. import _chronik
 from .._common import clock
 from ..errors import HistoryError
+from ..verdict import Verdict
 
 _encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
-
-
-@dataclass(frozen=True)
-class Verdict:
-    """The result of a consistency check. It is true if the checker found no anomaly.
-
-    Attributes:
-        events: The number of events that were checked.
-        anomalies: The number of violations by rule; empty if there are none.
-        text: A report with each violated rule, the events involved and the expected result.
-    """
-
-    events: int
-    anomalies: Mapping[str, int]
-    text: str
-
-    def __bool__(self) -> bool:
-        return not self.anomalies
-
-    def __str__(self) -> str:
-        return self.text
 
 
 class EventLog:
@@ -204,7 +183,7 @@ class History:
         Example:
             consumer = history.wrap(KafkaConsumer("orders", bootstrap_servers=cluster.bootstrap_servers))
         """
-        from .wrapped import wrap
+        from ._wrapped import wrap
 
         return wrap(client, self, client_name, node)
 

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING
 from .._cluster import lifetime
 from .._common import clock
 from .._common.durations import Duration
-from .._kafka.connection.basic import Connection
 from .._waiting.blocking import Condition, wait_for
 from ..errors import AddressError, ClusterTimeoutError, HistoryError, InvalidValueError
-from .events import History
+from .connection import Connection
+from .history import History
 
 if TYPE_CHECKING:
     from ..node import Node
@@ -191,8 +191,8 @@ class Recording(History):
         seed: int = 0,
     ) -> None:
         """Validates the arguments without starting the clients."""
-        from .readers import Reader
-        from .writers import IdempotentWriter, PlainWriter
+        from ._readers import Reader
+        from ._writers import IdempotentWriter, PlainWriter
 
         super().__init__()
         if not addresses:
@@ -236,7 +236,7 @@ class Recording(History):
             ClusterTimeoutError: A request did not complete, or a node did not return all committed records.
             HistoryError: A client of the workload failed.
         """
-        from .readers import run_final_reads
+        from ._readers import run_final_reads
 
         self._shared.stop_requested.set()
         self._join(DRAIN_SECONDS)

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from .._cluster.option_types import ClusterOptions
-    from ..cluster import Cluster
+    from .cluster import Cluster
+    from .cluster_options import ClusterOptions
 
 
 class ClusterFactory(Protocol):

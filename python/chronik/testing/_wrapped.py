@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from .._kafka.connection.basic import Connection
 from ..errors import InvalidTypeError, InvalidValueError
-from .connections import RecordedConnection, as_text
+from ._recorded_connection import RecordedConnection, as_text
+from .connection import Connection
 
 if TYPE_CHECKING:
-    from .events import History
+    from .history import History
 
 
 class RecordedProducer:
