@@ -17,8 +17,6 @@ import importlib
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from ._chronik import Snapshot, __version__
     from ._cluster.kafka_names import ApiName, ErrorName
     from ._cluster.option_types import (
@@ -111,10 +109,6 @@ __all__ = [
     "Unsynced",
     "__version__",
 ]
-
-# Callbacks that are called with each cluster after it has started. The list is defined here so that the pytest plugin
-# can register a callback without importing the rest of the package.
-_on_start: list[Callable[[Cluster], None]] = []
 
 # The module that defines each lazily imported name. Names that are not listed come from `errors`.
 # Classes are defined in public modules, because users see that module in reprs, tracebacks and pickles. Assigning to

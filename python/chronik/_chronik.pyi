@@ -4,7 +4,7 @@ import os
 from collections.abc import Sequence
 from typing import Any, final
 
-from ._cluster.client_faults import InterceptOptions
+from ._cluster.options import InterceptOptions
 
 __all__ = [
     "CertifiedKey",

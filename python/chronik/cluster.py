@@ -9,7 +9,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Literal
 
-from . import _chronik, _on_start
+from . import _chronik
 from ._chronik import Snapshot
 from ._cluster import auth, group_waits, initial_topics, options
 from ._cluster.base import runtime_of
@@ -23,6 +23,7 @@ from ._cluster.runtime import Runtime
 from ._cluster.security import Security
 from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
+from ._common import hooks
 from ._common.durations import Duration
 from ._kafka.client.brokers import Brokers
 from ._kafka.protocol.security import PROTOCOLS
@@ -211,11 +212,12 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         return self
 
     def _start(self) -> None:
+        self._nodes: dict[_chronik.NodeInfo, Node] = {}
         self._writers = {}
-        engine, ignored = self._runtime.start(self._initial_snapshot, lambda info: Node(self, info))
+        engine, ignored = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
         self._runtime.begin_timeline()
-        for callback in _on_start:
+        for callback in hooks.on_start:
             callback(self)
         for text in (*ignored, *engine.warnings()):
             warnings.warn(text, ChronikWarning, stacklevel=3)
@@ -309,7 +311,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     def nodes(self) -> list[Node]:
         """All nodes in the order of their IDs, including stopped nodes."""
         self._runtime.running_engine()
-        return list(self._runtime.nodes.values())
+        return self._all_nodes()
 
     def node(self, id: int) -> Node:
         """Looks up a node by its ID.
@@ -327,7 +329,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.node(2).kill()
         """
         id = self._node_id("id", id)
-        return self._runtime.nodes[id]
+        return self._node(id)
 
     def add_node(self, *, rack: str | None = None, port: int | None = None) -> Node:
         """Adds a node with a new ID, and waits until it votes in the metadata quorum and accepts clients.
@@ -353,7 +355,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         with self._runtime.inject_fault("joining of a node") as engine, self._runtime.changing_nodes():
             id = engine.add_node(rack, port)
             self._runtime.refresh_nodes(engine)
-        return self._runtime.nodes[id]
+        return self._node(id)
 
     def remove_node(self, node: Node | int) -> None:
         """Moves all replicas off a node and then removes it permanently. Clients keep working in the meantime.
@@ -639,7 +641,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             warnings = [line for line in cluster.logs()[1] if line.level == "WARN"]
         """
-        return {id: node.logs() for id, node in self._runtime.nodes.items()}
+        return {node.id: node.logs() for node in self._all_nodes()}
 
     def __repr__(self) -> str:
         name = f" {self._runtime.options.name!r}" if self._runtime.options.name else ""
@@ -654,7 +656,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         ]
         more = [f"and {len(leaders) - len(shown)} more"] if len(leaders) > len(shown) else []
         leading = f", leaders {', '.join(shown + more)}" if shown else ""
-        nodes = ", ".join(f"{id}={node.bootstrap_servers}" for id, node in self._runtime.nodes.items())
+        nodes = ", ".join(f"{node.id}={node.bootstrap_servers}" for node in self._all_nodes())
         return f"<chronik.Cluster{name} of {len(self._runtime.nodes)} nodes at {nodes}{leading}>"
 
     # Internals.
@@ -667,6 +669,16 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
     def _broker_time_ms(self) -> int:
         return self._runtime.broker_time_ms()
+
+    def _node(self, id: int) -> Node:
+        return self._node_for(self._runtime.nodes[id])
+
+    def _all_nodes(self) -> list[Node]:
+        return [self._node_for(info) for info in self._runtime.nodes.values()]
+
+    def _node_for(self, info: _chronik.NodeInfo) -> Node:
+        """Returns the same object for a node until the cluster is started again."""
+        return self._nodes.get(info) or self._nodes.setdefault(info, Node(self._runtime, info))
 
     def _node_id(self, argument: str, value: Node | int) -> int:
         self._runtime.running_engine()

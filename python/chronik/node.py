@@ -6,14 +6,13 @@ import warnings
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from ._cluster import options
-from ._cluster.base import RuntimeHandle, runtime_of
+from ._cluster.base import RuntimeHandle
 from ._cluster.option_types import Unsynced
-from ._cluster.runtime import require_schema_registry
+from ._cluster.runtime import Runtime, require_schema_registry
 from .errors import ChronikWarning
 
 if TYPE_CHECKING:
     from ._chronik import NodeInfo
-    from .cluster import Cluster
 
 UNSYNCED = get_args(Unsynced)
 
@@ -48,10 +47,9 @@ class Node(RuntimeHandle):
         leader.restart()
     """
 
-    def __init__(self, cluster: Cluster, info: NodeInfo) -> None:
+    def __init__(self, runtime: Runtime, info: NodeInfo) -> None:
         """For internal use; get nodes from the cluster."""
-        self._cluster = cluster
-        self._runtime = runtime_of(cluster)
+        self._runtime = runtime
         self._id = info.id
         self._rack = info.rack
         self._host = info.host
@@ -269,10 +267,10 @@ class Node(RuntimeHandle):
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, Node):
             return NotImplemented
-        return self._cluster is other._cluster and self._id == other._id
+        return self._runtime is other._runtime and self._id == other._id
 
     def __hash__(self) -> int:
-        return hash((id(self._cluster), self._id))
+        return hash((id(self._runtime), self._id))
 
     def __repr__(self) -> str:
         pinned = f"pinned {self.pinned_bootstrap_servers}"

@@ -25,8 +25,7 @@ from weakref import WeakKeyDictionary
 
 import pytest
 
-from . import _on_start
-from ._common import clock
+from ._common import clock, hooks
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -133,8 +132,8 @@ def pytest_configure(config: pytest.Config) -> None:
     def on_cluster_start(cluster: Cluster) -> None:
         _track_timeline(config, cluster)
 
-    _on_start.append(on_cluster_start)
-    config.add_cleanup(lambda: _on_start.remove(on_cluster_start))
+    hooks.on_start.append(on_cluster_start)
+    config.add_cleanup(lambda: hooks.on_start.remove(on_cluster_start))
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import copy
+import gc
 import os
 import socket
 import textwrap
 import threading
+import weakref
 from contextlib import suppress
 from pathlib import Path
 
@@ -86,6 +88,17 @@ def test_import_starts_no_python_threads_and_loads_no_heavy_modules():
         """
     )
     assert done.returncode == 0, done.stderr
+
+
+def test_a_node_keeps_its_cluster_running():
+    # The pytest plugin would keep a cluster that has a timeline alive.
+    cluster = chronik.Cluster(1, timeline=False).start()
+    node, reference = cluster.node(1), weakref.ref(cluster)
+    assert node is cluster.controller()
+    del cluster
+    gc.collect()
+    assert node.is_running
+    reference().stop()
 
 
 def test_a_copy_of_a_cluster_that_has_not_started_is_independent():

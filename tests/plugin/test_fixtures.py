@@ -531,7 +531,8 @@ def test_unused_plugin_imports_almost_nothing(inner):
             loaded = set(sys.modules)
             assert "chronik.pytest_plugin" in loaded
             ours = {name for name in loaded if name.startswith("chronik")}
-            assert ours == {"chronik", "chronik._common", "chronik._common.clock", "chronik.pytest_plugin"}
+            common = {"chronik._common", "chronik._common.clock", "chronik._common.hooks"}
+            assert ours == {"chronik", "chronik.pytest_plugin", *common}
             assert not loaded & {"kafka", "asyncio"}
         """
     )

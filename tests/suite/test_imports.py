@@ -1,11 +1,14 @@
-"""Imports inside `tests/` go in one direction: from tests to tools, to the client drivers, to `support`."""
+"""Imports go in one direction: from tests to tools, to the client drivers, to `support`, and inside the package."""
 
 from __future__ import annotations
 
 import ast
+import graphlib
 import importlib.util
 from collections.abc import Iterator
 from pathlib import Path
+
+import pytest
 
 from tests.support.paths import ROOT
 
@@ -50,3 +53,44 @@ def test_forbidden_imports_are_detected():
     assert forbidden_imports("from . import test_java", "tests.clients.test_sarama")
     assert forbidden_imports("import tests.tools.chaos", "tests.support.ports")
     assert not forbidden_imports("from ..support import ports", "tests.tools.stored_data")
+
+
+def import_order(sources: dict[str, str]) -> list[str]:
+    """Sorts modules so that each follows those that it imports anywhere in its source, or raises `CycleError`."""
+    graph: dict[str, set[str]] = {module: set() for module in sources}
+    for module, source in sources.items():
+        for name in imports_of(source, module):
+            parts = name.split(".")
+            prefixes = [".".join(parts[:end]) for end in range(1, len(parts) + 1)]
+            loaded = [file for prefix in prefixes for file in (prefix, f"{prefix}.__init__") if file in sources]
+            # An import also runs the packages above its target, except those that contain the importing module.
+            packages = [file for file in loaded[:-1] if not module.startswith(file.removesuffix("__init__"))]
+            graph[module].update(packages, loaded[-1:])
+    return list(graphlib.TopologicalSorter(graph).static_order())
+
+
+def test_the_package_has_no_import_cycle():
+    paths = [path for path in (ROOT / "python").rglob("*") if path.suffix in (".py", ".pyi")]
+    order = import_order({module_of(path).removeprefix("python."): path.read_text() for path in paths})
+    assert order.index("chronik._chronik") < order.index("chronik.node") < order.index("chronik.cluster")
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "if TYPE_CHECKING:\n    from .high import High",
+        "def use():\n    from . import high",
+        "from . import High",
+        "from .sub.leaf import Leaf",
+    ],
+)
+def test_import_cycles_are_detected(source):
+    sources = {
+        "top.__init__": "from .high import High",
+        "top.high": "from . import low",
+        "top.sub.__init__": "import top.high",
+        "top.sub.leaf": "",
+    }
+    assert import_order(sources | {"top.low": ""})
+    with pytest.raises(graphlib.CycleError):
+        import_order(sources | {"top.low": source})

@@ -2,7 +2,8 @@
 
 - ``options`` and ``kafka_version``: validation of arguments;
 - ``runtime``: the state of a cluster, and the interface that the rest of the package uses;
-- ``base``: what the base classes of ``Cluster`` may use, and ``runtime_of``;
+- ``base``: ``runtime_of``, which returns the runtime of a cluster or a node;
+- ``mixin``: what the base classes of ``Cluster`` may use;
 - ``links`` and ``security``: the base classes for network faults between nodes, and for authentication and ACLs;
 - ``control``: the base class for rebalances, evictions, compaction, quotas and time;
 - ``initial_topics``: the ``topics=`` option;
@@ -20,10 +21,10 @@
 - ``summaries``: records, topics and groups in error messages and reports;
 - ``group_waits``: waiting for the members or the commits of a consumer group;
 - ``steps`` and ``timeline``: the marks and faults of a test, and the HTML page that shows them;
+- ``event_log``: the events of a history;
 - ``logs``: forwarding of node logs to ``logging``;
 - ``lifetime``: the handling of interpreter exit and ``fork``.
 
-At run time this package may import ``_common``, ``_kafka``, ``_formats``, ``_schemas``, ``_waiting``,
-``chronik.errors`` and the extension module. It imports ``Cluster``, ``Node``, ``LogLine``, ``History`` and ``EventLog``
-for type annotations only.
+``runtime`` and the modules that it uses import neither ``Node`` nor ``Cluster``. ``Node`` builds on ``runtime``, and
+the base classes of ``Cluster`` build on both.
 """

@@ -5,43 +5,24 @@ from __future__ import annotations
 import os
 import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from .. import _chronik
 from .._common.durations import Duration, duration
 from ..errors import InvalidValueError, NotFoundError
 from ..interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
+from ..node import Node
 from . import options
-from .base import ClusterBase
+from .mixin import ClusterBase
+from .options import InterceptOptions
 
 if TYPE_CHECKING:
-    from ..node import Node
     from .kafka_names import ApiName, ErrorName
 
 DELAY_SECONDS_MAX = 600
 _REGISTRY_API = "SchemaRegistry"
 _SEED_MAX = 2**64 - 1
 _PARTITION_MAX = 2**31 - 1
-
-
-class InterceptOptions(NamedTuple):
-    """The arguments of ``intercept`` for the extension module, which validates the names and the combinations."""
-
-    api: str | None
-    topic: str | None
-    partition: int | None
-    group: str | None
-    transactional_id: str | None
-    client_id: str | None
-    node: int | None
-    skip: int
-    probability: float | None
-    seed: int | None
-    times: int | None
-    delay_ms: int
-    error: str | None
-    after: bool
-    drop_response: bool
 
 
 class ClientFaults(ClusterBase):

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, TypedDict
 from .._common.durations import Duration, duration
 from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
+from ..node import Node
 from . import options
-from .base import ClusterBase
+from .mixin import ClusterBase
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ..node import Node
 
 # Ten years, which is longer than any realistic retention time or timeout.
 ADVANCE_SECONDS_MAX = 10 * 365 * 86_400.0

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 from .._common.durations import milliseconds
+from ..node import Node
 from . import options
-from .base import ClusterBase
-
-if TYPE_CHECKING:
-    from ..node import Node
+from .mixin import ClusterBase
 
 DELAY_MS_MAX = 600_000
 

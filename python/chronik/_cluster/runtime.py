@@ -24,8 +24,7 @@ from .options import Options
 from .steps import StepLog
 
 if TYPE_CHECKING:
-    from ..node import Node
-    from ..testing.history import EventLog, History
+    from .event_log import EventLog
 
 SEEDS_MAX = 20
 TIMELINE_HISTORIES_MAX = 4
@@ -48,14 +47,14 @@ class Runtime:
         options: The validated options. :meth:`start` replaces them with the result of ``settings.translate``.
         lock: Held while the cluster starts or stops.
         engine: The Rust cluster, or None while the cluster is not running.
-        nodes: The nodes by ID. They remain after the cluster has stopped.
+        nodes: The racks and addresses of the nodes by ID. They remain after the cluster has stopped.
         internal_password: The password with which this process authenticates to the cluster.
         had_faults: Whether :meth:`inject_fault` was called, as it also is for ``advance``, ``compact`` and similar
             calls, or an interception with ``drop_response`` was created. The pytest plugin does not reuse such a
             cluster: ``reset()`` restores neither the clock nor the links, and disconnected clients can return.
         steps: The marks and faults of the current timeline.
         interception_seeds: One line for the failure report per interception with a probability.
-        recordings: The histories that are being recorded. :meth:`inject_fault` adds its fault to each of them.
+        fault_listeners: Called with the description of each fault, to add it to the histories that are being recorded.
         history_logs: The events of the most recent histories, which the timeline shows.
     """
 
@@ -65,12 +64,12 @@ class Runtime:
         # Reentrant, because a signal handler may stop the cluster that its thread is starting or stopping.
         self.lock = threading.RLock()
         self.engine: _chronik.Cluster | None = None
-        self.nodes: dict[int, Node] = {}
+        self.nodes: dict[int, _chronik.NodeInfo] = {}
         self.internal_password = ""
         self.had_faults = False
         self.steps = StepLog()
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
-        self.recordings: set[History] = set()
+        self.fault_listeners: set[Callable[[str], None]] = set()
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
         self._schema_registry_url: str | None = None
         self._pid = os.getpid()
@@ -95,19 +94,17 @@ class Runtime:
         # The lock is replaced because it may be held by a thread that does not exist in the child.
         self._pid, self.lock = os.getpid(), threading.RLock()
 
-    def start(
-        self, snapshot: _chronik.Snapshot | None, make_node: Callable[[_chronik.NodeInfo], Node]
-    ) -> tuple[_chronik.Cluster, list[str]]:
+    def start(self, snapshot: _chronik.Snapshot | None, owner: object) -> tuple[_chronik.Cluster, list[str]]:
         """Starts the engine, and returns it with warnings about ignored settings.
 
-        The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure.
+        The caller holds :attr:`lock`, and calls :meth:`release_engine` after a failure. ``owner`` is the ``Cluster``,
+        whose finalizer stops the engine. It is kept alive while anything, such as a ``Node``, refers to the runtime.
         """
         self.options, ignored = settings.translate(self.options, has_snapshot=snapshot is not None)
         lifetime.install_hooks()
         logs.acquire(self._log_owner)
-        # Set here and not in the constructor, because `make_node` refers to the cluster and so creates a reference
-        # cycle.
-        self._make_node = make_node
+        # Set here and not in the constructor, because it creates a reference cycle.
+        self._owner = owner
         self.engine = engine = _chronik.Cluster.start(**self._options_with_internal_user()._asdict(), snapshot=snapshot)
         self._schema_registry_url = engine.schema_registry_url()
         self.had_faults = False
@@ -134,10 +131,9 @@ class Runtime:
         if engine is not None:
             self.engine, self._stopped_engine = None, engine
             engine.stop_in_background()
-        for node in self.nodes.values():
-            credential_registry.unregister(node.bootstrap_servers)
-            credential_registry.unregister(node.pinned_bootstrap_servers)
-            limited_nodes.addresses.difference_update((node.bootstrap_servers, node.pinned_bootstrap_servers))
+        for address in self._addresses():
+            credential_registry.unregister(address)
+            limited_nodes.addresses.discard(address)
         if self._client_files is not None:
             self._client_files.remove()
             self._client_files = None
@@ -174,7 +170,7 @@ class Runtime:
     def bootstrap_servers(self) -> str:
         """Returns the addresses of all nodes of the running cluster, separated by commas."""
         self.running_engine()
-        return ",".join(node.bootstrap_servers for node in self.nodes.values())
+        return ",".join(f"{node.host}:{node.port}" for node in self.nodes.values())
 
     def schema_registry_url(self) -> str:
         """Returns the URL of the running cluster's Schema Registry. Also works in the child of a fork."""
@@ -214,15 +210,16 @@ class Runtime:
 
     def refresh_nodes(self, engine: _chronik.Cluster) -> None:
         """Updates :attr:`nodes` from the engine, and registers their addresses with the built-in client."""
-        self.nodes = {id: self.nodes.get(id) or self._make_node(engine.node(id)) for id in engine.node_ids()}
+        self.nodes = {id: self.nodes.get(id) or engine.node(id) for id in engine.node_ids()}
         if KAFKA_VERSION in self.options.config:
-            for node in self.nodes.values():
-                limited_nodes.addresses.update((node.bootstrap_servers, node.pinned_bootstrap_servers))
+            limited_nodes.addresses.update(self._addresses())
         internal_credentials = self._internal_credentials(engine)
         if internal_credentials is not None:
-            for node in self.nodes.values():
-                credential_registry.register(node.bootstrap_servers, internal_credentials)
-                credential_registry.register(node.pinned_bootstrap_servers, internal_credentials)
+            for address in self._addresses():
+                credential_registry.register(address, internal_credentials)
+
+    def _addresses(self) -> list[str]:
+        return [f"{node.host}:{port}" for node in self.nodes.values() for port in (node.port, node.pinned_port)]
 
     # Faults and the timeline.
 
@@ -237,9 +234,8 @@ class Runtime:
         """
         engine = self.running_engine()
         self.had_faults = True
-        for recording in list(self.recordings):
-            with recording.fault(description):
-                pass
+        for listener in list(self.fault_listeners):
+            listener(description)
         with self.steps.fault(description, nodes, lasts=lasts, heals=heals):
             yield engine
 

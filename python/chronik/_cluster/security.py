@@ -11,7 +11,7 @@ from .._kafka.protocol.security import MECHANISMS, OAUTHBEARER
 from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
 from . import auth, options
-from .base import ClusterBase
+from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
 
 TOKEN_SECONDS_MAX = 10 * 365 * 86_400.0

@@ -11,7 +11,7 @@ from .._common import clock
 from ..errors import ChronikError
 
 if TYPE_CHECKING:
-    from ..node import LogLine
+    from .._chronik import LogRecord
 
 STEPS_MAX = 4096
 TEXT_CHARACTERS_MAX = 1000
@@ -110,7 +110,7 @@ class StepLog:
             event.update(kind="mark", text=f"{event['text']} failed: {type(error).__name__}")
             raise
 
-    def merge_events(self, node_events: str, logs: Mapping[int, Sequence[LogLine]]) -> str:
+    def merge_events(self, node_events: str, logs: Mapping[int, Sequence[LogRecord]]) -> str:
         """Returns the whole timeline as JSON lines.
 
         It combines the events of the nodes, the marks and faults, and the lines that were logged since the timeline

@@ -10,11 +10,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .. import _chronik
 from ..errors import ClusterStateError, InvalidTypeError, SystemRefusedError
-from .base import runtime_of
+from .base import RuntimeHandle, runtime_of
 
 if TYPE_CHECKING:
-    from ..cluster import Cluster
-    from ..testing.history import EventLog
+    from .event_log import EventLog
 
 Note = tuple[int, Mapping[str, Any]]
 """A ``clock.monotonic_ns()`` timestamp and an event from outside the cluster, such as the failure of a test."""
@@ -29,17 +28,19 @@ class Events(NamedTuple):
     """The start of the timeline, as ``clock.monotonic_ns()``. The times of the events are relative to it."""
 
 
-def events_of(cluster: Cluster) -> Events:
+def events_of(cluster: RuntimeHandle) -> Events:
     """Returns the events that a running or stopped cluster has recorded."""
     runtime = runtime_of(cluster)
-    lines = runtime.latest_engine().timeline_events()
+    engine = runtime.latest_engine()
+    lines = engine.timeline_events()
     if lines is None:
         raise ClusterStateError("the cluster does not record a timeline; create it without timeline=False")
-    return Events(runtime.steps.merge_events(lines, cluster.logs()), runtime.steps.began_ns)
+    logs = {id: engine.node_logs(id) for id in runtime.nodes}
+    return Events(runtime.steps.merge_events(lines, logs), runtime.steps.began_ns)
 
 
 def write(
-    cluster: Cluster, path: str | os.PathLike[str], *, title: str | None = None, notes: Iterable[Note] = ()
+    cluster: RuntimeHandle, path: str | os.PathLike[str], *, title: str | None = None, notes: Iterable[Note] = ()
 ) -> Path:
     """Writes the timeline of a cluster, running or stopped, and returns the absolute path."""
     events = events_of(cluster)

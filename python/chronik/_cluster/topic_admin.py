@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
 
 from .._common.suggestions import did_you_mean
 from ..errors import NotFoundError
+from ..node import Node
 from . import options
-from .base import ClusterBase
 from .initial_topics import PARTITIONS_MAX, REPLICATION_FACTOR_MAX
-
-if TYPE_CHECKING:
-    from ..node import Node
+from .mixin import ClusterBase
 
 
 class TopicAdmin(ClusterBase):
@@ -85,7 +82,7 @@ class TopicAdmin(ClusterBase):
         """
         with self._suggesting_topic(topic):
             id = self._runtime.running_engine().leader(options.text("topic", topic), _validate_partition(partition))
-            return self._runtime.nodes[id]
+            return self._node(id)
 
     def followers(self, topic: str, partition: int = 0) -> list[Node]:
         """Finds the followers of a partition. If an election is in progress, waits for its result.
@@ -107,7 +104,7 @@ class TopicAdmin(ClusterBase):
         """
         with self._suggesting_topic(topic):
             ids = self._runtime.running_engine().followers(options.text("topic", topic), _validate_partition(partition))
-        return [self._runtime.nodes[id] for id in ids]
+        return [self._node(id) for id in ids]
 
     def controller(self) -> Node:
         """Finds the controller, which leads the metadata quorum. If an election is in progress, waits for its result.
@@ -122,7 +119,7 @@ class TopicAdmin(ClusterBase):
             cluster.controller().kill()
         """
         id = self._runtime.running_engine().controller()
-        return self._runtime.nodes[id]
+        return self._node(id)
 
     def transfer_leader(self, topic: str, partition: int, node: Node | int) -> None:
         """Makes a node the leader of a partition, and waits until the transfer is complete.

@@ -1,1 +1,1 @@
-"""Small helpers that every other package may import: an unpatchable clock, durations, and suggestions for names."""
+"""Small helpers that every other package may import: an unpatchable clock, durations, hooks and suggestions."""

@@ -21,7 +21,8 @@ from ..record import Record
 from ..verdict import Verdict
 from .cluster_recording import ClusterRecording
 from .connection import Connection
-from .history import History, Operation
+from .history import History
+from .operation import Operation
 from .recording import Recording
 from .responses import FetchPartition, FetchResult, ListOffsetsResult, MetadataResult, ProduceResult, ProducerIdentity
 

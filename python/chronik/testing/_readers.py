@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from .._common import clock
 from ..errors import AddressError, ClusterTimeoutError
 from ._recorded_connection import RecordedConnection, next_position
+from ._workload import BACKOFF_SECONDS, READ_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
 from .connection import Connection
-from .recording import BACKOFF_SECONDS, READ_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
 from .responses import FetchResult
 
 LATEST, EARLIEST = -1, -2

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._common.durations import milliseconds
 from .._kafka.protocol.messages import LATEST
 from ..errors import ChronikError
 from .connection import Connection
+from .operation import Operation, Recorder
 from .responses import FetchResult, ListOffsetsResult, ProduceResult
-
-if TYPE_CHECKING:
-    from .history import History, Operation
 
 ACKS_ALL = -1
 ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
@@ -24,7 +22,7 @@ INDETERMINATE_ERRORS = {7, 20}
 class RecordedConnection:
     """Wraps a ``Connection`` and records its Produce, Fetch and ListOffsets requests in a history."""
 
-    def __init__(self, connection: Connection, history: History, client: str, node: int | None) -> None:
+    def __init__(self, connection: Connection, history: Recorder, client: str, node: int | None) -> None:
         """For internal use; call ``History.wrap``. ``node`` is the ID of the node that the connection leads to."""
         self._connection = connection
         self._history = history

@@ -7,20 +7,18 @@ and duplicates. Prefetched records are recorded when ``poll`` returns them.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..errors import InvalidTypeError, InvalidValueError
 from ._recorded_connection import RecordedConnection, as_text
 from .connection import Connection
-
-if TYPE_CHECKING:
-    from .history import History
+from .operation import Recorder
 
 
 class RecordedProducer:
     """Wraps a ``KafkaProducer`` and records its sends. All other attributes are delegated to the producer."""
 
-    def __init__(self, producer: Any, history: History, client: str) -> None:
+    def __init__(self, producer: Any, history: Recorder, client: str) -> None:
         """For internal use; call ``History.wrap``."""
         self._producer = producer
         self._history = history
@@ -63,7 +61,7 @@ class RecordedProducer:
 class RecordedConsumer:
     """Wraps a ``KafkaConsumer`` and records what it returns. All other attributes are delegated to the consumer."""
 
-    def __init__(self, consumer: Any, history: History, client: str) -> None:
+    def __init__(self, consumer: Any, history: Recorder, client: str) -> None:
         """For internal use; call ``History.wrap``."""
         self._consumer = consumer
         self._history = history
@@ -132,7 +130,7 @@ class RecordedConsumer:
         self._history.begin("assign", client=self._client, key=key, args={"position": offset}).ok()
 
 
-def wrap(client: Any, history: History, name: str | None, node: int | None) -> Any:
+def wrap(client: Any, history: Recorder, name: str | None, node: int | None) -> Any:
     """Returns the recording wrapper for a client. Raises InvalidTypeError if its type is not supported."""
     if isinstance(client, Connection):
         return RecordedConnection(client, history, name or client.client_id, node)

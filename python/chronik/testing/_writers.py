@@ -5,8 +5,8 @@ from __future__ import annotations
 from .._kafka.protocol.batch import encode_batch
 from ..errors import AddressError, ClusterTimeoutError
 from ._recorded_connection import ACKS_ALL, INDETERMINATE_ERRORS, RecordedConnection
-from .history import Operation
-from .recording import WRITE_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
+from ._workload import WRITE_TIMEOUT_SECONDS, SharedState, Target, WorkloadClient
+from .operation import Operation
 from .responses import ProducerIdentity
 
 REQUEST_TIMEOUT_MS = 1000

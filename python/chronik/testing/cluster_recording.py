@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .._cluster.base import runtime_of
+from .._waiting.blocking import wait_for
 from .connection import Connection
 from .recording import Recording
 from .responses import TopicInfo
 
 if TYPE_CHECKING:
-    from ..cluster import Cluster
+    from .._cluster.mixin import ClusterBase
 
 UNKNOWN_TOPIC = 3
 
@@ -18,7 +19,7 @@ UNKNOWN_TOPIC = 3
 class ClusterRecording(Recording):
     """The result of ``Cluster.history``: a :class:`Recording` that heals the cluster when its block ends."""
 
-    def __init__(self, cluster: Cluster, topic: str, *, partitions: int, writers: int, seed: int) -> None:
+    def __init__(self, cluster: ClusterBase, topic: str, *, partitions: int, writers: int, seed: int) -> None:
         """For internal use; call ``Cluster.history``. Creates the topic if it does not exist."""
         self._cluster = cluster
         super().__init__(
@@ -36,7 +37,7 @@ class ClusterRecording(Recording):
 
     def start(self) -> None:
         """Starts all clients. From now on, faults that are injected into the cluster are recorded too."""
-        runtime_of(self._cluster).recordings.add(self)
+        runtime_of(self._cluster).fault_listeners.add(self._record_fault)
         super().start()
 
     def finish(self) -> None:
@@ -45,11 +46,11 @@ class ClusterRecording(Recording):
             self.heal()
             super().finish()
         finally:
-            runtime_of(self._cluster).recordings.discard(self)
+            runtime_of(self._cluster).fault_listeners.discard(self._record_fault)
 
     def abandon(self) -> None:
         """Stops the clients without waiting for requests in flight."""
-        runtime_of(self._cluster).recordings.discard(self)
+        runtime_of(self._cluster).fault_listeners.discard(self._record_fault)
         super().abandon()
 
     def heal(self) -> None:
@@ -57,8 +58,12 @@ class ClusterRecording(Recording):
         with self.fault("every fault ends"):
             self._cluster.heal()
 
+    def _record_fault(self, description: str) -> None:
+        with self.fault(description):
+            pass
+
     @staticmethod
-    def _ensure_topic(cluster: Cluster, topic: str, partitions: int) -> int:
+    def _ensure_topic(cluster: ClusterBase, topic: str, partitions: int) -> int:
         running = next(node for node in cluster.nodes if node.is_running)
         topics: list[TopicInfo] = []
 
@@ -67,8 +72,8 @@ class ClusterRecording(Recording):
                 topics[:] = connection.metadata([topic]).topics
             return topics[0].error_code in (0, UNKNOWN_TOPIC)
 
-        cluster.wait_for(has_metadata)
+        wait_for(has_metadata)
         if topics[0].error_code == 0:
             return len(topics[0].partitions)
-        cluster.create_topic(topic, partitions)
+        runtime_of(cluster).running_engine().create_topic(topic, partitions, None, {})
         return partitions

@@ -2,100 +2,20 @@
 
 from __future__ import annotations
 
-import json
 import os
-import threading
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
 from .. import _chronik
-from .._common import clock
+from .._cluster.event_log import EventLog
 from ..errors import HistoryError
 from ..verdict import Verdict
-
-_encode = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False).encode
-
-
-class EventLog:
-    """The thread-safe storage of a :class:`History`: completed events, and sends that are still in flight."""
-
-    def __init__(self) -> None:
-        """Creates an empty log."""
-        self._lock = threading.Lock()
-        self._lines: list[str] = []
-        self._sends_in_flight: dict[int, dict[str, Any]] = {}
-
-    def __len__(self) -> int:
-        return len(self._lines)
-
-    def begin_send(self, event: dict[str, Any]) -> None:
-        """Tracks a send until it completes."""
-        with self._lock:
-            self._sends_in_flight[id(event)] = event
-
-    def extend(self, lines: Iterable[str]) -> None:
-        """Appends events that are already encoded as JSON lines."""
-        with self._lock:
-            self._lines += [line for line in (line.strip() for line in lines) if line]
-
-    def text(self) -> str:
-        """Returns all events as JSON lines. Sends in flight come last, with an unknown outcome."""
-        with self._lock:
-            lines = list(self._lines)
-            # A send without a response may have been written. It is included so that a read of its records is not
-            # reported as an anomaly.
-            in_flight = [dict(event) for event in self._sends_in_flight.values()]
-        lines += [
-            _encode(event | {"t_ret_ns": None, "status": "info", "i": index})
-            for index, event in enumerate(in_flight, start=len(lines))
-        ]
-        return "".join(line + "\n" for line in lines)
-
-    def complete(self, event: dict[str, Any]) -> None:
-        """Appends the event of a request that has completed."""
-        with self._lock:
-            self._sends_in_flight.pop(id(event), None)
-            event["i"] = len(self._lines)
-            self._lines.append(_encode(event))
+from ._wrapped import wrap
+from .operation import Recorder
 
 
-class Operation:
-    """A request in flight, from ``History.begin``. Complete it with exactly one of ``ok``, ``fail`` and ``info``."""
-
-    __slots__ = ("_event", "_log")
-
-    def __init__(self, log: EventLog, event: dict[str, Any]) -> None:
-        """For internal use; call ``History.begin``."""
-        self._log = log
-        self._event = event
-
-    def answered(self) -> None:
-        """Records the arrival time of the response, so that the time to decode it is not counted."""
-        self._event["t_ret_ns"] = clock.monotonic_ns()
-
-    def ok(self, result: Mapping[str, Any] | None = None) -> None:
-        """Records that the request succeeded with the given result."""
-        self._complete("ok", result, None)
-
-    def fail(self, error_code: int, result: Mapping[str, Any] | None = None) -> None:
-        """Records that the request was rejected with a Kafka error code and had no effect."""
-        self._complete("fail", result, error_code)
-
-    def info(self, error_code: int | None = None) -> None:
-        """Records that the outcome is unknown: there was no response, or an error such as a timeout."""
-        self._complete("info", None, error_code)
-
-    def _complete(self, status: str, result: Mapping[str, Any] | None, error_code: int | None) -> None:
-        event = self._event
-        event.setdefault("t_ret_ns", clock.monotonic_ns())
-        event["result"] = result
-        event["err"] = error_code
-        event["status"] = status
-        self._log.complete(event)
-
-
-class History:
+class History(Recorder):
     """A thread-safe log of client requests and responses, which can be checked against the consistency guarantees.
 
     Record events with :meth:`wrap` or :meth:`begin`, or use ``Cluster.history``, and then call :meth:`check`. Times
@@ -109,58 +29,8 @@ class History:
         history.check()
     """
 
-    def __init__(self) -> None:
-        """Creates an empty history."""
-        self._log = EventLog()
-
     def __len__(self) -> int:
         return len(self._log)
-
-    def begin(
-        self,
-        op: str,
-        *,
-        client: str,
-        key: str | None = None,
-        node: int | None = None,
-        args: Mapping[str, Any] | None = None,
-        at_ns: int | None = None,
-    ) -> Operation:
-        """Records the start of a request.
-
-        Args:
-            op: The operation, such as ``"send"`` or ``"fetch"``. The crate ``chronik-history`` defines the operations,
-                their arguments and their results.
-            client: The client's name.
-            key: The partition, as ``topic/partition``.
-            node: The ID of the node that receives the request.
-            args: The arguments of the operation.
-            at_ns: The start time from :meth:`now`, if the request was sent earlier.
-
-        Returns:
-            The operation, to be completed when the response arrives.
-
-        Example:
-            operation = history.begin("send", client="app", key="orders/0", args={"values": ["a"], "acks": -1})
-            operation.ok({"offset": 7})
-        """
-        event = {
-            "t_inv_ns": self.now() if at_ns is None else at_ns,
-            "proc": "",
-            "client": client,
-            "node": node,
-            "op": op,
-            "key": key,
-            "args": args,
-        }
-        if op == "send":
-            self._log.begin_send(event)
-        return Operation(self._log, event)
-
-    @staticmethod
-    def now() -> int:
-        """Returns the current time on the clock of all events: ``time.perf_counter_ns()``."""
-        return clock.monotonic_ns()
 
     def wrap(self, client: Any, *, client_name: str | None = None, node: int | None = None) -> Any:
         """Wraps a client so that its requests are recorded.
@@ -183,8 +53,6 @@ class History:
         Example:
             consumer = history.wrap(KafkaConsumer("orders", bootstrap_servers=cluster.bootstrap_servers))
         """
-        from ._wrapped import wrap
-
         return wrap(client, self, client_name, node)
 
     @contextmanager
