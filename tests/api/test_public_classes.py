@@ -14,7 +14,7 @@ CLASSES = [
     value
     for module in (chronik, chronik.testing, chronik.testcontainers)
     for name in module.__all__
-    if inspect.isclass(value := getattr(module, name)) and value is not chronik.Snapshot
+    if inspect.isclass(value := getattr(module, name))
 ]
 
 
@@ -26,7 +26,8 @@ def test_exported_classes_name_a_public_module():
 def test_pickle_and_inspect_find_exported_classes():
     for value in CLASSES:
         assert pickle.loads(pickle.dumps(value)) is value
-        assert f"class {value.__name__}" in inspect.getsource(value)
+        # Snapshot is written in Rust.
+        assert value is chronik.Snapshot or f"class {value.__name__}" in inspect.getsource(value)
 
 
 @pytest.mark.parametrize(

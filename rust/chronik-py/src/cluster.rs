@@ -283,7 +283,7 @@ impl Cluster {
         Ok(nodes.into_iter().map(|node| node.0).collect())
     }
 
-    /// Returns the node ID of the controller, the leader of the metadata group. Waits up to a timeout for one
+    /// Returns the node ID of the controller, which leads the metadata quorum. Waits up to a timeout for one
     /// to be elected.
     fn controller(&self, py: Python<'_>) -> PyResult<i32> {
         self.call_on_worker(py, chronik_node::Cluster::controller).map(|node| node.0)

@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use crate::gil;
 
 /// The state of all nodes of a cluster at one instant, as returned by `Cluster.snapshot`.
-#[pyclass(frozen, module = "chronik._chronik")]
+#[pyclass(frozen, module = "chronik")]
 pub(crate) struct Snapshot(pub(crate) Arc<chronik_node::Snapshot>);
 
 #[pymethods]
