@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from typing import Any, final
 
 from ._cluster.options import InterceptOptions
+from .record import Record
 
 __all__ = [
     "CertifiedKey",
@@ -42,6 +43,7 @@ __all__ = [
     "plan_rebalance",
     "read_schema_id",
     "read_snapshot",
+    "records_from_columns",
     "reset_after_fork",
     "run_server",
     "subscribe_logs",
@@ -463,14 +465,18 @@ def encode_records(
 def error_name(code: int) -> str:
     """Returns Kafka's name of an error code, or the number as a string if the code is unknown."""
 
-def decode_records(
-    data: bytes,
-) -> list[tuple[int, bytes | None, bytes | None, int, list[tuple[str, bytes | None]], int, bool]]:
-    """Decodes the records of all complete batches, and ignores a truncated batch at the end.
+def decode_records(data: bytes, topic: str, partition: int) -> list[Record]:
+    """Decodes the records of all complete batches, and ignores a truncated batch at the end."""
 
-    Each record is a tuple of its offset, key, value, timestamp in milliseconds, headers, leader epoch, and whether
-    it is a transaction marker.
-    """
+def records_from_columns(
+    topic: str,
+    partition: int,
+    base_offset: int,
+    timestamp_ms: int,
+    keys: list[bytes | None],
+    values: list[bytes | None],
+) -> list[Record]:
+    """Returns the records of a batch from ``encode_columns`` that was appended at ``base_offset``."""
 
 def end_offset_if_only_markers(data: bytes) -> int | None:
     """Returns the offset after the last complete batch if all batches are transaction markers, and otherwise None."""

@@ -3,41 +3,23 @@
 from __future__ import annotations
 
 import collections
-import gc
 import itertools
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from .errors import ClusterStateError, DecodeError, InvalidValueError
 
 _SHOWN_BYTES_MAX = 60
 
 
-class _WrittenBatch(NamedTuple):
-    topic: str
-    partition: int
-    base_offset: int
-    timestamp_ms: int
-    keys: Sequence[bytes | None]
-    values: Sequence[bytes | None]
+class _RecordBase:
+    """The base of ``Record``, with the slots that are not fields of the dataclass."""
 
+    __slots__ = ("__weakref__", "_decode")
 
-class _LazyFields:
-    """The base of ``Record``. It fills in the fields of a record from ``records_from_columns`` on first access."""
-
-    __slots__ = ("__weakref__", "_batch", "_decode", "_index")
-
-    # Hidden from type checkers, which would otherwise accept any attribute of a record.
+    # Hidden from type checkers, which expect `__dict__` to be writable.
     if not TYPE_CHECKING:
-
-        def __getattr__(self, name):
-            if name not in Record.__slots__:
-                raise AttributeError(f"'Record' object has no attribute {name!r}", name=name, obj=self)
-            batch, index = self._batch, self._index
-            fields = (batch.base_offset + index, batch.keys[index], batch.values[index], batch.timestamp_ms)
-            self.__init__(*fields, topic=batch.topic, partition=batch.partition)
-            return getattr(self, name)
 
         @property
         def __dict__(self):
@@ -45,8 +27,9 @@ class _LazyFields:
             return {name: getattr(self, name) for name in Record.__slots__}
 
 
+# The extension module creates records without calling `__init__`, so add a new field to its `records.rs` too.
 @dataclass(frozen=True, slots=True)
-class Record(_LazyFields):
+class Record(_RecordBase):
     """A record of a topic.
 
     Attributes:
@@ -171,34 +154,5 @@ DecodeFunction = Callable[[Record, str, bytes], Any]
 def enable_decoding(records: list[Record], decode: DecodeFunction | None) -> list[Record]:
     """Makes ``Record.decode`` of these records call ``decode``, if there is one. Returns the records."""
     if decode is not None:
-        collections.deque(map(vars(_LazyFields)["_decode"].__set__, records, itertools.repeat(decode)), maxlen=0)
-    return records
-
-
-def records_from_columns(
-    topic: str,
-    partition: int,
-    base_offset: int,
-    timestamp_ms: int,
-    keys: Sequence[bytes | None],
-    values: Sequence[bytes | None],
-) -> list[Record]:
-    """Returns the records of a batch that was written without headers. Their fields are filled in on first use.
-
-    Constructing a frozen dataclass takes longer than replicating its record, and a test that seeds a topic rarely uses
-    the result. The loops are ``map`` calls for the same reason.
-    """
-    batch = _WrittenBatch(topic, partition, base_offset, timestamp_ms, keys, values)
-    # The garbage collector is paused, because these allocations would trigger several full collections, which double
-    # the time and free nothing.
-    was_collecting = gc.isenabled()
-    try:
-        gc.disable()
-        records: list[Record] = list(map(object.__new__, itertools.repeat(Record, len(values))))
-    finally:
-        if was_collecting:
-            gc.enable()
-    slots = vars(_LazyFields)
-    collections.deque(map(slots["_batch"].__set__, records, itertools.repeat(batch)), maxlen=0)
-    collections.deque(map(slots["_index"].__set__, records, itertools.count()), maxlen=0)
+        collections.deque(map(vars(_RecordBase)["_decode"].__set__, records, itertools.repeat(decode)), maxlen=0)
     return records

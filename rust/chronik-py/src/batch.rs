@@ -5,16 +5,12 @@ use bytes::Bytes;
 use chronik_wire::batch::{
     BatchBuilder, BatchError, BatchView, Compression, Record, RecordHeader, split_batches,
 };
+use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyList};
+use pyo3::types::{PyBytes, PyList, PyTuple};
 
 use crate::error::BindingError;
-
-/// A decoded record: offset, key, value, timestamp, headers, leader epoch, and whether it is a control
-/// record.
-///
-/// This is a tuple because Python unpacks one per record, which is faster than reading seven attributes.
-type DecodedRecord = (i64, Option<Bytes>, Option<Bytes>, i64, Vec<(String, Option<Bytes>)>, i32, bool);
+use crate::records::{Fields, RecordFactory};
 
 /// A record to encode: timestamp in milliseconds, key, value and headers.
 type NewRecord = (i64, Option<Bytes>, Option<Bytes>, Vec<(String, Option<Bytes>)>);
@@ -89,10 +85,15 @@ pub(crate) fn encode_batch(
 
 /// Decodes the records of all complete batches. A truncated batch at the end is ignored, as Kafka clients do.
 #[pyfunction]
-pub(crate) fn decode_records(data: Bytes) -> Result<Vec<DecodedRecord>, BindingError> {
-    let mut records = Vec::new();
+pub(crate) fn decode_records<'py>(
+    data: Bytes,
+    topic: Bound<'py, PyAny>,
+    partition: Bound<'py, PyAny>,
+) -> Result<Bound<'py, PyList>, BindingError> {
+    let records = PyList::empty(topic.py());
+    let factory = RecordFactory::new(topic, partition)?;
     for batch in complete_batches(data) {
-        decode_batch_into(&batch?, &mut records)?;
+        decode_batch_into(&batch?, &factory, &records)?;
     }
     Ok(records)
 }
@@ -117,15 +118,26 @@ fn complete_batches(data: Bytes) -> impl Iterator<Item = Result<BatchView, Batch
     split_batches(data).take_while(|batch| !matches!(batch, Err(BatchError::Truncated { .. })))
 }
 
-fn decode_batch_into(batch: &BatchView, records: &mut Vec<DecodedRecord>) -> Result<(), BatchError> {
+fn decode_batch_into<'py>(
+    batch: &BatchView,
+    factory: &RecordFactory<'py>,
+    records: &Bound<'py, PyList>,
+) -> Result<(), BindingError> {
     batch.verify_checksum()?;
-    let (epoch, is_control) =
-        (batch.header().partition_leader_epoch.0, batch.header().attributes.is_control());
+    let py = records.py();
     for record in batch.records()? {
         let Record { offset, timestamp, key, value, headers } = record?;
         let header = |header: RecordHeader| (String::from_utf8_lossy(&header.key).into_owned(), header.value);
-        let headers = headers.iter().map(header).collect();
-        records.push((offset.0, key, value, timestamp, headers, epoch, is_control));
+        let headers: Vec<_> = headers.iter().map(header).collect();
+        records.append(factory.create(&Fields {
+            offset: offset.0,
+            key: &key.into_bound_py_any(py)?,
+            value: &value.into_bound_py_any(py)?,
+            timestamp_ms: &timestamp.into_bound_py_any(py)?,
+            headers: &PyTuple::new(py, headers)?,
+            leader_epoch: batch.header().partition_leader_epoch.0,
+            is_control: batch.header().attributes.is_control(),
+        })?)?;
     }
     Ok(())
 }

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
-from ...record import Record, records_from_columns
+from ... import _chronik
+from ...record import Record
 from .. import limits
 from ..protocol.messages import FieldDict
 from .brokers import Brokers
@@ -77,7 +78,9 @@ class TopicWriter(Producer):
             partition, batch, offset, append_time_ms = self._acknowledged.pop()
             assert isinstance(batch, ColumnBatch), "write() has a single batch, so nothing is sent after its response"
             timestamp_ms = batch.timestamp_ms if append_time_ms < 0 else append_time_ms
-            written = records_from_columns(self._topic, partition, offset, timestamp_ms, batch.keys, batch.values)
+            written = _chronik.records_from_columns(
+                self._topic, partition, offset, timestamp_ms, batch.keys, batch.values
+            )
             if isinstance(numbers := batch.numbers, range):
                 self._results[numbers.start : numbers.stop : numbers.step] = written
             else:

@@ -55,10 +55,7 @@ def decode_records(data: bytes, topic: str = "", partition: int = -1) -> list[Re
     Example:
         records = decode_records(fetch_at(node, "orders").data)
     """
-    return [
-        Record(offset, key, value, timestamp_ms, tuple(headers), leader_epoch, is_control, topic, partition)
-        for offset, key, value, timestamp_ms, headers, leader_epoch, is_control in _chronik.decode_records(data)
-    ]
+    return _chronik.decode_records(data, topic, partition)
 
 
 def end_offset_if_only_markers(data: bytes) -> int | None:
