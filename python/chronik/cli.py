@@ -1,4 +1,7 @@
-"""The commands ``chronik`` and ``chronik-server``."""
+"""The commands ``chronik`` and ``chronik-server``.
+
+``_cli`` is imported inside functions so that ``chronik-server``, which does not need it, starts faster.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,6 @@ from collections.abc import Sequence
 from typing import TextIO
 
 from . import _chronik
-from ._cli.failures import USAGE_ERRORS, format_error
-from ._cli.terminal import print_notice
 from ._platform import system
 from .errors import ChronikError
 
@@ -54,6 +55,8 @@ def _discard_stream(stream: TextIO, error: OSError) -> None:
 
 def _print_error(text: str) -> None:
     """Prints an error. If standard error is closed, the exit status still reports the failure."""
+    from ._cli.terminal import print_notice
+
     print_notice(f"chronik: {text}")
 
 
@@ -68,6 +71,8 @@ def _main(args: Sequence[str] | None) -> int:
     except KeyboardInterrupt:
         return 130
     except ChronikError as error:
+        from ._cli.failures import USAGE_ERRORS, format_error
+
         _print_error(format_error(error))
         return 2 if isinstance(error, USAGE_ERRORS) else 1
 
@@ -85,7 +90,6 @@ def _prepare_streams() -> None:
 
 
 def _run(argv: list[str]) -> int:
-    # Imported here so that `chronik-server`, which does not need these modules, starts faster.
     from ._cli import arguments, completion
     from ._cli.properties import load_settings
     from ._cli.registry_connection import DEFAULT_URL, configured_url, open_registry

@@ -6,43 +6,27 @@ import contextlib
 import importlib
 import os
 import re
-import ssl
-import tempfile
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, get_args
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from .._common import clock
 from .._kafka.protocol.security import OAUTHBEARER
-from ..errors import InvalidTypeError, InvalidValueError
-from . import options
-from .option_types import ServerCertificate
+from ..errors import InvalidValueError
 
 if TYPE_CHECKING:
+    import ssl
+
     from .._chronik import CertifiedKey
 
 # pytest shows the arguments of frames that are not hidden, and these may contain passwords.
 __tracebackhide__ = True
 
-CERTIFICATES: Final = get_args(ServerCertificate)
 # The token lifetime that is reported to librdkafka, regardless of when the token really expires.
 _TOKEN_LIFETIME_SECONDS: Final = 1800
 
 
-def validate_users(value: object) -> dict[str, str]:
-    """Validates passwords by user name. Error messages never contain a password."""
-    if not isinstance(value, Mapping):
-        raise InvalidTypeError("users is not a dict; expected passwords by user name, such as {'alice': 'secret'}")
-    for user, password in value.items():
-        options.text("users key", user, "a user name")
-        if not isinstance(password, str) or not password:
-            raise InvalidValueError(f"users[{user!r}] is not a valid password; expected a non-empty str")
-    return dict(value)
-
-
-@dataclass(frozen=True)
-class ClientIdentity:
+class ClientIdentity(NamedTuple):
     """The credentials and addresses from which a client's settings are built."""
 
     bootstrap_servers: str
@@ -67,6 +51,9 @@ class ClientIdentity:
 
 def ssl_context(ca_certificate: str, certified_key: CertifiedKey | None) -> ssl.SSLContext:
     """Returns a TLS context that trusts ``ca_certificate`` and presents an optional client certificate."""
+    import ssl
+    import tempfile
+
     context = ssl.create_default_context(cadata=ca_certificate)
     if certified_key is not None:
         # The `ssl` module can load a client certificate only from a file.
@@ -80,6 +67,8 @@ def ssl_context(ca_certificate: str, certified_key: CertifiedKey | None) -> ssl.
 
 def unverified_ssl_context() -> ssl.SSLContext:
     """Returns a TLS context that accepts any certificate, for connections to nodes in this process."""
+    import ssl
+
     context = ssl.create_default_context()
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -160,6 +149,8 @@ def _python_client_settings(
     if identity.ca_certificate is not None:
         settings["ssl_context"] = context = ssl_context(identity.ca_certificate, identity.certified_key)
         if identity.revocation_list is not None:
+            import ssl
+
             context.load_verify_locations(identity.write_file(identity.revocation_list))
             context.verify_flags |= ssl.VERIFY_CRL_CHECK_LEAF
     return settings

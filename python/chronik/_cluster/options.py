@@ -154,6 +154,17 @@ def _config_value(argument: str, value: object) -> str:
     )
 
 
+def validate_users(value: object) -> dict[str, str]:
+    """Validates passwords by user name. Error messages never contain a password."""
+    if not isinstance(value, Mapping):
+        raise InvalidTypeError("users is not a dict; expected passwords by user name, such as {'alice': 'secret'}")
+    for user, password in value.items():
+        text("users key", user, "a user name")
+        if not isinstance(password, str) or not password:
+            raise InvalidValueError(f"users[{user!r}] is not a valid password; expected a non-empty str")
+    return dict(value)
+
+
 def _format_argument(argument: str, value: object) -> str:
     """Formats an argument for an error message. If it may contain a secret, only its type is shown."""
     formatted = f"{argument}={value!r}"

@@ -10,7 +10,7 @@ from .._common.suggestions import did_you_mean
 from .._kafka.protocol.security import MECHANISMS, OAUTHBEARER
 from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
-from . import auth, options
+from . import options
 from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
 
@@ -58,6 +58,8 @@ class Security(ClusterBase):
             producer = Producer(cluster.client_config("alice"))
             consumer = KafkaConsumer("orders", **cluster.client_config("bob", client="kafka-python"))
         """
+        from . import auth
+
         engine = self._runtime.running_engine()
         library = self._client_library(user, client)
         options.choice("mechanism", mechanism, MECHANISMS)
@@ -143,8 +145,8 @@ class Security(ClusterBase):
     def _client_library(self, user: str | None, client: str | None) -> str:
         """Returns the requested library, and rejects the name of a library that was passed in place of the user."""
         if client is not None:
-            return options.choice("client", client, tuple(auth.CLIENTS))
-        if user != _DEFAULT_CLIENT and user in tuple(auth.CLIENTS) and user not in self._users:
+            return options.choice("client", client, get_args(ClientLibrary))
+        if user != _DEFAULT_CLIENT and user in get_args(ClientLibrary) and user not in self._users:
             raise InvalidValueError(
                 f"user={user!r} is the name of a client library; use client_config(client={user!r}), "
                 "or pass both user and client"
@@ -193,7 +195,7 @@ class Security(ClusterBase):
         """
         __tracebackhide__ = True  # pytest would show the password
         engine = self._runtime.running_engine()
-        checked = auth.validate_users({user: password}) if password is not None else {}
+        checked = options.validate_users({user: password}) if password is not None else {}
         engine.set_password(options.text("user", user), password)
         self._users = {name: known for name, known in self._users.items() if name != user} | checked
 
@@ -239,4 +241,6 @@ class Security(ClusterBase):
         Example:
             cluster.use_certificate("expired")
         """
-        self._runtime.running_engine().use_certificate(options.choice("certificate", certificate, auth.CERTIFICATES))
+        self._runtime.running_engine().use_certificate(
+            options.choice("certificate", certificate, get_args(ServerCertificate))
+        )

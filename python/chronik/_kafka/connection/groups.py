@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from typing import NamedTuple
 
 from ... import _chronik
 from ..exceptions import raise_for_error
@@ -27,8 +27,7 @@ _GROUP_TYPE_BY_API = {
 }
 
 
-@dataclass(frozen=True)
-class Member:
+class Member(NamedTuple):
     """A member of a group, with its subscribed topics and assigned partitions."""
 
     member_id: str
@@ -38,8 +37,7 @@ class Member:
     partitions: frozenset[tuple[str, int]]
 
 
-@dataclass(frozen=True)
-class Group:
+class Group(NamedTuple):
     """A group and its members. ``state`` is Kafka's name for the group state, such as ``Stable``."""
 
     name: str

@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-import base64
-import hashlib
-import hmac
 import re
-import secrets
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -52,6 +48,12 @@ def authenticate(request: Callable[..., FieldDict], address: str, identity: Iden
 
 def _authenticate_scram(exchange: Callable[[str], str], address: str, digest: str, identity: Identity) -> None:
     """Authenticates with SCRAM (RFC 5802). As in Kafka, the password is not normalized with SASLprep."""
+    # Imported only when needed, because they load OpenSSL.
+    import base64
+    import hashlib
+    import hmac
+    import secrets
+
     nonce = secrets.token_hex(16)
     user = identity.user.replace("=", "=3D").replace(",", "=2C")
     client_first_bare = f"n={user},r={nonce}{',tokenauth=true' if identity.is_delegation_token else ''}"

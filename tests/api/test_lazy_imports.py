@@ -1,0 +1,45 @@
+"""Imports take most of the time of a first start, so each entry point loads only the modules that it needs."""
+
+import subprocess
+import sys
+
+import pytest
+
+START = "import chronik; cluster = chronik.Cluster(3, topics=['orders']).start()"
+OPTIONAL = {"asyncio", "hashlib", "ssl", "tempfile", "chronik._cluster.auth", "chronik.testing"}
+SCHEMAS = {"http", "chronik._schemas"}
+
+
+@pytest.mark.parametrize(
+    ("code", "unneeded"),
+    [
+        pytest.param(
+            f"{START}; cluster.leader('orders').kill(); cluster.stop()",
+            {*SCHEMAS, "random", "socket", "chronik._kafka.client"},
+            id="start",
+        ),
+        pytest.param(
+            f"{START}; cluster.produce('orders', 1); assert cluster.records('orders'); cluster.stop()",
+            SCHEMAS,
+            id="records",
+        ),
+        pytest.param(
+            "from chronik.cli import main; assert main(['completion', 'bash']) == 0",
+            {"logging", "chronik.cluster", "chronik._cluster.runtime"},
+            id="chronik",
+        ),
+        pytest.param(
+            "from chronik.cli import server; sys.argv[1:] = ['--version']; assert server() == 0",
+            {"dataclasses", "json", "socket", "chronik._cli", "chronik._kafka"},
+            id="chronik-server",
+        ),
+    ],
+)
+def test_unneeded_modules_are_not_imported(code, unneeded):
+    # A `.pth` file of another package may have imported modules already.
+    script = f"import sys; before = set(sys.modules); {code}; print(); print(*set(sys.modules) - before)"
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    loaded = set(done.stdout.splitlines()[-1].split())
+    assert "chronik._chronik" in loaded
+    assert loaded & (OPTIONAL | unneeded) == set()
