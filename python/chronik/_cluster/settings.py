@@ -35,7 +35,7 @@ _LISTENER: Final = re.compile(r"([\w-]+)://(.*):(\d+)")
 _REASONS: Final = {
     r"ZOOKEEPER": "chronik does not use ZooKeeper",
     r"_OPTS$|_JMX_|_LOG4J_": "chronik does not run on a JVM",
-    r"SCHEMA_REGISTRY": "chronik has no Schema Registry",
+    r"SCHEMA_REGISTRY": "enable the registry with schema_registry=, chronik_schema_registry or --schema-registry",
     r"^KAFKA_CREATE_TOPICS$": "create topics with topics=, chronik_topics or --topic",
     r"^KAFKA_(CFG_)?(ADVERTISED_)?(HOST_NAME|PORT)$": "set the address with host= and ports=, chronik_listen or --port",
 }
