@@ -23,6 +23,7 @@ from tests.support.backups import (
     corrupt_record,
     read,
     serve,
+    transactional_producer,
     tree,
     values,
 )
@@ -37,13 +38,6 @@ from tests.tools.stored_data import DATA_DIR, read_contents, read_users_acls_and
 SAMPLE = DATA_DIR / "backups" / "version-1.backup"
 ENTRY_MAGIC = bytes.fromhex("c40e1fe7")
 FOREVER = {"retention.ms": "-1", "segment.ms": str(10**15)}
-
-
-def transactional_producer(address):
-    producer = Producer({"bootstrap.servers": address, "transactional.id": "shop", "linger.ms": 0})
-    producer.init_transactions(TIMEOUT)
-    producer.list_topics(timeout=TIMEOUT)
-    return producer
 
 
 def fill(server):

@@ -54,7 +54,8 @@ class Volume:
     @contextmanager
     def serve(self) -> Generator[Server]:
         """Runs a node on the volume. Its log is opened outside the namespace, and so is not on the volume."""
-        with single_server(self.data, program=[*self._enter, SERVER]) as server:
+        settings = {"group.initial.rebalance.delay.ms": 0}
+        with single_server(self.data, settings=settings, program=[*self._enter, SERVER]) as server:
             yield server
             assert server.terminate() == 0
 

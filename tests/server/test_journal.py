@@ -14,14 +14,28 @@ from tests.support.journals import TOPIC, produce_until_journaled, write_and_cut
 from tests.support.ports import free_ports
 
 
+@pytest.fixture(scope="module")
+def crashed(tmp_path_factory):
+    """A data directory and its values. The tests share it, because a node needs 1,000 syncs to create a journal."""
+    data = tmp_path_factory.mktemp("crashed") / "data"
+    return data, write_and_cut_power(data)
+
+
+@pytest.fixture
+def written(crashed, tmp_path):
+    """Copies the crashed directory to `tmp_path / "data"`, and returns the acknowledged values."""
+    data, acknowledged = crashed
+    shutil.copytree(data, tmp_path / "data")
+    return acknowledged
+
+
 def stored_values(data):
     with serve(data) as server:
         return [value.decode() for value in values(server.address, TOPIC)]
 
 
-def test_acknowledged_records_are_restored_from_the_journal_before_a_backup_is_possible(tmp_path):
+def test_acknowledged_records_are_restored_from_the_journal_before_a_backup_is_possible(written, tmp_path):
     data, backup = tmp_path / "data", tmp_path / "backup"
-    written = write_and_cut_power(data)
     for arguments in (["backup", backup], ["dump"], ["recover", "--dry-run"]):
         assert "the newest records are only in node/journal" in command(data, *arguments, code=1)
     assert stored_values(data) == written
@@ -29,9 +43,8 @@ def test_acknowledged_records_are_restored_from_the_journal_before_a_backup_is_p
     command(data, "backup", backup)
 
 
-def test_a_replay_does_not_change_a_hard_linked_copy(tmp_path):
+def test_a_replay_does_not_change_a_hard_linked_copy(written, tmp_path):
     data, copy = tmp_path / "data", tmp_path / "copy"
-    written = write_and_cut_power(data)
     shutil.copytree(data, copy, copy_function=os.link, ignore=shutil.ignore_patterns("lock", "space.reserved"))
     before = tree(copy)
     assert stored_values(data) == written
@@ -39,9 +52,8 @@ def test_a_replay_does_not_change_a_hard_linked_copy(tmp_path):
     assert stored_values(copy) == written
 
 
-def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(tmp_path):
+def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(written, tmp_path):
     data = tmp_path / "data"
-    written = write_and_cut_power(data)
     journal = data / "node" / "journal"
     journal.write_bytes(journal.read_bytes().replace(written[-5].encode(), written[-5].upper().encode()))
     error = command(data, f"--bind=127.0.0.1:{free_ports(1)[0]}", code=1)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-import time
 from contextlib import closing
 from pathlib import Path
 
@@ -12,12 +11,13 @@ import pytest
 from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import NewTopic
 
+import chronik
 from chronik.testing import Connection, fetch_at, wait_for
 from tests.support.example_servers import EXAMPLE_PORTS, ExampleServers
 from tests.support.idempotent import BackgroundProducer
 from tests.support.ports import free_ports, is_free
 from tests.support.readers import read_with_aiokafka, read_with_confluent, read_with_kafka_python
-from tests.support.servers import single_server
+from tests.support.servers import Server, single_server
 
 TOPIC = "ryw-test"
 VALUES = [b"one", b"two", b"three"]
@@ -103,6 +103,11 @@ def test_sigkill_of_all_processes_loses_no_acknowledged_records(processes):
     assert_every_process_holds(processes, values)
 
 
+def reports_a_leader(server: Server) -> bool:
+    metadata = server.metadata([TOPIC])
+    return metadata is not None and any(partition.leader > 0 for partition in metadata.topics[0].partitions)
+
+
 def test_process_with_a_wiped_disk_does_not_vote_and_catches_up(processes):
     with Connection(processes[1].address) as connection:
         connection.create_topic(TOPIC, 1, 3)
@@ -121,9 +126,9 @@ def test_process_with_a_wiped_disk_does_not_vote_and_catches_up(processes):
         processes[wiped].spawn()
         processes[lagging].spawn()
         processes[wiped].wait_for_log("non-voting follower")
-        end = time.monotonic() + NO_ELECTION_SECONDS
-        while time.monotonic() < end:
-            assert processes.leader(TOPIC) == -1, "a node that lacks acknowledged records was elected"
+        # Both running nodes lack acknowledged records, so neither may be elected.
+        with pytest.raises(chronik.ClusterTimeoutError):
+            wait_for(lambda: any(map(reports_a_leader, processes.values())), NO_ELECTION_SECONDS)
         processes[leader].spawn()
         processes.wait_until_healthy()
         wait_for(lambda: processes.leader(TOPIC) == leader, 10)

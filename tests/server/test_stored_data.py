@@ -11,7 +11,7 @@ from confluent_kafka import Message, Producer
 
 import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
-from tests.support.backups import serve, values
+from tests.support.backups import serve, transactional_producer, values
 from tests.support.servers import single_server
 from tests.tools.stored_data import (
     ARCHIVES,
@@ -135,9 +135,11 @@ def raise_level(address: str) -> None:
 def verify_and_append(opened, expected):
     old = expected["contents"]
     partitions = [(topic, int(number)) for topic, number in (partition_key.split("/") for partition_key in old["ends"])]
+    # Leaders may still change, and the retries of a non-idempotent producer could create duplicates. The producer is
+    # created early, because librdkafka waits 500 ms before it requests a producer id.
+    writer = Producer({"bootstrap.servers": opened.address, "enable.idempotence": True})
     # The stored data has an open transaction. Initializing its producer again aborts it, which appends a marker.
-    restarted_producer = Producer({"bootstrap.servers": opened.address, "transactional.id": OPEN_TRANSACTIONAL_ID})
-    restarted_producer.init_transactions(TIMEOUT_SECONDS)
+    transactional_producer(opened.address, OPEN_TRANSACTIONAL_ID)
     old["ends"]["refunds/0"] += 1
     for address in opened.pinned_addresses:
         assert read_contents(address, partitions) == old
@@ -149,14 +151,11 @@ def verify_and_append(opened, expected):
     last_batch = encode_batch([b"three"], **expected["last batch"])
     assert produce_at_leader(opened.address, "orders", 1, last_batch) == old["ends"]["orders/1"] - 1
 
-    # Leaders may still change, and the retries of a non-idempotent producer could create duplicates.
-    writer = Producer({"bootstrap.servers": opened.address, "enable.idempotence": True})
     assert produce_to_each(writer, partitions) == old["ends"]
-    transactional_producer = Producer({"bootstrap.servers": opened.address, "transactional.id": TRANSACTIONAL_ID})
-    transactional_producer.init_transactions(TIMEOUT_SECONDS)
-    transactional_producer.begin_transaction()
-    assert produce_to_each(transactional_producer, [("payments", 0)]) == {"payments/0": old["ends"]["payments/0"] + 1}
-    transactional_producer.commit_transaction(TIMEOUT_SECONDS)
+    transactional = transactional_producer(opened.address, TRANSACTIONAL_ID)
+    transactional.begin_transaction()
+    assert produce_to_each(transactional, [("payments", 0)]) == {"payments/0": old["ends"]["payments/0"] + 1}
+    transactional.commit_transaction(TIMEOUT_SECONDS)
     for address in opened.pinned_addresses:
         new = read_contents(address, partitions)["committed records"]
         assert [record[3] for record in new["payments/0"]][-3:] == ["receipt 2", "new", "new"]

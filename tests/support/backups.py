@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
+from confluent_kafka import Consumer, KafkaError, Message, Producer, TopicPartition
 
 from tests.support.ports import free_ports
 from tests.support.servers import ENVIRONMENT, SERVER, single_server
@@ -58,10 +58,21 @@ def consumer(address: str) -> contextlib.closing[Consumer]:
     return contextlib.closing(Consumer({"bootstrap.servers": address, **settings}))
 
 
+def transactional_producer(address: str, transactional_id: str = "shop") -> Producer:
+    """Returns a producer that is ready to begin a transaction."""
+    # With sparse connections, librdkafka often waits 500 ms before it looks for the coordinator.
+    settings = {"transactional.id": transactional_id, "linger.ms": 0, "enable.sparse.connections": False}
+    producer = Producer({"bootstrap.servers": address, **settings})
+    producer.init_transactions(TIMEOUT)
+    producer.list_topics(timeout=TIMEOUT)
+    return producer
+
+
 def read(address: str, topic: str) -> list[Message]:
     """Returns the committed records of partition 0."""
     with consumer(address) as reader:
-        reader.assign([TopicPartition(topic, 0, -2)])
+        # With a logical offset, librdkafka waits 500 ms. If the log starts later, `auto.offset.reset` applies.
+        reader.assign([TopicPartition(topic, 0, 0)])
         messages = []
         while (message := reader.poll(TIMEOUT)).error() is None:
             messages.append(message)
