@@ -32,12 +32,14 @@ from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports
 from tests.support.registry import Registry, record
 from tests.support.servers import SERVER
+from tests.support.tiers import slow
 from tests.tools.stored_data import DATA_DIR, read_contents, read_users_acls_and_quotas, unpack
 
 # A backup of the data that `fill` writes.
 SAMPLE = DATA_DIR / "backups" / "version-1.backup"
 ENTRY_MAGIC = bytes.fromhex("c40e1fe7")
 FOREVER = {"retention.ms": "-1", "segment.ms": str(10**15)}
+takes_backups = slow("each backup waits a second for replication")
 
 
 def fill(server):
@@ -95,6 +97,7 @@ def test_backup_of_a_running_node_restores_to_a_new_cluster(tmp_path):
         check_filled_and_append(server)
 
 
+@takes_backups
 def test_stored_backup_is_restored_and_copied_again_through_a_pipe(tmp_path):
     first, second = tmp_path / "first", tmp_path / "second"
     (first / "lost+found").mkdir(parents=True)
@@ -106,6 +109,7 @@ def test_stored_backup_is_restored_and_copied_again_through_a_pipe(tmp_path):
 
 
 @pytest.mark.parametrize("release", ["format-1", "release-0.3"])
+@takes_backups
 def test_data_of_an_earlier_release_is_backed_up_and_restored(release, tmp_path):
     expected = unpack(DATA_DIR / release / "cluster-stopped.tar.xz", tmp_path)["contents"]
     old = sorted(tmp_path.rglob("node/identity"))[1].parent.parent
@@ -117,6 +121,7 @@ def test_data_of_an_earlier_release_is_backed_up_and_restored(release, tmp_path)
         assert read_contents(server.address, partitions) == expected
 
 
+@takes_backups
 def test_backup_that_lacks_partitions_fails_unless_that_is_allowed(tmp_path):
     with chronik.Cluster(3, data_dir=tmp_path / "data") as cluster:
         cluster.create_topic("orders", partitions=3, replication_factor=1)
@@ -126,6 +131,7 @@ def test_backup_that_lacks_partitions_fails_unless_that_is_allowed(tmp_path):
     assert command(tmp_path / "new", "restore", tmp_path / "first").count("LOST") == 2
 
 
+@takes_backups
 def test_backup_of_a_replacement_replica_is_incomplete_until_it_votes(tmp_path):
     with chronik.Cluster(3, data_dir=tmp_path / "data") as cluster:
         cluster.produce("orders", "first")
@@ -160,6 +166,7 @@ def write_transactions(server, done, stop):
             done.append(number)
 
 
+@takes_backups
 def test_backup_is_consistent_under_transactions_retention_and_compaction(tmp_path):
     old, new, file = tmp_path / "old", tmp_path / "new", tmp_path / "backup"
     done, stop = [], threading.Event()
@@ -189,6 +196,7 @@ def test_backup_is_consistent_under_transactions_retention_and_compaction(tmp_pa
         assert produced_ms <= round(datetime.fromisoformat(f"{instant}+00:00").timestamp() * 1000)
 
 
+@takes_backups
 def test_key_survives_if_a_transaction_replaces_it_and_is_compacted_during_the_backup(tmp_path):
     old, new, file = tmp_path / "old", tmp_path / "new", tmp_path / "backup"
     with serve(old) as server, Connection(server.address, timeout=TIMEOUT) as connection, ThreadPoolExecutor() as pool:
@@ -215,6 +223,7 @@ def test_key_survives_if_a_transaction_replaces_it_and_is_compacted_during_the_b
         assert values(server.address, "prices") != []
 
 
+@takes_backups
 def test_decided_commit_is_completed_and_the_producers_next_transaction_is_aborted(tmp_path):
     late, early, new = tmp_path / "late", tmp_path / "early", tmp_path / "new"
 
@@ -265,6 +274,7 @@ def test_invalid_backup_is_rejected_and_nothing_changes(change, reason, tmp_path
     assert tree(tmp_path) == before
 
 
+@takes_backups
 def test_unsuitable_directory_is_rejected_and_nothing_changes(tmp_path):
     data = tmp_path / "data"
     command(data, "restore", SAMPLE)
@@ -279,6 +289,7 @@ def test_unsuitable_directory_is_rejected_and_nothing_changes(tmp_path):
     assert tree(tmp_path) == before
 
 
+@slow("waits for a progress report")
 def test_restore_shows_progress_and_no_node_starts_after_it_is_killed(tmp_path):
     data, log = tmp_path / "data", tmp_path / "log"
     restore = [SERVER, "restore", "-", "--data-dir", data]

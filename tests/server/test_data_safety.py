@@ -18,6 +18,7 @@ import chronik
 from chronik.testing import fetch_at, wait_for
 from tests.support.applications import SECONDS, produce
 from tests.support.platforms import skip_on_windows
+from tests.support.tiers import slow
 
 KAFKA_STORAGE_ERROR = 56
 METADATA_DIRECTORY = f"{1:032x}-0"
@@ -50,6 +51,7 @@ deletes_open_files = skip_on_windows("the test itself cannot delete a directory 
 @pytest.mark.parametrize(
     "is_running", [False, pytest.param(True, marks=deletes_open_files)], ids=["stopped", "running"]
 )
+@slow("waits for the repair delay")
 def test_a_deleted_partition_directory_is_repaired_from_the_other_nodes(tmp_path: Path, is_running: bool):
     with chronik.Cluster(3, data_dir=tmp_path) as cluster:
         cluster.create_topic("orders")
@@ -97,6 +99,7 @@ def test_a_single_node_reports_lost_replicas_and_continues_once_the_loss_is_acce
         assert commit(1) < 0
 
 
+@slow("writes and reads 18 MB")
 def test_a_hard_link_copy_keeps_a_topic_that_is_deleted_later(tmp_path: Path):
     data, backup, values = tmp_path / "data", tmp_path / "backup", [b"x" * 500_000] * 36
     with chronik.Cluster(1, data_dir=data) as cluster:
@@ -150,7 +153,7 @@ def copy_state_last(source: Path, target: Path, acknowledged: list[int]) -> None
 UNIX_METHODS = [pytest.param(name, marks=skip_on_windows("runs cp or tar")) for name in ("copy", "link", "tar")]
 
 
-@pytest.mark.parametrize("method", [*UNIX_METHODS, "state-last"])
+@pytest.mark.parametrize("method", [*UNIX_METHODS, pytest.param("state-last", marks=slow("waits for new segments"))])
 def test_copy_of_a_node_under_load_has_all_records_acknowledged_before_the_copy(tmp_path: Path, method: str):
     data, backup = tmp_path / "data", tmp_path / "backup"
     commands = {

@@ -10,6 +10,7 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
 from tests.support.servers import ENVIRONMENT, SERVER, single_server
+from tests.support.tiers import with_slow
 from tests.tools.stored_data import ARCHIVES, archive_id, unpack
 
 CUSTOMERS = ["Ada", "Grace", "Zoë"]
@@ -82,7 +83,7 @@ def test_dump_rejects_a_folder_that_is_not_a_data_directory_with_a_hint(tmp_path
     assert "--data-dir" in dump(tmp_path, code=2)
 
 
-@pytest.mark.parametrize("archive", ARCHIVES, ids=archive_id)
+@pytest.mark.parametrize("archive", with_slow(ARCHIVES, ARCHIVES[1:], "six commands per archive"), ids=archive_id)
 def test_dump_reads_data_of_earlier_releases(archive, tmp_path):
     contents = unpack(archive, tmp_path)["contents"]
     nodes = [identity.parent.parent for identity in tmp_path.rglob("node/identity")]

@@ -10,6 +10,7 @@ import chronik
 from chronik import Acl
 from chronik.testing import wait_for
 from tests.support.servers import SERVER
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 
@@ -19,7 +20,9 @@ def health(node, *flags):
     return result.returncode, result.stdout + result.stderr
 
 
-@pytest.mark.parametrize("release", ["2.4", "4.3"])
+@pytest.mark.parametrize(
+    "release", [pytest.param("2.4", marks=slow("repeats the test for an old Kafka version")), "4.3"]
+)
 def test_the_command_agrees_with_the_endpoints(release):
     with chronik.Cluster(3, http=True, config={"chronik.kafka.version": release}) as cluster:
         cluster.create_topic("orders")

@@ -19,6 +19,7 @@ from chronik.testing import wait_for
 from tests.support.certificates import CertificateAuthority, TokenKey, needs_openssl
 from tests.support.ports import free_ports
 from tests.support.servers import SERVER, set_flags, single_server
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 from tests.tools.parity.sasl import BEARER, PLAIN, SHA_256, SHA_512, bearer_token, plain_token, try_authentication
 from tests.tools.parity.secured import SaslConnection, credential
@@ -78,6 +79,7 @@ def test_denials_are_logged_with_the_address_and_a_count(tmp_path):
         assert all("principal=User:bob host=127.0.0.1" in line for line in node.log_lines("authorization denied"))
 
 
+@slow("waits for the periodic count of denials")
 def test_denials_beyond_the_budget_are_counted_but_not_logged(tmp_path):
     def unlogged_denial_count():
         return sum(int(count) for count in re.findall(r"(\d+) denials were not logged", node.log()))

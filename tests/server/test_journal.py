@@ -12,6 +12,10 @@ from chronik.testing import Connection
 from tests.support.backups import TIMEOUT, command, serve, tree, values
 from tests.support.journals import TOPIC, produce_until_journaled, write_and_cut_power
 from tests.support.ports import free_ports
+from tests.support.tiers import slow
+
+# The first tier replays a stored journal, in test_stored_data.py.
+pytestmark = slow("a node needs 1,000 syncs to create a journal")
 
 
 @pytest.fixture(scope="module")

@@ -18,11 +18,13 @@ from tests.support.idempotent import BackgroundProducer
 from tests.support.ports import free_ports, is_free
 from tests.support.readers import read_with_aiokafka, read_with_confluent, read_with_kafka_python
 from tests.support.servers import Server, single_server
+from tests.support.tiers import slow
 
 TOPIC = "ryw-test"
 VALUES = [b"one", b"two", b"three"]
 # Twice the time within which a server is expected to replace a lost leader.
 NO_ELECTION_SECONDS = 4.0
+restarts_servers = slow("restarts servers and waits for their elections")
 
 
 def produce_and_read_from_followers(processes: ExampleServers) -> None:
@@ -65,6 +67,7 @@ def test_follower_reads_work_with_three_processes_on_free_ports(processes):
     assert [processes[id].terminate() for id in processes] == [0, 0, 0]
 
 
+@slow("repeats the previous test on other ports")
 def test_follower_reads_work_with_three_processes_on_the_example_ports(tmp_path: Path):
     for port in (port for ports in EXAMPLE_PORTS.values() for port in ports.values()):
         if not is_free(port):
@@ -74,6 +77,7 @@ def test_follower_reads_work_with_three_processes_on_the_example_ports(tmp_path:
         assert_clean_logs(processes)
 
 
+@restarts_servers
 def test_rolling_sigkill_loses_no_records(processes):
     with Connection(processes[1].address) as connection:
         connection.create_topic(TOPIC, 1, 3)
@@ -90,6 +94,7 @@ def test_rolling_sigkill_loses_no_records(processes):
     assert_every_process_holds(processes, values)
 
 
+@restarts_servers
 def test_sigkill_of_all_processes_loses_no_acknowledged_records(processes):
     with Connection(processes[1].address) as connection:
         connection.create_topic(TOPIC, 1, 3)
@@ -108,6 +113,7 @@ def reports_a_leader(server: Server) -> bool:
     return metadata is not None and any(partition.leader > 0 for partition in metadata.topics[0].partitions)
 
 
+@restarts_servers
 def test_process_with_a_wiped_disk_does_not_vote_and_catches_up(processes):
     with Connection(processes[1].address) as connection:
         connection.create_topic(TOPIC, 1, 3)
@@ -156,6 +162,7 @@ def test_processes_join_and_leave_while_a_client_produces(processes):
     assert_clean_logs(processes)
 
 
+@restarts_servers
 def test_process_rejoins_automatically_after_its_raft_address_changes(processes):
     with Connection(processes[1].address) as connection:
         connection.create_topic(TOPIC, 1, 3)
@@ -176,6 +183,7 @@ def test_process_rejoins_automatically_after_its_raft_address_changes(processes)
     wait_for(lambda: processes[1].log().count("peer address changed") == 4, 15)
 
 
+@restarts_servers
 def test_processes_whose_addresses_changed_while_both_were_down_reconnect(processes):
     processes[3].kill()
     processes[2].kill()
@@ -206,6 +214,7 @@ def assert_every_process_holds(processes: ExampleServers, expected: list[bytes])
         assert values == expected
 
 
+@restarts_servers
 def test_a_new_leader_accepts_writes_after_a_leaders_death(processes):
     """`make chaos` measures how long the failover takes, and fails if it exceeds two seconds."""
     with Connection(processes[1].address) as connection:

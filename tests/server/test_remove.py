@@ -6,6 +6,7 @@ import subprocess
 
 from chronik.testing import Connection, wait_for
 from tests.support.platforms import OWN_CONSOLE, interrupt
+from tests.support.tiers import slow
 
 
 def run(command: list[str]) -> tuple[int, str]:
@@ -13,6 +14,7 @@ def run(command: list[str]) -> tuple[int, str]:
     return result.returncode, result.stderr
 
 
+@slow("runs four servers and six commands")
 def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp_path):
     with Connection(processes[1].address, timeout=30) as connection:
         topic = {"name": "orders", "num_partitions": 1, "replication_factor": 3}

@@ -8,6 +8,7 @@ from pathlib import Path
 import chronik
 from chronik.testing import Connection, encode_batch, fetch_at, wait_for
 from tests.support.applications import SECONDS, produce
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 CONTINUOUSLY = {"chronik.scrub.interval.ms": 10, "chronik.scrub.bytes.per.second": 1 << 30}
@@ -27,6 +28,7 @@ def scrub_metric(cluster: chronik.Cluster, name: str) -> float:
     return WebClient(cluster.http_url).scrape().sum(f"chronik_scrub_{name}")
 
 
+@slow("waits for the repair delay")
 def test_one_of_two_replicas_is_repaired_once_a_third_is_added(tmp_path: Path):
     with chronik.Cluster(3, data_dir=tmp_path, http=True, config=CONTINUOUSLY) as cluster:
         cluster.create_topic("orders", replication_factor=2)
@@ -57,6 +59,7 @@ def test_a_single_replica_recovers_when_the_corrupt_records_are_deleted(tmp_path
         wait_for(lambda: fetch_at(node, "orders", 1).values == [b"next"], SECONDS)
 
 
+@slow("waits for 30 scrubbing passes")
 def test_appends_retention_and_compaction_raise_no_alarm(tmp_path: Path):
     config = CONTINUOUSLY | {"log.cleaner.backoff.ms": 10, "log.retention.check.interval.ms": 20}
     topics = {

@@ -13,6 +13,7 @@ import chronik
 from chronik.testing import Connection, History, encode_batch, wait_for
 from tests.support.backups import serve, transactional_producer, values
 from tests.support.servers import single_server
+from tests.support.tiers import slow, with_slow
 from tests.tools.stored_data import (
     ARCHIVES,
     AUTHORIZER,
@@ -36,6 +37,9 @@ from tests.tools.stored_data import (
 from tests.tools.stored_schemas import HIGHEST_ID, call, read_schemas
 
 HISTORIES = sorted(DATA_DIR.glob("*/history.jsonl.xz"))
+RELEASES = sorted({path.parent for path in ARCHIVES})
+SLOW_ARCHIVES = set(ARCHIVES) - {RELEASES[0] / "cluster-stopped.tar.xz", RELEASES[-1] / "cluster-killed.tar.xz"}
+SLOW_REASON = "reads a whole data set through every node"
 LATEST_LEVEL = 5
 
 
@@ -60,28 +64,20 @@ def test_every_stored_release_has_a_complete_set_of_archives():
         assert {path.name.partition(".")[0] for path in folder.glob("*.tar.xz")} == expected_archives
 
 
-def archive_param(archive):
-    """Returns an archive as a test parameter. Some sets of cleanly stopped servers get the `extended` marker.
-
-    The marker is for slow tests, and servers take seconds to start.
-    """
-    is_slow = archive_id(archive) in {f"release-{release}-servers-stopped" for release in ("0.1", "0.3", "0.4", "0.5")}
-    return pytest.param(archive, marks=[pytest.mark.extended(reason="starts three servers")] if is_slow else [])
-
-
-@pytest.mark.parametrize("archive", [archive_param(archive) for archive in ARCHIVES], ids=archive_id)
+@pytest.mark.parametrize("archive", with_slow(ARCHIVES, SLOW_ARCHIVES, SLOW_REASON), ids=archive_id)
 def test_stored_data_is_complete_and_writable(archive, tmp_path):
     expected = unpack(archive, tmp_path)
     with RUN_MODES[archive.name.partition("-")[0]](tmp_path) as opened:
         verify_and_append(opened, expected)
 
 
-@pytest.mark.parametrize("folder", sorted({path.parent for path in ARCHIVES}), ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", with_slow(RELEASES, RELEASES[:-1], SLOW_REASON), ids=lambda folder: folder.name)
 def test_saved_snapshot_is_complete_and_writable(folder):
     with chronik.Cluster.open(folder / "snapshot.chronik", config=AUTHORIZER) as running:
         verify_and_append(as_running_cluster(running), json.loads((folder / "snapshot.json").read_text()))
 
 
+@slow(SLOW_REASON)
 def test_snapshot_file_of_version_2_is_complete_and_writable():
     """This file has the same content as `snapshot.chronik`, stored in interleaved blocks of 1 KiB."""
     folder = DATA_DIR / "format-1"
@@ -96,9 +92,10 @@ def test_snapshot_file_of_version_2_is_complete_and_writable():
         ("release-0.2", "cluster"),
         ("release-0.3", "cluster"),
         ("release-0.4", "cluster"),
-        pytest.param("release-0.1", "servers", marks=pytest.mark.extended(reason="starts six servers")),
+        ("release-0.1", "servers"),
     ],
 )
+@slow(SLOW_REASON)
 def test_data_of_an_earlier_release_is_complete_after_raising_the_cluster_level(release, deployment, tmp_path):
     expected = unpack(DATA_DIR / release / f"{deployment}-killed.tar.xz", tmp_path)
     with RUN_MODES[deployment](tmp_path, kill=True) as opened:
@@ -164,7 +161,7 @@ def verify_and_append(opened, expected):
     assert "ERROR" not in opened.logs()
 
 
-@pytest.mark.parametrize("folder", sorted({path.parent for path in ARCHIVES}), ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", RELEASES, ids=lambda folder: folder.name)
 @pytest.mark.parametrize("raised", [False, True], ids=["as-stored", "raised"])
 def test_stored_users_acls_and_delegation_tokens_are_restored(folder, raised, tmp_path):
     tokens = unpack(folder / "secured" / "cluster.tar.xz", tmp_path)
