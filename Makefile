@@ -91,8 +91,8 @@ check-macos: ## type-check and lint for macOS
 	bash .ci/cross/macos
 
 .PHONY: bench
-bench: install ## run the benchmarks with the pip profile and the installed wheel; BENCH_ARGS="groups --rounds 3"
-	$(CARGO) run --locked --profile pip -p chronik-bench -- $(BENCH_ARGS)
+bench: install ## measure the manual's benchmark tables with the optimized wheel; BENCH_ARGS="startup --rounds 3 --write"
+	$(BIN)/python -m tests.tools.bench $(BENCH_ARGS)
 
 # The `sim` profile is nearly as fast as a release build, keeps debug assertions and compiles much faster.
 SIM := $(CARGO) run --locked --quiet --profile sim -p chronik-sim
@@ -136,10 +136,6 @@ parity: install ## compare the responses of Apache Kafka and chronik to the same
 avro-reference: venv ## record the results of Java's Avro library and fastavro again, and compare; AVRO_ARGS="--seed 7"
 	$(BIN)/python -m tests.tools.avro_reference $(AVRO_ARGS)
 	$(CARGO) test --locked --quiet -p chronik-schema --test avro_recorded
-
-.PHONY: scale
-scale: install ## compare with Apache Kafka on large logs and thousands of partitions; SCALE_ARGS="--only starts --gigabytes 2"
-	$(BIN)/python -m tests.tools.scale $(SCALE_ARGS)
 
 DOCS_VENV := target/docs-venv
 

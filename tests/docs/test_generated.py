@@ -12,7 +12,7 @@ import pytest
 
 import chronik
 from tests.support.markdown import code_blocks
-from tests.tools.manual import api_reference, chart, cluster_defaults
+from tests.tools.manual import api_reference, cluster_defaults
 from tests.tools.manual.reference_layout import PAGES, TASKS
 
 PUBLIC = {name: value for page in PAGES for name, value in api_reference.entries(page).items()}
@@ -32,9 +32,8 @@ def field_names(owner: type) -> list[str]:
     return list(getattr(owner, "_fields", ()))
 
 
-@pytest.mark.parametrize("generator", [cluster_defaults, chart], ids=["defaults", "chart"])
-def test_a_generated_file_is_current(generator):
-    assert generator.PATH.read_text() == generator.render(), REMEDY
+def test_the_defaults_of_test_clusters_are_current():
+    assert cluster_defaults.PATH.read_text() == cluster_defaults.render(), REMEDY
 
 
 def test_the_python_reference_is_current():

@@ -1,11 +1,10 @@
-"""Rewrites the generated files under docs/: the Python reference, the defaults of test clusters and the chart."""
+"""Rewrites the generated files under docs/: the Python reference and the defaults of test clusters."""
 
 import argparse
 
-from . import api_reference, chart, cluster_defaults
+from . import api_reference, cluster_defaults
 
 argparse.ArgumentParser(description=__doc__).parse_args()
 for path, text in api_reference.render_pages().items():
     path.write_text(text)
-for generator in (cluster_defaults, chart):
-    generator.PATH.write_text(generator.render())
+cluster_defaults.PATH.write_text(cluster_defaults.render())

@@ -8,8 +8,7 @@ use chronik_bench::produce_command::{self, ProduceArgs};
 use chronik_bench::report::{Report, Row};
 use chronik_bench::scenarios::{
     CpuPlacement, Settings, authorization, compaction, consumer_group, fsync, gate, groups, idle, kfake,
-    latency, limits, observability, producers, python, read_scaling, records, registry, startup, throughput,
-    timestamps, transactions,
+    latency, limits, observability, read_scaling, registry, startup, throughput, timestamps, transactions,
 };
 use chronik_bench::serve::{self, ServeArgs};
 use clap::{Parser, Subcommand};
@@ -32,7 +31,7 @@ struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 enum BenchCommand {
-    /// All measurements; the default, and what `make bench` runs
+    /// All measurements; the default
     All,
     /// Hardware limits: loopback, memory, disk, system call
     Limits,
@@ -42,7 +41,7 @@ enum BenchCommand {
     E2e,
     /// Latency that the read gate adds to a follower fetch at the end of the log
     Gate,
-    /// Cluster start and topic creation, and the start of librdkafka's mock for comparison
+    /// Cluster start and topic creation
     Startup,
     /// Large batches: RF 3, RF 1, null broker, TCP
     Throughput,
@@ -50,18 +49,12 @@ enum BenchCommand {
     ReadScaling,
     /// 64 connections on files with fsync
     Fsync,
-    /// Real producers on three server processes: fsync compared with os and with Apache Kafka
-    Producers,
     /// The same loads on chronik and on franz-go's fake broker
     Kfake,
     /// Resource usage of 1,000 and of 10,000 idle partitions
     Idle,
     /// A group of 50 members that rebalances, and 1,000 groups
     Groups,
-    /// New groups of Python clients: from subscribe to the first message
-    Subscribe,
-    /// The record helpers of the Python package: produce, records and produce_many
-    Records,
     /// Transactions of one producer
     Transactions,
     /// Compaction speed, and its effect on a concurrent producer
@@ -87,7 +80,6 @@ type Measurement = (&'static str, CpuPlacement, fn(&Settings) -> Result<Vec<Row>
 
 const LIMITS: Measurement = ("limits", CpuPlacement::Free, limits::run);
 const STARTUP: Measurement = ("startup", CpuPlacement::Free, startup::run);
-const PYTHON_STARTUP: Measurement = ("startup in Python", CpuPlacement::Free, python::measure_startup);
 const LATENCY: Measurement =
     ("latency", CpuPlacement::Separate, |settings| latency::run_produce(settings, "inproc"));
 const LATENCY_TCP: Measurement =
@@ -101,13 +93,10 @@ const GATE_TCP: Measurement =
 const THROUGHPUT: Measurement = ("throughput", CpuPlacement::Free, throughput::run);
 const READ_SCALING: Measurement = ("read scaling", CpuPlacement::Free, read_scaling::run);
 const FSYNC: Measurement = ("fsync", CpuPlacement::Free, fsync::run);
-const PRODUCERS: Measurement = ("producers", CpuPlacement::Free, producers::run);
 const IDLE: Measurement = ("idle", CpuPlacement::Free, idle::run_thousand);
 const IDLE_MANY_PARTITIONS: Measurement = ("many partitions", CpuPlacement::Free, idle::run_ten_thousand);
 const GROUPS: Measurement = ("groups", CpuPlacement::Free, groups::run);
 const CONSUMER_GROUP: Measurement = ("consumer group", CpuPlacement::Free, consumer_group::run);
-const SUBSCRIBE: Measurement = ("first message", CpuPlacement::Free, python::measure_first_message);
-const RECORDS: Measurement = ("records", CpuPlacement::Free, records::run);
 const TRANSACTIONS: Measurement = ("transactions", CpuPlacement::Free, transactions::run);
 const COMPACTION: Measurement = ("compaction", CpuPlacement::Free, compaction::run);
 const TIMESTAMPS: Measurement = ("timestamps", CpuPlacement::Free, timestamps::run);
@@ -118,7 +107,6 @@ const SCHEMA_LOOKUP: Measurement = ("schema lookup", CpuPlacement::Separate, reg
 const SCHEMA_GROWTH: Measurement = ("schema registration", CpuPlacement::Separate, registry::measure_growth);
 const REGISTRY_START: Measurement = ("start with the registry", CpuPlacement::Free, registry::measure_start);
 const KFAKE: Measurement = ("kfake", CpuPlacement::Free, kfake::run);
-const WHEEL: Measurement = ("wheel", CpuPlacement::Free, |_| Ok(vec![python::wheel_size_row()]));
 
 fn main() -> ExitCode {
     let command_line = CommandLine::parse();
@@ -146,7 +134,6 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
         BenchCommand::All => &[
             LIMITS,
             STARTUP,
-            PYTHON_STARTUP,
             LATENCY,
             LATENCY_ONE_CORE,
             LATENCY_TCP,
@@ -156,10 +143,7 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
             THROUGHPUT,
             READ_SCALING,
             FSYNC,
-            PRODUCERS,
             KFAKE,
-            SUBSCRIBE,
-            RECORDS,
             GROUPS,
             CONSUMER_GROUP,
             TRANSACTIONS,
@@ -173,22 +157,18 @@ fn run(command_line: CommandLine) -> Result<ExitCode, BenchError> {
             REGISTRY_START,
             IDLE,
             IDLE_MANY_PARTITIONS,
-            WHEEL,
         ],
         BenchCommand::Limits => &[LIMITS],
         BenchCommand::Latency => &[LATENCY, LATENCY_ONE_CORE, LATENCY_TCP],
         BenchCommand::E2e => &[END_TO_END],
         BenchCommand::Gate => &[GATE, GATE_TCP],
-        BenchCommand::Startup => &[STARTUP, PYTHON_STARTUP],
+        BenchCommand::Startup => &[STARTUP],
         BenchCommand::Throughput => &[THROUGHPUT],
         BenchCommand::ReadScaling => &[READ_SCALING],
         BenchCommand::Fsync => &[FSYNC],
-        BenchCommand::Producers => &[PRODUCERS],
         BenchCommand::Kfake => &[KFAKE],
         BenchCommand::Idle => &[IDLE, IDLE_MANY_PARTITIONS],
         BenchCommand::Groups => &[GROUPS, CONSUMER_GROUP],
-        BenchCommand::Subscribe => &[SUBSCRIBE],
-        BenchCommand::Records => &[RECORDS],
         BenchCommand::Transactions => &[TRANSACTIONS],
         BenchCommand::Compaction => &[COMPACTION],
         BenchCommand::Timestamps => &[TIMESTAMPS],

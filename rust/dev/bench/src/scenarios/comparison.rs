@@ -9,7 +9,6 @@ use crate::report::{Row, TargetStatus};
 /// The bound for the median ratio of a measurement to its baseline.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Target {
-    None,
     AtLeast(f64),
     AtMost(f64),
 }
@@ -17,7 +16,6 @@ pub(super) enum Target {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Target::None => Ok(()),
             Target::AtLeast(bound) => write!(f, "≥ {bound}"),
             Target::AtMost(bound) => write!(f, "≤ {bound}"),
         }
@@ -42,7 +40,6 @@ impl Comparison<'_> {
             ratio: format_ratio(ratio),
             target: self.target.to_string(),
             status: match self.target {
-                Target::None => TargetStatus::None,
                 Target::AtLeast(bound) => TargetStatus::from_met(ratio.median >= bound),
                 Target::AtMost(bound) => TargetStatus::from_met(ratio.median <= bound),
             },

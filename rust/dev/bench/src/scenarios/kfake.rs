@@ -1,15 +1,13 @@
 //! Runs the same loads on chronik and on kfake, franz-go's fake broker for tests.
 //!
 //! kfake keeps a single in-memory copy of the data regardless of the replication factor, whereas chronik
-//! replicates to three nodes. Building kfake needs Go and, the first time, the Go module proxy. Without them
-//! the measurement is skipped.
+//! replicates to three nodes.
 
-use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::comparison::{Comparison, Target};
 use super::throughput::{BATCHES_PER_ROUND, measure_throughput};
-use super::{Settings, latency, producers};
+use super::{Settings, latency};
 use crate::child::ChildServer;
 use crate::client::Client;
 use crate::concurrent_load::{ConnectionSpec, LoadResult, run_closed_loop};
@@ -21,7 +19,6 @@ use crate::report::Row;
 use crate::requests::{ProduceFrame, build_batch};
 use crate::topics;
 
-const KFAKE_SOURCE_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/peers/kfake");
 const TITLE: &str = "chronik compared with kfake";
 const REQUESTS_PER_ROUND: u64 = 3_000;
 const CONNECTIONS: usize = 64;
@@ -62,13 +59,11 @@ impl BrokerUnderTest {
 /// Compares the latency on one connection, the request rate on many connections, and the throughput of large
 /// batches.
 pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
-    let program = match build_kfake(&settings.data_dir) {
-        Ok(program) => program,
-        Err(reason) => return Ok(vec![Row::skipped(TITLE, "", &reason)]),
+    let Some(program) = &settings.kfake else {
+        return Ok(vec![Row::skipped(TITLE, "", "needs --kfake")]);
     };
     let mut chronik = BrokerUnderTest::new(settings.start_server(&["cluster"])?, 3)?;
     let mut kfake = BrokerUnderTest::new(ChildServer::launch(Command::new(program), "starting kfake")?, 1)?;
-    let real_client = producers::compare_with_kfake(settings, kfake.server.address()?)?;
     let (mut single, mut many, mut large, mut cpu) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for number in 0..settings.rounds {
         single.push((chronik.measure_one_connection()?.p50_us(), kfake.measure_one_connection()?.p50_us()));
@@ -98,29 +93,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             Target::AtLeast(1.5),
         ),
         row("1 MiB batches, RF 1, compared with kfake", "MB/s", &large, Target::AtLeast(2.0)),
-        Ok(real_client),
     ]
     .into_iter()
     .collect()
-}
-
-/// Builds kfake into `directory`. Returns the path of the binary, or the reason why the build failed.
-fn build_kfake(directory: &Path) -> Result<PathBuf, String> {
-    std::fs::create_dir_all(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
-    let directory = directory.canonicalize().map_err(|error| format!("{}: {error}", directory.display()))?;
-    let program = directory.join("kfake");
-    let built = Command::new("go")
-        .args(["build", "-o"])
-        .arg(&program)
-        .arg(".")
-        .current_dir(KFAKE_SOURCE_DIR)
-        .output();
-    match built {
-        Err(error) => Err(format!("go cannot be run: {error}")),
-        Ok(output) if output.status.success() => Ok(program),
-        Ok(output) => {
-            let errors = String::from_utf8_lossy(&output.stderr);
-            Err(format!("kfake was not built: {}", errors.lines().last().unwrap_or_default()))
-        }
-    }
 }

@@ -13,10 +13,7 @@ pub mod kfake;
 pub mod latency;
 pub mod limits;
 pub mod observability;
-pub mod producers;
-pub mod python;
 pub mod read_scaling;
-pub mod records;
 pub mod registry;
 pub mod startup;
 pub mod throughput;
@@ -76,12 +73,9 @@ pub struct Settings {
     /// Directory for the files of clusters under test; a real disk, not a memory file system
     #[arg(long, global = true, default_value = "target/bench-data")]
     pub data_dir: PathBuf,
-    /// An optimized chronik-server for `producers` to compare with; the CPU targets refer to release 0.1
+    /// The kfake binary to compare with; `make bench` builds it from tests/tools/bench/kfake
     #[arg(long, global = true, value_name = "BINARY")]
-    pub baseline: Option<PathBuf>,
-    /// Leave Apache Kafka out of `producers`, which saves several minutes
-    #[arg(long, global = true)]
-    pub no_kafka: bool,
+    pub kfake: Option<PathBuf>,
 }
 
 impl Settings {

@@ -1,7 +1,8 @@
-// One kfake broker per listed port, until standard input ends: a peer of chronik-bench.
+// Runs kfake, franz-go's fake Kafka cluster, until standard input closes.
 package main
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -10,7 +11,9 @@ import (
 )
 
 func main() {
-	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	brokers := flag.Int("brokers", 1, "the number of brokers")
+	flag.Parse()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(*brokers), kfake.AllowAutoTopicCreation())
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "kfake:", err)
 		os.Exit(1)

@@ -1,0 +1,81 @@
+"""The benchmark driver writes the manual's tables, and the README and the chart agree with them."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+
+import pytest
+
+from tests.support.paths import ROOT
+from tests.tools.bench.headlines import CHART, README, derived_files
+from tests.tools.bench.measurements import TABLES
+from tests.tools.bench.page import PAGE, Table, read_tables, replace_table
+from tests.tools.bench.tables import CHRONIK, KAFKA, Sample, exceeded_limits, format_figure, ratios, summarize
+
+
+def test_the_readme_and_the_chart_show_the_figures_of_the_tables():
+    for path, text in derived_files(PAGE.read_text()).items():
+        assert path.read_text() == text, "run: .venv/bin/python -m tests.tools.bench.headlines"
+
+
+def test_every_measurement_has_a_table_that_names_its_release():
+    tables = read_tables(PAGE.read_text())
+    assert tables.keys() == TABLES.keys()
+    assert [name for name, table in tables.items() if not table.caption.startswith("release ")] == []
+
+
+def test_a_new_result_replaces_only_its_table_and_reaches_the_readme_and_the_chart():
+    page = PAGE.read_text()
+    old = read_tables(page)["failover"]
+    (row,) = old.cells
+    samples = [*(Sample(row, CHRONIK, value, "s") for value in (0.061, 0.099, 0.062)), Sample(row, KAFKA, 77.0, "s")]
+    changed = replace_table(page, Table("failover", "release 9.9 on Z80; 3 rounds", summarize(samples)))
+    assert f"| {row} | 62 ms (61 to 99) | 77 s |\n" in changed
+    assert replace_table(changed, old) == page
+    files = derived_files(changed)
+    assert "| 62 ms | 77 s | release 9.9 on Z80 |\n" in files[README]
+    assert ">62 ms<" in files[CHART]
+
+
+def test_a_new_table_is_written_below_its_caption():
+    table = Table("new", "release 9.9 on Z80", {"Row": {CHRONIK: "1"}})
+    assert replace_table("*Table `new`: not measured.*\n\nText\n", table) == f"{table}\nText\n"
+    with pytest.raises(LookupError, match="has no table new"):
+        replace_table("Text\n", table)
+
+
+@pytest.mark.parametrize(
+    ("values", "unit", "figure"),
+    [
+        ([0.00055], "s", "0.55 ms"),
+        ([0.09, 0.75, 1.2], "s", "0.75 s (0.09 to 1.20)"),
+        ([-0.00002], "s", "-20 µs"),
+        ([2900.4, 2899.9], "/s", "2,900/s"),
+        ([0, 0, 3], "", "0 (0 to 3)"),
+    ],
+)
+def test_a_figure_is_a_median_with_its_range(values, unit, figure):
+    assert format_figure(values, unit) == figure
+
+
+def test_ratios_pair_the_rounds_and_skip_rows_with_one_side():
+    rounds = {("both", "a"): (1, 30, 8), ("both", "b"): (2, 100, 10), ("one", "a"): (1, 2, 3)}
+    samples = [Sample(*cell, value) for cell, values in rounds.items() for value in values]
+    assert summarize(ratios(samples, "a", "b", "ratio")) == {"both": {"ratio": "0.50 (0.30 to 0.80)"}}
+
+
+def test_a_limit_applies_to_the_median():
+    rounds = {"slow": (1, 3, 3), "fast": (1, 1, 9)}
+    samples = [Sample(row, CHRONIK, value, "MB", limit=2) for row, values in rounds.items() for value in values]
+    assert list(exceeded_limits(samples)) == ["slow (chronik) exceeds 2 MB"]
+
+
+@pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")
+@pytest.mark.parametrize("name", ["python", "producers", "tls", "failover", "catch-up", "restart", "partitions"])
+def test_a_measurement_runs_at_a_small_size(name, tmp_path):
+    options = ["--scale=0.005", "--rounds=1", "--no-kafka", f"--data-dir={tmp_path}"]
+    output = subprocess.check_output([sys.executable, "-m", "tests.tools.bench", name, *options], cwd=ROOT, text=True)
+    cells = read_tables(output)[name].cells
+    assert cells
+    assert all(row[CHRONIK][0].isdigit() for row in cells.values())

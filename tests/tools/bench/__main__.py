@@ -1,0 +1,108 @@
+"""Measures chronik and other brokers, and prints the tables of docs/reference/benchmarks.md."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import sys
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+import chronik
+from tests.support.paths import ROOT
+
+from . import headlines, machine
+from .measurements import DEFAULT_ROUNDS, TABLES, load_generator
+from .page import PAGE, Table, replace_table
+from .run import Run
+from .tables import exceeded_limits, summarize
+
+# The caption marks a table if other processes used more than this share of the CPUs.
+BUSY_SHARE = 0.1
+SCENARIO_PREFIX = "scenario:"
+
+
+def main() -> int:
+    options = parse_arguments()
+    options.data_dir.mkdir(parents=True, exist_ok=True)
+    failed = []
+    for name in options.names:
+        print(f"measuring {name} ...", file=sys.stderr)
+        try:
+            with tempfile.TemporaryDirectory(dir=options.data_dir.resolve()) as folder:
+                measure(name, Path(folder), options)
+        except Exception:
+            # One failure must not cost the remaining results of a long run.
+            traceback.print_exc()
+            failed.append(name)
+    if failed:
+        print(f"failed: {', '.join(failed)}", file=sys.stderr)
+    return 1 if failed else 0
+
+
+def measure(name: str, folder: Path, options: argparse.Namespace) -> None:
+    run = Run(
+        folder=folder,
+        rounds=options.rounds or (TABLES[name].rounds if name in TABLES else DEFAULT_ROUNDS),
+        scale=options.scale,
+        with_kafka=not options.no_kafka,
+        baseline=options.baseline,
+        load_generator=options.load_generator,
+        must_be_complete=options.write,
+    )
+    if name not in TABLES:
+        load_generator.print_report(run, name.removeprefix(SCENARIO_PREFIX), strict=options.strict)
+        return
+    began, foreign_before = time.monotonic(), machine.foreign_cpu_seconds()
+    samples = list(TABLES[name].measure(run))
+    foreign_cores = (machine.foreign_cpu_seconds() - foreign_before) / (time.monotonic() - began)
+    table = Table(name, caption(run, is_busy=foreign_cores > BUSY_SHARE * (os.cpu_count() or 1)), summarize(samples))
+    print(table, flush=True)
+    if options.write:
+        headlines.publish(replace_table(PAGE.read_text(), table))
+    if exceeded := "; ".join(exceeded_limits(samples)):
+        if options.strict:
+            raise RuntimeError(exceeded)
+        print(f"warning: {exceeded}", file=sys.stderr)
+
+
+def caption(run: Run, *, is_busy: bool) -> str:
+    release = chronik.__version__.removesuffix(".0")
+    rounds = "1 round" if run.rounds == 1 else f"{run.rounds} rounds"
+    return f"release {release} on {machine.describe()}; {rounds}{' on a busy machine' if is_busy else ''}"
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m tests.tools.bench", description=__doc__)
+    add = parser.add_argument
+    names = f"{', '.join(TABLES)}, or {SCENARIO_PREFIX}COMMAND for the full report of a chronik-bench command"
+    add("names", nargs="*", metavar="NAME", help=f"{names} (default: all)")
+    add("--write", action="store_true", help="rewrite the measured tables in the manual, the README and the chart")
+    add("--rounds", type=int, help="how often to measure each figure (default: 5, and fewer for slow tables)")
+    add("--scale", type=float, default=1.0, help="multiply data sizes and durations, except those of chronik-bench")
+    add("--no-kafka", action="store_true", help="leave Apache Kafka out")
+    add("--baseline", type=Path, metavar="BINARY", help="the other chronik-server for the table `builds`")
+    add("--load-generator", type=Path, metavar="BINARY", help="use this chronik-bench instead of building it")
+    add("--data-dir", type=Path, default=ROOT / "target" / "bench-data", help="a directory on the disk to measure")
+    add("--strict", action="store_true", help="exit with 1 if a figure exceeds its limit")
+    options = parser.parse_intermixed_args()
+    if not options.names:
+        options.names = [*(name for name in TABLES if name != "builds" or options.baseline), f"{SCENARIO_PREFIX}all"]
+    for name in options.names:
+        if name not in TABLES and not name.startswith(SCENARIO_PREFIX):
+            parser.error(f"unknown name {name!r}; expected {names}")
+    if "builds" in options.names and not options.baseline:
+        parser.error("the table `builds` needs --baseline")
+    if options.scale <= 0 or (options.rounds is not None and options.rounds <= 0):
+        parser.error("--scale and --rounds must be positive")
+    if options.write and (options.scale != 1 or options.no_kafka):
+        parser.error("--write needs complete tables; remove --scale and --no-kafka")
+    if options.write and Path(chronik.__file__).is_relative_to(ROOT / "python"):
+        parser.error("--write needs the optimized wheel, but the development build is installed; run `make install`")
+    return options
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,70 @@
+"""The confluent-kafka clients that several measurements use. A record that is not delivered raises an error."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator, Mapping
+from itertools import islice
+from statistics import median
+
+from confluent_kafka import Consumer, KafkaError, Producer
+
+TIMEOUT_SECONDS = 600
+LARGE_VALUE = b"x" * 60_000
+
+
+def new_producer(servers: str, settings: Mapping[str, object] | None = None) -> Producer:
+    return Producer({"bootstrap.servers": servers, "on_delivery": _raise_on_error, "log_level": 2, **(settings or {})})
+
+
+def _raise_on_error(error: KafkaError | None, _: object) -> None:
+    if error is not None:
+        raise RuntimeError(f"a record was not delivered: {error}")
+
+
+def connected_producer(servers: str, topic: str, settings: Mapping[str, object], partitions: int = 1) -> Producer:
+    """Returns a producer that has written one empty record to each partition, so that its set-up is not timed."""
+    producer = new_producer(servers, settings)
+    producer.list_topics(topic, timeout=TIMEOUT_SECONDS)
+    write(producer, topic, b"", partitions, partitions)
+    return producer
+
+
+def write(producer: Producer, topic: str, value: bytes, count: int = 1, partitions: int = 1) -> None:
+    """Writes `count` records round-robin to the partitions, and waits for their acknowledgements."""
+    for number in range(count):
+        while True:
+            try:
+                producer.produce(topic, value, partition=number % partitions)
+                break
+            except BufferError:
+                producer.poll(0.005)
+    if undelivered := producer.flush(TIMEOUT_SECONDS):
+        raise TimeoutError(f"{undelivered} records were not delivered within {TIMEOUT_SECONDS} s")
+
+
+def fill(servers: str, topic: str, gigabytes: float, partitions: int = 1) -> None:
+    """Writes records of `LARGE_VALUE`, each in its own batch."""
+    producer = new_producer(servers, {"batch.size": 1, "queue.buffering.max.messages": 1_000})
+    write(producer, topic, LARGE_VALUE, round(gigabytes * 1e9 / len(LARGE_VALUE)), partitions)
+
+
+def write_latencies(servers: str, topic: str, value: bytes, *, idempotent: bool = False) -> Iterator[float]:
+    """Writes one record at a time, endlessly, and yields the seconds until each is acknowledged."""
+    producer = connected_producer(servers, topic, {"linger.ms": 0, "enable.idempotence": idempotent})
+    while True:
+        began = time.perf_counter()
+        write(producer, topic, value)
+        yield time.perf_counter() - began
+
+
+def single_record_p50(servers: str, topic: str, count: int) -> float:
+    """Returns the median latency of an idempotent producer that writes one record of 1 KiB at a time."""
+    return median(islice(write_latencies(servers, topic, os.urandom(1024), idempotent=True), count))
+
+
+def read_one(consumer: Consumer) -> None:
+    message = consumer.poll(TIMEOUT_SECONDS)
+    if message is None or message.error():
+        raise RuntimeError(f"a record was not read: {'timed out' if message is None else message.error()}")

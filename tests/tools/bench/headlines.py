@@ -1,0 +1,97 @@
+"""Derives the README's figures and the chart from the tables of the benchmarks page, so that each has one source."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from tests.support.paths import DOCS, ROOT
+
+from . import chart
+from .page import PAGE, Table, read_tables
+from .tables import CHRONIK, KAFKA, KFAKE, MOCK, RELATIVE, Cells, from_markdown, to_markdown
+
+README = ROOT / "README.md"
+CHART = DOCS / "images" / "benchmarks.svg"
+
+# The measured part of the README's table of alternatives. The table `startup` has the same rows.
+ALTERNATIVE_ROWS = ("First start in a process", "Later starts", "Kafka APIs offered")
+ALTERNATIVE_COLUMNS = {CHRONIK: CHRONIK, "Kafka container¹": KAFKA, MOCK: MOCK, "kfake¹": KFAKE}
+
+# For each headline, its table and the start of its rows' labels. Several rows are shown as the range of their medians.
+HEADLINES = {
+    "Replicated writes under four loads; only chronik syncs": ("producers", "Throughput"),
+    "Broker CPU time per GB of replicated writes": ("producers", "Broker CPU time"),
+    "Writes over TLS to one node, fsync off": ("tls", "Write throughput, TLS"),
+    "Producer p99 latency on one quiet node; only chronik syncs": ("cold-reads", "Producer p99 latency, quiet"),
+    "Failover after `kill -9`; Kafka's is mostly its 9 s timeout": ("failover", "Failover"),
+    "Start with 8 GB after `kill -9`; Kafka's includes that timeout": ("restart", "Start with 8 GB, after `kill -9`"),
+    "Memory per partition, with 10,000 partitions": ("partitions", "Memory per partition"),
+}
+
+# For each pair of bars, its table and its row. A lower figure must be the better one.
+BARS = {
+    "Start of a test cluster, after the first in a process": ("startup", "Later starts"),
+    "Start with 8 GB after kill -9, with Kafka's 9 s timeout": ("restart", "Start with 8 GB, after `kill -9`"),
+    "Start with 10,000 partitions": ("partitions", "Start with 10,000 partitions, until the last is served"),
+    "Failover, with Kafka's 9 s timeout": ("failover", "Failover after `kill -9` of the leader"),
+    "Catch-up of a node that is 3 GB behind": ("catch-up", "Catch-up of a node that is 3 GB behind"),
+    "Producer p99 latency, quiet; only chronik syncs": ("cold-reads", "Producer p99 latency, quiet"),
+    "Producer p99 latency during cold reads": ("cold-reads", "Producer p99 latency during cold reads"),
+    "Memory per partition": ("partitions", "Memory per partition"),
+}
+
+
+def publish(page: str) -> None:
+    """Writes the benchmarks page, the README and the chart, or none of them if the page lacks a headline's figure."""
+    for path, text in {PAGE: page, **derived_files(page)}.items():
+        path.write_text(text)
+
+
+def derived_files(page: str) -> dict[Path, str]:
+    """Returns the contents that the README and the chart must have for this text of the benchmarks page."""
+    tables = read_tables(page)
+    bars = [
+        chart.Pair(title, tables[name].origin, tables[name].median(row, CHRONIK), tables[name].median(row, KAFKA))
+        for title, (name, row) in BARS.items()
+    ]
+    readme = _with_alternatives(README.read_text(), tables["startup"])
+    readme = readme.replace(_table_under(readme, "Performance"), to_markdown(_headlines(tables), ""))
+    return {README: readme, CHART: chart.render(bars)}
+
+
+def _with_alternatives(readme: str, startup: Table) -> str:
+    table = _table_under(readme, "Compared with the alternatives")
+    cells = from_markdown(table)
+    for row in ALTERNATIVE_ROWS:
+        cells[row] |= {heading: startup.median(row, column) for heading, column in ALTERNATIVE_COLUMNS.items()}
+    readme = readme.replace(table, to_markdown(cells, ""))
+    return re.sub(r"(?<=are for )release .*(?=\.\n)", startup.origin, readme)
+
+
+def _headlines(tables: dict[str, Table]) -> Cells:
+    cells = {}
+    for title, (name, prefix) in HEADLINES.items():
+        table = tables[name]
+        rows = [row for row in table.cells if row.startswith(prefix)]
+        cells[title] = {column: _span([table.median(row, column) for row in rows]) for column in (CHRONIK, KAFKA)}
+        cells[title]["Measured with"] = table.origin
+        if RELATIVE in table.cells[rows[0]]:
+            cells[title][CHRONIK] += f" ({_span([table.median(row, RELATIVE) for row in rows])} times Kafka's)"
+    return cells
+
+
+def _span(figures: list[str]) -> str:
+    low, high = min(figures, key=chart.quantity), max(figures, key=chart.quantity)
+    return low if low == high else f"{low.removesuffix(' ' + high.split()[-1])} to {high}"
+
+
+def _table_under(readme: str, heading: str) -> str:
+    match = re.search(r"^(\|.*\n)+", readme.partition(f"\n## {heading}\n")[2], re.MULTILINE)
+    if match is None:
+        raise LookupError(f'{README} has no table under the heading "{heading}"')
+    return match[0]
+
+
+if __name__ == "__main__":
+    publish(PAGE.read_text())

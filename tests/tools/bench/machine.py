@@ -1,0 +1,85 @@
+"""Observes and controls the Linux machine under a measurement: its CPUs, its page cache and its disk."""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from .run import Run
+
+IDLE_SECONDS, BUSY_SECONDS_MAX, SLOW_SYNC_SECONDS = 5.0, 120.0, 0.02
+BLKIO_CGROUP = Path("/sys/fs/cgroup/blkio")
+
+
+def describe() -> str:
+    model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return f"{model[1] if model else os.uname().machine}, {len(os.sched_getaffinity(0))} cores"
+
+
+def cpu_seconds(pid: int) -> float:
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def foreign_cpu_seconds() -> float:
+    """Returns the user time of all processes except this one and its children that have exited."""
+    _, user, nice, *_ = Path("/proc/stat").read_text().split()
+    own = os.times()
+    return (int(user) + int(nice)) / os.sysconf("SC_CLK_TCK") - own.user - own.children_user
+
+
+def resident_bytes(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
+def evict_from_page_cache(folder: Path) -> None:
+    """Evicts the files under `folder` from the OS page cache, so that they have to be read from disk again."""
+    # Only pages that have been written back can be evicted.
+    os.sync()
+    for directory, _, names in os.walk(folder):
+        for name in names:
+            # A running broker may remove a file at any time.
+            with suppress(FileNotFoundError), Path(directory, name).open("rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def wait_for_idle_disk(run: Run, seconds_min: float = 0.0) -> None:
+    """Waits until fsync has been fast for `IDLE_SECONDS`, and for at least `seconds_min` in total.
+
+    A disk can stay busy for a while after files were deleted. The wait ends after `BUSY_SECONDS_MAX` in any case.
+    """
+    began = idle_since = time.monotonic()
+    with (run.folder / "sync-probe").open("wb", buffering=0) as file:
+        while (now := time.monotonic()) - began < BUSY_SECONDS_MAX * run.scale:
+            if now - idle_since >= IDLE_SECONDS * run.scale and now - began >= seconds_min * run.scale:
+                break
+            file.write(b"x")
+            os.fdatasync(file.fileno())
+            if time.monotonic() - now > SLOW_SYNC_SECONDS:
+                idle_since = time.monotonic()
+            time.sleep(SLOW_SYNC_SECONDS / 10)
+
+
+@contextmanager
+def slow_reads(run: Run, pid: int, bytes_per_second: int) -> Iterator[None]:
+    """Limits the disk reads of a process, to simulate a cloud volume that has used up its burst credits."""
+    group = BLKIO_CGROUP / f"chronik-bench-{pid}"
+    try:
+        group.mkdir()
+    except OSError as error:
+        run.skip("the slow disk", f"its cgroup cannot be created: {error}")
+        yield
+        return
+    try:
+        device = run.folder.stat().st_dev
+        limit = f"{os.major(device)}:{os.minor(device)} {bytes_per_second}"
+        (group / "blkio.throttle.read_bps_device").write_text(limit)
+        (group / "cgroup.procs").write_text(str(pid))
+        yield
+    finally:
+        (BLKIO_CGROUP / "cgroup.procs").write_text(str(pid))
+        group.rmdir()

@@ -1,0 +1,35 @@
+"""The measurements, by the name of the table that each fills."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from ..run import Run
+from ..tables import Samples
+from . import load_generator, producers, python_api, replicas, startup, storage, tls
+
+DEFAULT_ROUNDS = 5
+
+
+class Measurement(NamedTuple):
+    measure: Callable[[Run], Samples]
+    rounds: int = DEFAULT_ROUNDS
+
+
+TABLES = {
+    "startup": Measurement(startup.measure),
+    "python": Measurement(python_api.measure),
+    "producers": Measurement(producers.compare_with_kafka, rounds=3),
+    "builds": Measurement(producers.compare_builds),
+    "tls": Measurement(tls.measure),
+    "failover": Measurement(replicas.failover, rounds=3),
+    "catch-up": Measurement(replicas.catch_up, rounds=1),
+    "restart": Measurement(storage.restart, rounds=3),
+    "partitions": Measurement(storage.partitions, rounds=3),
+    "segments": Measurement(storage.segments, rounds=1),
+    "cold-reads": Measurement(storage.cold_reads),
+    "deletion": Measurement(storage.deletion, rounds=1),
+    **{name: Measurement(partial(load_generator.measure, figures)) for name, figures in load_generator.TABLES.items()},
+}

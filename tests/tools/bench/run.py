@@ -1,0 +1,28 @@
+"""The parameters that every measurement receives."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+
+@dataclass(frozen=True)
+class Run:
+    folder: Path
+    """An empty directory on the disk to measure. The driver removes it afterwards."""
+    rounds: int
+    scale: float
+    with_kafka: bool
+    baseline: Path | None
+    load_generator: Path | None
+    must_be_complete: bool
+
+    def scaled(self, count: float) -> int:
+        return max(1, round(count * self.scale))
+
+    def skip(self, what: str, reason: str) -> None:
+        """Reports a part that cannot be measured. That is an error if the table is meant for the manual."""
+        if self.must_be_complete:
+            raise RuntimeError(f"--write needs {what}, but {reason}")
+        print(f"skipping {what}: {reason}", file=sys.stderr)

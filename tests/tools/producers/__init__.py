@@ -1,1 +1,0 @@
-"""The measurements of `make bench` in which real producers write to three server processes."""
