@@ -21,7 +21,7 @@ const TOPIC: &str = "fifty-consumers";
 const MEMBERS: usize = 50;
 const PARTITIONS: usize = 100;
 const REBALANCE_MS_MAX: f64 = 200.0;
-/// How many times a member leaves and joins in one round. The fastest join is the round's result.
+/// How many times a member leaves and joins in one round. The median join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const REBALANCE_TIMEOUT_MS: i32 = 30_000;
 const VERSION_MAX: i16 = 1;
@@ -60,7 +60,7 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let clock = CpuClock::read(Some(server.pid()));
     let (mut rounds, mut heartbeats) = (Vec::new(), 0);
     for _ in 0..settings.rounds {
-        let mut best_ms = f64::INFINITY;
+        let mut joins_ms = Vec::new();
         for _ in 0..JOINS_PER_ROUND {
             if let Some(mut leaving) = members.pop() {
                 leaving.epoch = LEAVE_EPOCH;
@@ -71,9 +71,9 @@ pub fn run(settings: &Settings) -> Result<Vec<Row>, BenchError> {
             let begin = Instant::now();
             members.push(joining);
             heartbeats = heartbeat_until_balanced(&mut members)?;
-            best_ms = best_ms.min(begin.elapsed().as_secs_f64() * 1e3);
+            joins_ms.push(begin.elapsed().as_secs_f64() * 1e3);
         }
-        rounds.push(best_ms);
+        rounds.push(median(joins_ms)?);
     }
     let cpu = clock.usage();
     let spread = Spread::of(rounds.iter().copied());

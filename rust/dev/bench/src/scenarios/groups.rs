@@ -23,7 +23,7 @@ use crate::topics;
 
 const MEMBERS: usize = 50;
 const REBALANCE_MS_MAX: f64 = 200.0;
-/// How many times a member leaves and joins in one round. The fastest join is the round's result.
+/// How many times a member leaves and joins in one round. The median join is the round's result.
 const JOINS_PER_ROUND: usize = 4;
 const GROUPS: usize = 1_000;
 /// The number of timed heartbeats per group.
@@ -66,14 +66,14 @@ fn measure_rebalance(settings: &Settings, server: &ChildServer) -> Result<Row, B
     let clock = CpuClock::read(Some(server.pid()));
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
-        let mut best_ms = f64::INFINITY;
+        let mut joins_ms = Vec::new();
         for _ in 0..JOINS_PER_ROUND {
             group.remove_member()?;
             let begin = Instant::now();
             group.add_member()?;
-            best_ms = best_ms.min(begin.elapsed().as_secs_f64() * 1e3);
+            joins_ms.push(begin.elapsed().as_secs_f64() * 1e3);
         }
-        rounds.push(best_ms);
+        rounds.push(median(joins_ms)?);
     }
     let cpu = clock.usage();
     let spread = Spread::of(rounds.iter().copied());
