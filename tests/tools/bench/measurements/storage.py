@@ -26,6 +26,8 @@ STORED_GIGABYTES, DELETED_GIGABYTES, COLD_GIGABYTES = 8, 4, 2
 RECENT_WRITES, RECENT_BYTES = 2_500, 16_000
 TOPICS, PARTITIONS_PER_TOPIC = 10, 1_000
 SEGMENT_STEPS, SEGMENTS_PER_STEP = 6, 2_000
+# Kafka rejects a batch that is larger than a segment, so leave space for the batch header.
+SEGMENT_BYTES = len(LARGE_VALUE) + 1_000
 WIDE_PARTITIONS = 400
 WARM_UP_SECONDS, DELETION_SECONDS, READING_SECONDS = 3.0, 15.0, 4.0
 # A virtual disk can stall briefly up to half a minute after gigabytes were written, even without any load.
@@ -88,7 +90,7 @@ def segments(run: Run, server: Server) -> Column:
     step = run.scaled(SEGMENTS_PER_STEP)
     gigabytes = step * len(LARGE_VALUE) / 1e9
     for topic in (f"segments-{number}" for number in range(run.rounds)):
-        create_topic(server, topic, config={"internal.segment.bytes": str(len(LARGE_VALUE))})
+        create_topic(server, topic, config={"internal.segment.bytes": str(SEGMENT_BYTES)})
         for index in range(SEGMENT_STEPS):
             before = cpu_seconds(server.process.pid)
             fill(server.address, topic, gigabytes)
