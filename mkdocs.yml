@@ -2,11 +2,12 @@
 site_name: chronik
 site_dir: target/site
 hooks: [tests/tools/manual/site.py]
+extra_css: [site.css]
 
 theme:
   name: material
   font: false
-  features: [content.code.copy, navigation.sections, search.highlight]
+  features: [content.code.copy, navigation.sections, search.highlight, toc.integrate]
   palette:
     - { media: "(prefers-color-scheme: light)", scheme: default }
     - { media: "(prefers-color-scheme: dark)", scheme: slate }

@@ -35,6 +35,7 @@ from tests.support.environments import NESTED_PYTEST
 from tests.support.markdown import Block, code_blocks, framework_blocks, page_name, procedure_blocks, prose
 from tests.support.paths import DOCS, ROOT, rust_crates
 from tests.support.ports import free_ports, is_listening
+from tests.support.tiers import slow
 
 BIN = Path(sys.executable).parent
 README = ROOT / "README.md"
@@ -89,9 +90,7 @@ def run_python(script: Path, folder: Path, *, is_test: bool) -> str:
 # Python code.
 
 TEST_BLOCKS = [block for block in blocks_in("python") if "def test_" in block.text]
-SLOW_EXAMPLES = {
-    "test_chaos.py": pytest.mark.extended(reason="waits for ten failovers; the manual has a short version")
-}
+SLOW_EXAMPLES = {"test_chaos.py": slow("waits for ten failovers; the manual has a short version")}
 
 
 def documented_output(block: Block) -> str | None:
