@@ -18,6 +18,7 @@ from chronik._cluster.timeline import events_of
 from chronik._kafka.protocol.security import MECHANISMS, PROTOCOLS
 from chronik.acl import _OPERATIONS
 from chronik.testing import Connection, fetch_at, list_offsets_at
+from tests.support.paths import ROOT
 
 # mypy must report the lines that end in "# error", and no others.
 PROGRAM = """
@@ -76,7 +77,8 @@ async def main() -> None:
 
 def test_mypy_reports_exactly_the_invalid_calls(tmp_path: Path):
     (tmp_path / "program.py").write_text(PROGRAM)
-    command = [sys.executable, "-m", "mypy", "--strict", "program.py"]
+    # Without a cache that outlives the test, mypy would analyse the standard library's stubs and pytest in every run.
+    command = [sys.executable, "-m", "mypy", "--strict", "--cache-dir", ROOT / "target" / "mypy", "program.py"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     lines = PROGRAM.splitlines()
     reported = {lines[int(number) - 1] for number in re.findall(r"^program\.py:(\d+): error", done.stdout, re.M)}

@@ -58,7 +58,8 @@ def read_with_confluent(address: str, topic: str, count: int, **options: Any) ->
         consumer.assign([ConfluentTopicPartition(topic, 0, 0)])
 
         def poll() -> list[bytes]:
-            messages = consumer.consume(num_messages=100, timeout=0.5)
+            # `consume` waits for the whole timeout unless it receives `num_messages`.
+            messages = consumer.consume(num_messages=100, timeout=0.02)
             for message in messages:
                 assert message.error() is None, message.error()
             return [message.value() for message in messages]
