@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import os
 import subprocess
@@ -14,6 +15,7 @@ from typing import Any, NamedTuple
 from unittest import mock
 
 from chronik import cli
+from chronik._cli.arguments import build_parser
 from chronik.testing import wait_for
 from tests.support.platforms import OWN_CONSOLE
 
@@ -24,6 +26,8 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 sys.exit(chronik.cli.main())"""
 # The environment without `CHRONIK_*` variables, because a developer's settings could point to a real cluster.
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("CHRONIK_")}
+# Building the parser takes longer than most commands, so the commands in this process share one.
+shared_parser = functools.cache(build_parser)
 
 
 class CommandResult(NamedTuple):
@@ -52,6 +56,7 @@ def run(target: Any, line: str, *extra: object, input: bytes = b"", code: int = 
         os.lseek(stdin.fileno(), 0, os.SEEK_SET)
         stack.enter_context(mock.patch.multiple(sys, stdin=stdin, stdout=stdout, stderr=stderr))
         stack.enter_context(mock.patch.dict(os.environ, CHRONIK_COMMAND_CONFIG=""))
+        stack.enter_context(mock.patch("chronik._cli.arguments.build_parser", shared_parser))
         try:
             exit_code = cli.main(command_arguments(target, line, *extra))
         except SystemExit as exit:
