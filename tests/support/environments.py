@@ -36,7 +36,18 @@ def ensure_environment(requirements: list[str], name: str) -> Path:
 
 def _install(folder: Path, requirements: list[str]) -> None:
     (packages,) = folder.glob("lib/python*/site-packages")
-    command = [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target", str(packages)]
+    # The tests import few of the installed modules, and Python compiles those on first use.
+    command = [
+        sys.executable,
+        "-m",
+        "pip",
+        "install",
+        "--quiet",
+        "--no-deps",
+        "--no-compile",
+        "--target",
+        str(packages),
+    ]
     done = subprocess.run([*command, *requirements], capture_output=True, text=True, check=False)
     if done.returncode != 0 and "after connection broken by" in done.stderr:
         pytest.skip(f"no network to install {requirements[0]} from")
