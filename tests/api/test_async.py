@@ -16,6 +16,7 @@ from chronik.testing import wait_for
 from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports, is_free
 from tests.support.resources import os_thread_count
+from tests.support.tiers import slow
 
 HOUR = 3600
 
@@ -160,6 +161,7 @@ def test_waiting_calls_do_not_delay_other_calls():
     asyncio.run(main())
 
 
+@slow("starts 31 clusters on disk")
 def test_cancellation_at_any_moment_leaks_no_ports_files_or_threads(tmp_path: Path):
     """Cancels the task while the cluster starts, runs or stops. When the task ends, ports and files must be free."""
     ports = free_ports(2)

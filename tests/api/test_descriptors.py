@@ -14,6 +14,7 @@ from kafka import KafkaAdminClient, KafkaProducer
 from kafka.admin import NewTopic
 
 from tests.support.servers import SERVER, single_server
+from tests.support.tiers import slow
 
 resource = pytest.importorskip("resource", reason="Windows has no limit on open files")
 
@@ -51,6 +52,7 @@ def test_server_raises_the_soft_limit_to_the_hard_limit(tmp_path):
         assert open_files_limit(server.process.pid) in {HARD_LIMIT, -1}
 
 
+@slow("creates hundreds of partitions on disk")
 def test_server_can_host_more_partitions_than_it_has_file_descriptors(tmp_path):
     partitions = 2 * LOW_LIMIT
     with single_server(tmp_path / "data", program=with_low_file_limit(SERVER, limit="-HS")) as server:

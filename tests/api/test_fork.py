@@ -18,6 +18,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.interpreter import run_python
 from tests.support.platforms import needs_fork
 from tests.support.ports import free_ports, is_free
+from tests.support.tiers import slow
 
 pytestmark = needs_fork
 
@@ -151,6 +152,7 @@ def test_child_can_read_addresses_but_control_calls_raise_fork_error():
     assert done.stderr == ""
 
 
+@slow("forks 30 times under load")
 def test_child_can_start_a_cluster_while_parent_threads_start_and_stop_others():
     """Forks repeatedly under load. A lock that another thread held during the fork would deadlock the child."""
     done = run_python(

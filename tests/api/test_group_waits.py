@@ -17,6 +17,7 @@ from kafka import KafkaConsumer, OffsetAndMetadata, TopicPartition
 import chronik
 from chronik import _chronik
 from chronik.testing import Connection
+from tests.support.tiers import slow
 
 PARTITIONS = 3
 
@@ -118,7 +119,9 @@ def test_waits_return_after_the_group_has_joined_and_consumed_all_records(
 def test_transaction_markers_do_not_count_as_unread_records(
     chronik_cluster: chronik.Cluster, orders: str, read: Reader, ending: str
 ):
-    producer = ConfluentProducer({"bootstrap.servers": chronik_cluster.bootstrap_servers, "transactional.id": "t"})
+    # With sparse connections, `init_transactions` waits for a timer of half a second.
+    settings = {"transactional.id": "t", "enable.sparse.connections": False}
+    producer = ConfluentProducer({"bootstrap.servers": chronik_cluster.bootstrap_servers, **settings})
     producer.init_transactions()
     producer.begin_transaction()
     producer.produce(orders, b"1", partition=0)
@@ -178,6 +181,7 @@ def test_subscription_that_omits_fields_of_its_version_is_decoded():
     assert (membership.subscription, membership.assignment) == (["orders"], [])
 
 
+@slow("waits for librdkafka to recover from a failover")
 def test_wait_for_group_survives_a_leader_failure(chronik_cluster: chronik.Cluster, orders: str):
     with background_consumer(read_with_confluent, chronik_cluster.bootstrap_servers) as seen:
         chronik_cluster.wait_for_members("billing")

@@ -15,6 +15,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.platforms import IS_WINDOWS, signal_this_process
 from tests.support.ports import free_ports, is_free
 from tests.support.resources import os_thread_count
+from tests.support.tiers import with_slow
 
 HOUR = 3600
 
@@ -45,6 +46,7 @@ CHANGES: dict[str, Callable[[chronik.Cluster], object]] = {
     "transfer_leader": lambda cluster: cluster.transfer_leader("orders", 0, 1),
     "produce": lambda cluster: cluster.produce("orders"),
 }
+SLOW_CHANGES = {"delete_topic", "add_node", "remove_node", "transfer_leader"}
 WAITS: dict[str, Callable[[chronik.Cluster], object]] = {
     "wait_for": lambda cluster: cluster.wait_for(lambda: False, HOUR),
     "wait_for_group": lambda cluster: cluster.wait_for_group("nobody", timeout=HOUR),
@@ -66,7 +68,9 @@ def assert_interrupted_before_it_fails(call: Callable[[], object]) -> None:
     assert caught.value.__context__ is None
 
 
-@pytest.mark.parametrize("name", CHANGES | WAITS)
+@pytest.mark.parametrize(
+    "name", with_slow(CHANGES | WAITS, SLOW_CHANGES, "the next call waits 2 s for the interrupted one")
+)
 def test_ctrl_c_interrupts_a_blocking_call_and_leaves_the_cluster_usable(name: str):
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("orders")

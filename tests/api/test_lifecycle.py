@@ -18,12 +18,12 @@ import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.interpreter import run_python
 from tests.support.platforms import needs_fork, needs_proc
-
-CLUSTERS = 200
+from tests.support.tiers import slow
 
 
 @needs_proc
-def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
+@pytest.mark.parametrize("clusters", [5, pytest.param(180, marks=slow("starts 200 clusters"))])
+def test_stopped_clusters_leak_no_threads_descriptors_or_memory(clusters: int):
     """Runs in a separate process, because the counts cover the whole process."""
     done = run_python(
         f"""
@@ -39,7 +39,7 @@ def test_two_hundred_clusters_leak_no_threads_descriptors_or_memory():
             once()
         gc.collect()
         before = os_thread_count(), open_descriptors(), resident_kib()
-        for _ in range({CLUSTERS - 20}):
+        for _ in range({clusters}):
             once()
         gc.collect()
         after = os_thread_count(), open_descriptors(), resident_kib()

@@ -12,6 +12,7 @@ from chronik import _chronik
 from chronik._cluster.base import runtime_of
 from chronik._cluster.timeline import events_of
 from chronik.testing import Connection, encode_batch, wait_for
+from tests.support.tiers import slow
 
 EVENTS_PER_CLASS = 4096
 
@@ -113,6 +114,7 @@ def test_abort_of_a_timed_out_transaction_is_recorded(cluster):
     wait_for(lambda: events(cluster, "transaction", transaction="pay", state="CompleteAbort"), 30)
 
 
+@slow("sends enough requests to fill the event buffer")
 def test_flood_of_requests_evicts_only_events_of_the_same_class(cluster):
     with Connection(cluster.followers("orders")[0].bootstrap_servers, client_id="ü" * 5000) as connection:
         connection.produce("orders", [b"misdirected"])

@@ -15,6 +15,7 @@ from confluent_kafka import Producer
 import chronik
 from chronik._cluster.base import runtime_of
 from chronik.testing import Connection, encode_batch, wait_for
+from tests.support.tiers import slow
 from tests.tools.stored_data import produce_at_leader, retry_until_ok
 
 FILE_HEADER = b"chronik snapshot\0\x02"
@@ -208,6 +209,7 @@ def test_users_option_is_rejected_if_the_snapshot_has_no_running_majority(tmp_pa
         chronik.Cluster.open(tmp_path / "file", security="SASL_PLAINTEXT", users={"alice": "secret"}).start()
 
 
+@slow("writes megabytes of records")
 def test_identical_replicas_are_stored_once(tmp_path):
     with chronik.Cluster(3) as cluster:
         cluster.create_topic("noise")
@@ -254,6 +256,7 @@ def test_invalid_snapshot_file_is_rejected_with_the_cause(saved, corrupt, messag
         chronik.Cluster.open(saved)
 
 
+@slow("reads many corrupt files")
 def test_corrupt_content_in_a_valid_frame_does_not_crash_the_reader(saved):
     content = zstandard.decompress(saved.read_bytes().removeprefix(FILE_HEADER))
     rejected = 0

@@ -16,6 +16,7 @@ from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.idempotent import BackgroundProducer
 from tests.support.readers import read_with_kafka_python
 from tests.support.replicas import Replicas
+from tests.support.tiers import slow
 
 ROUNDS = 6
 RECORDS_PER_ROUND = 40
@@ -76,6 +77,7 @@ def test_power_cut_of_all_nodes_loses_no_acknowledged_records(chronik_cluster, t
     assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
+@slow("restarts three nodes from disk several times")
 def test_power_cuts_with_on_disk_storage_lose_no_acknowledged_records(chronik_cluster_factory, tmp_path):
     cluster = chronik_cluster_factory(3, data_dir=tmp_path, transport="tcp")
     cluster.create_topic("files")
@@ -100,6 +102,7 @@ def test_leadership_transfers_lose_no_records(chronik_cluster, topic):
     assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
+@slow("waits for the producer to recover from six failovers")
 def test_isolating_the_leader_loses_no_records(chronik_cluster, topic):
     def isolate(_: int) -> None:
         chronik_cluster.recover()
@@ -111,6 +114,7 @@ def test_isolating_the_leader_loses_no_records(chronik_cluster, topic):
     assert_all_replicas_hold(chronik_cluster, topic, values)
 
 
+@slow("waits for the producer to recover from six failovers")
 def test_confluent_kafka_loses_no_records_while_leaders_crash(chronik_cluster, topic):
     failures, delivered = [], []
 

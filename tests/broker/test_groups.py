@@ -13,6 +13,7 @@ from kafka.structs import OffsetAndMetadata
 
 import chronik
 from chronik.testing import wait_for
+from tests.support.tiers import slow
 
 GROUP = "readers"
 TIMEOUT_SECONDS = 20.0
@@ -84,6 +85,7 @@ def committed_offset(cluster: chronik.Cluster, topic: str, node: chronik.Node | 
         consumer.close()
 
 
+@slow("waits for kafka-python's long polls during a rebalance")
 def test_members_share_partitions_and_a_rebalance_loses_no_records(cluster: chronik.Cluster) -> None:
     cluster.create_topic("t", partitions=4, replication_factor=3)
     values = [b"%d" % number for number in range(40)]

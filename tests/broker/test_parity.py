@@ -10,13 +10,16 @@ import copy
 import pytest
 
 from tests.support.paths import ROOT
+from tests.support.tiers import with_slow
 from tests.tools.parity import identities, recording
 from tests.tools.parity.compare import IntentionalDifferences, differences, markdown_table
 from tests.tools.parity.scenarios import AREAS, run_area, scenarios, settings
 from tests.tools.parity.subject import chronik_broker
 
+SLOW_AREAS = {"authorization", "authorization_errors", "consumer_groups", "expiry", "limits", "storage"}
 
-@pytest.mark.parametrize("area", AREAS)
+
+@pytest.mark.parametrize("area", with_slow(AREAS, SLOW_AREAS, "takes seconds to replay"))
 def test_responses_match_those_recorded_from_kafka(area):
     kafka = recording.read(area)
     assert list(kafka) == list(scenarios(area)), "the recording is out of date; run make parity PARITY_ARGS=--record"

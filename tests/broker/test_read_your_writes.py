@@ -14,8 +14,12 @@ import chronik
 from chronik.errors import HistoryError
 from chronik.testing import Connection, FetchResult, History, fetch_at
 from tests.support.replicas import RETRIABLE, CounterDeltas, Replicas, checked_history
+from tests.support.tiers import slow
 
 FAULT_ROUNDS = 6
+ONCE_AND_REPEATEDLY = pytest.mark.parametrize(
+    "rounds", [1, pytest.param(FAULT_ROUNDS, marks=slow("repeats the fault"))]
+)
 
 
 def produce_and_read_at_every_replica(replicas: Replicas, history: History, loops: int) -> None:
@@ -34,7 +38,7 @@ def produce_and_read_at_every_replica(replicas: Replicas, history: History, loop
 
 
 @pytest.mark.parametrize(
-    "loops", [500, pytest.param(10_000, marks=pytest.mark.extended(reason="sends 70,000 requests in sequence"))]
+    "loops", [50, pytest.param(10_000, marks=pytest.mark.extended(reason="sends 70,000 requests in sequence"))]
 )
 def test_every_write_is_read_immediately_at_every_replica(chronik_cluster, replicas: Replicas, loops: int):
     deltas, history = CounterDeltas(chronik_cluster.nodes), History()
@@ -50,6 +54,7 @@ def test_every_write_is_read_immediately_at_every_replica(chronik_cluster, repli
 
 
 @pytest.mark.parametrize("transport", ["inproc", "tcp"])
+@slow("checks a history of thousands of requests")
 def test_reads_are_linearizable_with_writes_from_many_connections(chronik_cluster_factory, transport):
     cluster = chronik_cluster_factory(3, transport=transport)
     cluster.create_topic("busy")
@@ -58,9 +63,10 @@ def test_reads_are_linearizable_with_writes_from_many_connections(chronik_cluste
         history.wait_for_writes(500)
 
 
-def test_reads_are_linearizable_during_leadership_transfers(chronik_cluster, topic):
+@ONCE_AND_REPEATEDLY
+def test_reads_are_linearizable_during_leadership_transfers(chronik_cluster, topic, rounds):
     with checked_history(chronik_cluster, topic) as history:
-        for _ in range(FAULT_ROUNDS):
+        for _ in range(rounds):
             for node in chronik_cluster.nodes:
                 chronik_cluster.transfer_leader(topic, 0, node)
                 history.wait_for_writes(20)
@@ -78,9 +84,10 @@ def test_reads_are_linearizable_while_a_follower_lags(chronik_cluster, topic):
 
 
 @pytest.mark.parametrize("direction", ["from-leader", "to-leader"])
-def test_reads_are_linearizable_while_links_are_cut_one_way(chronik_cluster, topic, direction):
+@ONCE_AND_REPEATEDLY
+def test_reads_are_linearizable_while_links_are_cut_one_way(chronik_cluster, topic, direction, rounds):
     with checked_history(chronik_cluster, topic) as history:
-        for _ in range(FAULT_ROUNDS):
+        for _ in range(rounds):
             leader = chronik_cluster.leader(topic)
             follower = next(node for node in chronik_cluster.followers(topic))
             pair = (leader, follower) if direction == "from-leader" else (follower, leader)
@@ -90,6 +97,7 @@ def test_reads_are_linearizable_while_links_are_cut_one_way(chronik_cluster, top
             history.wait_for_reads(10, chronik_cluster.nodes)
 
 
+@slow("waits for lost messages to be sent again")
 def test_reads_are_linearizable_while_messages_are_lost(chronik_cluster, topic):
     nodes = chronik_cluster.nodes
     with checked_history(chronik_cluster, topic) as history:
@@ -101,9 +109,10 @@ def test_reads_are_linearizable_while_messages_are_lost(chronik_cluster, topic):
         history.wait_for_reads(50, nodes)
 
 
-def test_reads_are_linearizable_while_the_leader_is_isolated(chronik_cluster, topic):
+@ONCE_AND_REPEATEDLY
+def test_reads_are_linearizable_while_the_leader_is_isolated(chronik_cluster, topic, rounds):
     with checked_history(chronik_cluster, topic) as history:
-        for _ in range(FAULT_ROUNDS):
+        for _ in range(rounds):
             leader = chronik_cluster.leader(topic)
             errors_before = history.refusals(leader)
             chronik_cluster.isolate(leader)
@@ -114,6 +123,7 @@ def test_reads_are_linearizable_while_the_leader_is_isolated(chronik_cluster, to
             history.wait_for_reads(10, chronik_cluster.nodes)
 
 
+@slow("records a history across three failovers")
 def test_reads_are_linearizable_while_the_leader_is_frozen(chronik_cluster, topic):
     """The leader thaws with old reads in its queue and must not serve them from its stale state."""
     with checked_history(chronik_cluster, topic) as history:
@@ -127,9 +137,10 @@ def test_reads_are_linearizable_while_the_leader_is_frozen(chronik_cluster, topi
             history.wait_for_reads(10, chronik_cluster.nodes)
 
 
-def test_thawed_leader_returns_no_stale_data_for_queued_fetches(chronik_cluster, topic):
+@ONCE_AND_REPEATEDLY
+def test_thawed_leader_returns_no_stale_data_for_queued_fetches(chronik_cluster, topic, rounds):
     """The fetches are sent while the old leader is frozen, after a new leader has acknowledged another record."""
-    for _ in range(FAULT_ROUNDS):
+    for _ in range(rounds):
         old = chronik_cluster.leader(topic)
         assert stale_responses_after_freeze(chronik_cluster, topic, old) == []
 
@@ -158,6 +169,7 @@ def stale_responses_after_freeze(cluster: chronik.Cluster, topic: str, old: chro
     ]
 
 
+@slow("waits 5 s for the read gate to time out")
 def test_isolated_deposed_leader_returns_a_retriable_error(chronik_cluster, topic, replicas: Replicas):
     old = replicas.leader
     assert replicas.at(old).produce(topic, [b"before"]).error_code == 0

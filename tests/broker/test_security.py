@@ -15,6 +15,7 @@ import kafka.errors
 import pytest
 
 import chronik
+from tests.support.tiers import slow
 
 USERS = {"alice": "secret", "bob": 'with "quotes", = and ,'}
 MECHANISMS = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"]
@@ -98,6 +99,7 @@ def test_old_password_is_rejected_after_a_password_change(cluster):
         cluster.client_config("carol")
 
 
+@slow("waits for librdkafka to report two rejected tokens")
 def test_token_is_accepted_unless_it_is_expired_or_has_a_bad_signature(cluster):
     def config_with_token(token):
         return cluster.client_config("alice", mechanism="OAUTHBEARER", token=token)

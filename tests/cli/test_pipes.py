@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.tiers import slow
+
 SCRIPTS = Path(sys.executable).parent
 # 128 + SIGPIPE, the status that shells report for a process that was killed by a broken pipe.
 EXIT_BROKEN_PIPE = 141
@@ -44,6 +46,7 @@ def run(line: str, *, stdout: int = subprocess.PIPE, stderr: int = subprocess.PI
 
 
 @pytest.mark.parametrize("line", COMMANDS)
+@slow("starts the command several times")
 def test_closed_pipe_causes_no_traceback_and_keeps_the_exit_code(line: str, closed_pipe: int):
     code, _, errors = run(line, stdout=closed_pipe)
     assert code == COMMANDS[line]

@@ -16,6 +16,7 @@ from chronik._cli.run_command import cluster_options
 from tests.support.cli import CHRONIK, ENVIRONMENT
 from tests.support.platforms import needs_signals, skip_on_windows
 from tests.support.ports import free_ports, is_listening
+from tests.support.tiers import slow
 
 UNITTEST_MODULE = """
 import os, unittest
@@ -137,6 +138,7 @@ def test_ctrl_c_is_not_forwarded_because_the_terminal_sends_it_to_the_command():
         ("--port auto --set num.partitions -- true", 2, "expected NAME=VALUE"),
     ],
 )
+@slow("starts the command for each error")
 def test_an_error_is_one_line(words, status, message, tmp_path):
     (tmp_path / "invalid.exe").write_text("not a program")
     with socket.create_server(("127.0.0.1", 0)) as busy:

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cli import CHRONIK, ENVIRONMENT, run
+from tests.support.tiers import slow
 
 SECRET = 'hunter2 "é\\,='
 WITH_SASL = pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": SECRET})
@@ -48,6 +49,7 @@ def test_authentication_succeeds_only_with_valid_credentials(chronik_cluster, tm
 
 
 @WITH_SASL
+@slow("starts the command several times")
 def test_broker_certificate_is_verified(chronik_cluster, tmp_path):
     properties = chronik_cluster.client_config("alice", check_revocation=True)
     assert "security.protocol (now PLAINTEXT)" in run_with_properties(
@@ -60,6 +62,7 @@ def test_broker_certificate_is_verified(chronik_cluster, tmp_path):
 
 
 @pytest.mark.chronik(nodes=1, security="SASL_SSL", users={"alice": SECRET}, http=True)
+@slow("starts the command several times")
 def test_progress_query_over_https_uses_the_sasl_credentials(chronik_cluster, tmp_path):
     line = f"cluster describe --http {chronik_cluster.http_url}"
     for mechanism in ("OAUTHBEARER", "PLAIN"):

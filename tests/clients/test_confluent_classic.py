@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from tests.support.tiers import slow
+
 from .builds import python
 from .scenarios import (
     CertificateAuth,
@@ -15,6 +17,7 @@ from .scenarios import (
 )
 
 
+@slow("starts dozens of client processes")
 class TestConfluentClassic(
     ProduceConsume,
     RackFollowerReads,

@@ -5,11 +5,14 @@ The scenarios that do not depend on the group protocol run in `test_confluent_cl
 
 from __future__ import annotations
 
+from tests.support.tiers import slow
+
 from .builds import python
 from .scenarios import FAST_HEARTBEATS, ConsumerGroups, ExactlyOnceCopy, ShareGroups
 
 
 @FAST_HEARTBEATS
+@slow("starts dozens of client processes")
 class TestConfluentConsumerProtocol(ConsumerGroups, ExactlyOnceCopy, ShareGroups):
     name, version = "confluent-kafka, KIP-848", "2.16.1"
     recipe = python("with_confluent.py", GROUP_PROTOCOL="consumer")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from tests.support.tiers import slow
+
 from .builds import python
 from .scenarios import (
     AUTHENTICATION_ERROR,
@@ -16,6 +18,7 @@ from .scenarios import (
 )
 
 
+@slow("starts dozens of client processes")
 class TestKafkaPython(
     ProduceConsume,
     RackFollowerReads,

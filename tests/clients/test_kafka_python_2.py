@@ -5,6 +5,8 @@ It is installed in a separate directory, because an environment can hold only on
 
 from __future__ import annotations
 
+from tests.support.tiers import slow
+
 from .builds import old_kafka_python
 from .scenarios import (
     CertificateAuth,
@@ -18,6 +20,7 @@ from .scenarios import (
 )
 
 
+@slow("starts dozens of client processes")
 class TestKafkaPython2(
     ProduceConsume,
     PinnedFollowerReads,

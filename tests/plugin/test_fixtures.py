@@ -14,6 +14,9 @@ from chronik import _chronik
 from chronik._cluster.base import runtime_of
 from tests.support.platforms import OWN_CONSOLE, request_stop
 from tests.support.ports import free_ports
+from tests.support.tiers import slow
+
+EDGE_CASE = slow("starts pytest for an edge case")
 
 PASSING = """
 import pytest
@@ -148,6 +151,7 @@ def test_leaked_consumer_does_not_affect_the_next_test_and_is_reported(inner):
     )
 
 
+@EDGE_CASE
 def test_next_test_gets_new_addresses_after_a_fault_that_disconnects_clients(inner):
     inner.makepyfile(
         """
@@ -166,6 +170,7 @@ def test_next_test_gets_new_addresses_after_a_fault_that_disconnects_clients(inn
     inner.runpytest_subprocess().assert_outcomes(passed=2)
 
 
+@EDGE_CASE
 def test_a_cluster_that_cannot_be_reset_is_replaced(inner):
     inner.makepyfile(
         """
@@ -188,6 +193,7 @@ def test_a_cluster_that_cannot_be_reset_is_replaced(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=2)
 
 
+@EDGE_CASE
 def test_a_port_is_free_for_the_next_test_with_other_options(inner):
     port = free_ports(1)[0]
     inner.makepyfile(
@@ -214,6 +220,7 @@ def test_a_port_is_free_for_the_next_test_with_other_options(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=4)
 
 
+@EDGE_CASE
 def test_topics_in_a_data_directory_are_deleted_before_the_next_test(inner, tmp_path):
     inner.makepyfile(
         f"""
@@ -229,6 +236,7 @@ def test_topics_in_a_data_directory_are_deleted_before_the_next_test(inner, tmp_
     inner.runpytest_subprocess().assert_outcomes(passed=2)
 
 
+@EDGE_CASE
 def test_a_test_that_leaves_a_node_dead_does_not_disturb_the_next(inner):
     inner.makepyfile(
         """
@@ -326,6 +334,7 @@ def application(chronik_session_cluster):
 """
 
 
+@slow("starts pytest-xdist workers")
 def test_session_cluster_is_shared_by_all_tests(inner):
     inner.makeconftest(
         APPLICATION
@@ -352,6 +361,7 @@ def chronik_session_options():
     inner.runpytest_subprocess("-n", "2").assert_outcomes(passed=2)
 
 
+@EDGE_CASE
 def test_failure_report_shows_the_session_cluster(inner):
     inner.makeconftest(APPLICATION)
     inner.makepyfile(
@@ -412,6 +422,7 @@ def test_an_unlisted_error_in_a_nodes_log_fails_the_test(inner):
     result.stdout.fnmatch_lines(["*a node logged an ERROR:*", "*node 2: ERROR chronik_replica: segment 3 is damaged*"])
 
 
+@slow("starts pytest several times")
 def test_error_logged_by_the_session_cluster_fails_only_one_test(inner):
     inner.makeconftest(INJECTED_ERROR_LOG)
     inner.makepyfile(
@@ -451,6 +462,7 @@ def test_error_logged_by_the_session_cluster_fails_only_one_test(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=1, failed=1)
 
 
+@EDGE_CASE
 def test_allowed_errors_can_be_listed_in_the_ini_file(inner):
     inner.makeconftest(INJECTED_ERROR_LOG)
     inner.makeini("[pytest]\nchronik_allowed_errors =\n    is damaged\n")
@@ -458,6 +470,7 @@ def test_allowed_errors_can_be_listed_in_the_ini_file(inner):
     inner.runpytest_subprocess().assert_outcomes(passed=1)
 
 
+@slow("starts pytest-xdist workers")
 def test_each_xdist_worker_gets_its_own_cluster(inner):
     inner.makepyfile(
         """
@@ -472,6 +485,7 @@ def test_each_xdist_worker_gets_its_own_cluster(inner):
     inner.runpytest_subprocess("-n", "4").assert_outcomes(passed=12)
 
 
+@slow("starts pytest several times")
 def test_the_same_tests_run_against_an_external_cluster(inner):
     """The external cluster is a chronik cluster in this process. The nested run knows only its address."""
     inner.makepyfile(
@@ -539,6 +553,7 @@ def test_unused_plugin_imports_almost_nothing(inner):
     inner.runpytest_subprocess("-p", "no:xdist", "-p", "no:timeout", "-p", "no:anyio").assert_outcomes(passed=1)
 
 
+@EDGE_CASE
 def test_missing_extension_module_fails_only_the_tests_that_need_a_cluster(inner, monkeypatch):
     package = inner.mkdir("package")
     shutil.copytree(
@@ -559,6 +574,7 @@ def test_missing_extension_module_fails_only_the_tests_that_need_a_cluster(inner
     result.stdout.fnmatch_lines(["*_chronik*"])
 
 
+@slow("starts pytest several times")
 def test_project_can_define_its_own_chronik_marker_and_fixture(inner):
     inner.makeini("[pytest]\nmarkers =\n    chronik: tests of the chronicle\n")
     inner.makepyfile(
@@ -579,6 +595,7 @@ def test_project_can_define_its_own_chronik_marker_and_fixture(inner):
         inner.runpytest_subprocess("--chronik-bootstrap", external.bootstrap_servers).assert_outcomes(passed=1)
 
 
+@EDGE_CASE
 def test_failed_create_topic_does_not_delete_the_existing_topic_of_an_external_cluster(inner):
     inner.makepyfile(
         """
@@ -597,6 +614,7 @@ def test_failed_create_topic_does_not_delete_the_existing_topic_of_an_external_c
         assert list(external.topics()) == ["orders"]
 
 
+@EDGE_CASE
 def test_invalid_marker_arguments_are_reported(inner):
     inner.makepyfile(
         """

@@ -9,6 +9,7 @@ import pytest
 
 import chronik
 from tests.support.ports import free_ports
+from tests.support.tiers import slow
 
 PARTITIONS = """
 from chronik.testing import Connection
@@ -67,6 +68,7 @@ def test_failure_without_a_fixture():
     result.stdout.fnmatch_lines(["at exit: [[]'bills', 'marked', 'orders'[]]"])
 
 
+@slow("starts pytest-xdist workers")
 def test_xdist_workers_share_one_cluster(pytester):
     ports = ",".join(map(str, free_ports(2)))
     pytester.makepyfile(
@@ -91,6 +93,7 @@ def test_shared(chronik_session_cluster, worker_id):
     pytester.runpytest_subprocess(*options, "-n", "2", "--dist", "each").assert_outcomes(passed=2)
 
 
+@slow("starts pytest several times")
 def test_chronik_env_alone_starts_a_cluster_unless_an_external_one_is_given(pytester):
     pytester.makeini("[pytest]\nchronik_env = SERVERS\nchronik_topics = orders")
     pytester.makepyfile(PARTITIONS + "import os\ndef test_it(): assert 'orders' in partitions(os.environ['SERVERS'])")
@@ -101,6 +104,7 @@ def test_chronik_env_alone_starts_a_cluster_unless_an_external_one_is_given(pyte
         result.stdout.fnmatch_lines([f"chronik: session cluster at {external.bootstrap_servers}"])
 
 
+@slow("starts pytest several times")
 def test_a_second_session_in_the_same_process_can_use_the_port(pytester):
     (port,) = free_ports(1)
     pytester.makepyfile("def test_empty(chronik_session_cluster): chronik_session_cluster.create_topic('orders')")
@@ -108,6 +112,7 @@ def test_a_second_session_in_the_same_process_can_use_the_port(pytester):
     assert pytester.run(sys.executable, "-c", code).ret == 0
 
 
+@slow("starts pytest for an edge case")
 def test_clusters_with_clients_keep_running_for_atexit_handlers(pytester):
     pytester.makepyfile(
         """
@@ -135,6 +140,7 @@ def test_clusters_with_clients_keep_running_for_atexit_handlers(pytester):
         ("chronik_listen = auto\nchronik_config = num.partition=3", "num.partitions"),
     ],
 )
+@slow("starts pytest several times")
 def test_an_invalid_option_is_a_usage_error(pytester, ini, message):
     with socket.create_server(("127.0.0.1", 0)) as busy:
         pytester.makeini("[pytest]\n" + ini.replace("BUSY", str(busy.getsockname()[1])))
@@ -143,6 +149,7 @@ def test_an_invalid_option_is_a_usage_error(pytester, ini, message):
     assert message in result.stderr.str()
 
 
+@slow("starts pytest for an edge case")
 def test_session_options_cannot_change_a_cluster_that_is_already_running(pytester):
     pytester.makepyfile(
         """

@@ -7,6 +7,8 @@ from xml.etree import ElementTree
 
 import pytest
 
+from tests.support.tiers import slow
+
 ALL_CLUSTER_SOURCES = """
 import chronik, pytest
 
@@ -63,7 +65,9 @@ def test_fails(chronik_cluster):
 """
 
 
-@pytest.mark.parametrize("arguments", [(), ("-n", "1")], ids=["alone", "xdist"])
+@pytest.mark.parametrize(
+    "arguments", [(), pytest.param(("-n", "1"), marks=slow("starts pytest-xdist workers"))], ids=["alone", "xdist"]
+)
 def test_a_failed_test_leaves_a_timeline_of_each_of_its_clusters(pytester, arguments):
     pytester.makepyfile(ALL_CLUSTER_SOURCES)
     result = pytester.runpytest_subprocess("--junitxml=report.xml", *arguments)
@@ -86,6 +90,7 @@ def test_a_failed_test_leaves_a_timeline_of_each_of_its_clusters(pytester, argum
 
 
 @pytest.mark.parametrize(("arguments", "pages"), [((), 3), (("--chronik-timeline=never",), 0)])
+@slow("starts pytest several times")
 def test_command_line_option_overrides_the_ini_setting(pytester, arguments, pages):
     pytester.makeini("[pytest]\nchronik_timeline = always\nchronik_timeline_dir = out/pages\n")
     pytester.makepyfile(PASSING_AND_FAILING)
@@ -93,6 +98,7 @@ def test_command_line_option_overrides_the_ini_setting(pytester, arguments, page
     assert len(list(pytester.path.glob("out/pages/*"))) == pages
 
 
+@slow("starts pytest for an edge case")
 def test_unwritable_output_directory_does_not_change_test_outcomes(pytester):
     regular_file = pytester.makepyfile(PASSING_AND_FAILING)
     options = ["--chronik-timeline=always", "--chronik-snapshot", f"--chronik-timeline-dir={regular_file}", "-Werror"]
@@ -101,11 +107,13 @@ def test_unwritable_output_directory_does_not_change_test_outcomes(pytester):
     result.stdout.fnmatch_lines(["no snapshot for *test_fails: *", "no timeline for *test_passes*: cannot write *"])
 
 
+@slow("starts pytest for an edge case")
 def test_unknown_timeline_mode_is_rejected(pytester):
     result = pytester.runpytest_subprocess("-o", "chronik_timeline=yes")
     result.stderr.fnmatch_lines(["*chronik_timeline = yes is unknown; expected one of failed, always, never"])
 
 
+@slow("starts pytest several times")
 def test_cluster_can_start_from_the_snapshot_of_a_failed_test(pytester):
     pytester.makepyfile(PASSING_AND_FAILING)
     pytester.runpytest_subprocess("--chronik-snapshot", "--chronik-timeline-dir=kept")

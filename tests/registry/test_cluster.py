@@ -17,6 +17,7 @@ import chronik
 from chronik.testing import Connection, wait_for
 from tests.support.group_requests import faults, timeline_events
 from tests.support.ports import free_ports, is_listening
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 REGISTRY = "SchemaRegistry"
@@ -133,6 +134,7 @@ def test_frozen_node_responds_only_after_it_is_thawed(cluster):
     assert subjects(node) == ["a", "b"]
 
 
+@slow("waits for a request to time out")
 def test_isolated_node_fails_and_the_cluster_url_avoids_it(cluster):
     register(cluster, "a")
     cluster.isolate(1)

@@ -16,6 +16,7 @@ from chronik.testing import Connection, wait_for
 from tests.support.cli import CHRONIK, ENVIRONMENT
 from tests.support.ports import free_ports
 from tests.support.servers import SERVER
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 SUBJECTS = """
@@ -61,6 +62,7 @@ def test_off(chronik_cluster):
     pytester.runpytest_subprocess().assert_outcomes(passed=4)
 
 
+@slow("starts pytest several times")
 def test_ini_option_gives_its_port_to_the_session_cluster_only(pytester):
     (port,) = free_ports(1)
     pytester.makeini(f"[pytest]\nchronik_listen = auto\nchronik_schema_registry = {port}")
@@ -78,6 +80,7 @@ def test_own_registry(chronik_cluster):
     result.stderr.fnmatch_lines(["*chronik_schema_registry: 'yes' is not a port*"])
 
 
+@slow("starts pytest-xdist workers")
 def test_chronik_env_turns_the_registry_on_and_xdist_workers_share_it(pytester):
     pytester.makeini("[pytest]\nchronik_env = REGISTRY={schema_registry_url}")
     pytester.makepyfile(

@@ -15,6 +15,7 @@ import chronik
 from chronik import Acl
 from chronik.testing import Connection, wait_for
 from tests.support.paths import ROOT
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 
@@ -40,6 +41,7 @@ def test_every_web_ui_file_is_served(web):
         assert web.request(f"/{file.name}")[::2] == (200, file.read_text())
 
 
+@slow("waits for requests without a quorum to time out")
 def test_api_reports_a_down_replica_and_still_responds_without_a_quorum(cluster, web):
     write(cluster, [b"a", b"b"])
     first, second = cluster.followers("orders")
@@ -114,6 +116,7 @@ def test_records_are_paginated_and_read_from_a_remote_leader(cluster, web):
     assert cluster.stats()["fetches_served_as_leader"] == 0, "web UI reads must not count as client fetches"
 
 
+@slow("writes 50 MB")
 def test_record_of_50_mb_is_truncated():
     with chronik.Cluster(1, http=True) as cluster:
         cluster.create_topic("films", config={"max.message.bytes": 60_000_000})

@@ -11,6 +11,7 @@ from confluent_kafka import Producer
 
 import chronik
 from chronik.testing import Connection, wait_for
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 SORT_ORDERS = ["newest", "oldest"]
@@ -108,6 +109,7 @@ def test_a_search_matches_keys_and_values_as_the_web_ui_shows_them(web, producer
 
 
 @pytest.mark.parametrize("order", SORT_ORDERS)
+@slow("writes more than the read limit")
 def test_a_search_stops_at_the_read_limit_and_resumes(cluster, web, order):
     for batch in ([b"needle 0"], [bytes(34 << 20)], [b"needle 2"]):
         write(cluster, batch)

@@ -19,6 +19,7 @@ from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.paths import ROOT
 from tests.support.ports import free_ports, is_listening
 from tests.support.servers import single_server
+from tests.support.tiers import slow
 from tests.support.web import WebClient
 
 GROUP = 'a "quoted"\\\nname'
@@ -81,6 +82,7 @@ def test_metrics_count_client_activity_once_and_are_all_documented(tmp_path):
     assert served == set(re.findall(r"`((?:kafka|chronik)_\w+)`", (ROOT / "docs" / "reference/metrics.md").read_text()))
 
 
+@slow("creates more partitions than the series limit")
 def test_series_are_bounded_and_a_scrape_wakes_no_partition():
     with chronik.Cluster(1, http=True) as cluster:
         cluster.create_topic("wide", 1100)
@@ -174,6 +176,7 @@ def test_a_lost_disk_shows_in_minimum_isr_leader_imbalance_and_votes():
         assert web.scrape().values("chronik_scrub_passes_total") == []
 
 
+@slow("waits 10 s for a progress message")
 def test_reassignment_and_catch_up_report_progress(capfd):
     with chronik.Cluster(3, http=True) as cluster, Connection(cluster.node(1).bootstrap_servers) as connection:
         web = WebClient(cluster.http_url)
@@ -260,6 +263,7 @@ def test_groups_are_not_listed_before_all_their_logs_are_open(tmp_path):
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="delays startup with a Linux file lease")
+@slow("waits 10 s for a progress message")
 def test_starting_server_serves_open_replicas_and_reports_progress(tmp_path, capfd):
     (http,) = free_ports(1)
     server = single_server(tmp_path / "data", f"--http={http}", "--shards=1")
