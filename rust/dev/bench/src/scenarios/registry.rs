@@ -32,8 +32,10 @@ const ADDED_START_MS_MAX: f64 = 2.0;
 /// gate, at a follower as well as at the leader.
 pub fn measure_lookup(settings: &Settings) -> Result<Vec<Row>, BenchError> {
     let mut server = settings.start_server(&["cluster", "--http", "--schema-registry"])?;
-    let (mut web, mut registry) = (connect(&mut server, "http")?, connect(&mut server, "registry")?);
+    let mut registry = connect(&mut server, "registry")?;
     register(&mut registry, 0..FEW_SCHEMAS)?;
+    // Connect only now, because the server closes an idle connection.
+    let mut web = connect(&mut server, "http")?;
     let mut rounds = Vec::new();
     for _ in 0..settings.rounds {
         let (mut lookups, mut checks) = (Latencies::new(), Latencies::new());
