@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import shutil
 import sys
 import tempfile
 import time
@@ -30,13 +31,14 @@ def main() -> int:
     failed = []
     for name in options.names:
         print(f"measuring {name} ...", file=sys.stderr)
+        folder = Path(tempfile.mkdtemp(prefix="run-", dir=options.data_dir.resolve()))
         try:
-            with tempfile.TemporaryDirectory(dir=options.data_dir.resolve()) as folder:
-                measure(name, Path(folder), options)
+            measure(name, folder, options)
+            shutil.rmtree(folder)
         except Exception:
             # One failure must not cost the remaining results of a long run.
             traceback.print_exc()
-            failed.append(name)
+            failed.append(f"{name} (its logs and data are in {folder})")
     if failed:
         print(f"failed: {', '.join(failed)}", file=sys.stderr)
     return 1 if failed else 0

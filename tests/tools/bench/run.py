@@ -10,7 +10,7 @@ from pathlib import Path
 @dataclass(frozen=True)
 class Run:
     folder: Path
-    """An empty directory on the disk to measure. The driver removes it afterwards."""
+    """An empty directory on the disk to measure. The driver removes it unless the measurement fails."""
     rounds: int
     scale: float
     with_kafka: bool
