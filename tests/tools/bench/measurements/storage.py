@@ -12,7 +12,7 @@ from multiprocessing import get_context
 from confluent_kafka import Consumer, TopicPartition
 
 from chronik import ChronikError
-from chronik.testing import Connection
+from chronik.testing import Connection, wait_for
 from tests.support.servers import Server
 from tests.tools.chaos.run import quantile
 
@@ -80,7 +80,7 @@ def _time_cold_start(server: Server, *awaited: tuple[str, int]) -> Iterator[floa
     began = time.monotonic()
     server.spawn()
     for topic, partition in awaited:
-        server.wait_for(partial(is_served, topic, partition), f"{topic} to be served")
+        wait_for(partial(is_served, topic, partition), server.timeout, f"{topic} to be served")
         yield time.monotonic() - began
 
 
