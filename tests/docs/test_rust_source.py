@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from tests.support.paths import ROOT, rust_crates
-from tests.support.rust_imports import Crate
+from tests.support.rust_imports import Crate, cycles_in
 
 TEST_FILE = re.compile(r"tests/[\w/{},]+\.(?:rs|py)")
 
@@ -59,6 +59,15 @@ def test_crate_has_no_import_cycles(crate):
     assert sum(map(len, files.imports.values())) > len(files.imports), "the imports are not found any more"
     cycles = files.import_cycles(SPLIT_TYPES.get(crate, ()))
     assert not cycles, "these files import each other; move what they share into a file of its own"
+
+
+def test_broker_imports_point_down_its_layers():
+    broker = Crate(ROOT / "rust/chronik-broker/src")
+    layers = broker.folder_imports(depth=1)
+    assert layers[("api",)] - {("limits",)} == {("shard",), ("state",)}
+    assert layers[("shard",)] - {("limits",)} == {("state",)}
+    assert layers[("state",)] - {("limits",)} == set()
+    assert not cycles_in(broker.folder_imports(depth=2)), "these modules of one layer import each other"
 
 
 def test_import_cycle_is_detected(tmp_path):

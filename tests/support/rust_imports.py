@@ -70,6 +70,13 @@ class Crate:
                 found |= {self.defining_module((*path, *names)) for names in expand_use_tree(last)}
         return found - {module, ()}
 
+    def folder_imports(self, depth):
+        """Returns the import graph in which each module at `depth` includes its children."""
+        graph = {module[:depth]: set() for module in self.imports}
+        for module, imported in self.imports.items():
+            graph[module[:depth]] |= {other[:depth] for other in imported} - {module[:depth]}
+        return graph
+
     def import_cycles(self, split_types=()):
         """Returns the groups of files that import each other, directly or transitively.
 

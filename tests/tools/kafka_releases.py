@@ -4,7 +4,7 @@
 
 Maven downloads the sources of kafka-clients for each release. To add a release, append it to ``RELEASES`` here, to
 ``KAFKA_RELEASES`` in the configuration catalogue and to ``KafkaVersion`` in the Python package, and add its feature
-levels to ``rust/chronik-broker/src/admin/features.rs``.
+levels to ``rust/chronik-broker/src/api/features.rs``.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ RELEASES = (
     *("3.0.2", "3.1.2", "3.2.3", "3.3.2", "3.4.1", "3.5.2", "3.6.2", "3.7.2", "3.8.1", "3.9.1"),
     *("4.0.1", "4.1.1", "4.2.0", "4.3.1"),
 )
-TABLE = ROOT / "rust/chronik-broker/src/release/table.rs"
+TABLE = ROOT / "rust/chronik-broker/src/state/release/table.rs"
 DOWNLOAD_SECONDS = 300
 # KRaft became ready for production in 3.3. Earlier releases are described as brokers that use ZooKeeper.
 KRAFT_FROM = (3, 3)

@@ -12,33 +12,33 @@ use chronik_wire::level::Level;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey, TopicId};
 
-use crate::admin::topics::CreateTopicResults;
-use crate::balancing::leaders::LeaderBalancer;
-use crate::balancing::replicas::ReplicaBalancer;
-use crate::balancing::throttles;
-use crate::cluster::levels::RaiseError;
-use crate::cluster::membership;
-use crate::cluster::registration::Registration;
-use crate::cluster::removal::RemovalError;
-use crate::cluster::rollback;
-use crate::connection::{Connection, RequestClass};
-use crate::data_directory;
-use crate::dispatch;
-use crate::health::{HealthProblem, readiness, readmission, safe_to_stop};
-use crate::hosts::Hosts;
-use crate::inspection::{self, Inventory};
-use crate::internal_rpc::controller::ControllerError;
-use crate::internal_rpc::incoming;
-use crate::internal_rpc::message::{ForwardedClient, NodeMessage};
-use crate::internal_rpc::peer_requests::LocalRequestHandler;
-use crate::metadata::replica;
-use crate::node_state::NodeState;
-use crate::parts::BrokerParts;
-use crate::request::DispatchResult;
-use crate::runtime::{Runtime, random_u128};
-use crate::schemas::client::RegistryClient;
-use crate::scrub::pass::start_scrubbing;
-use crate::shard_context::ShardContext;
+use crate::api::dispatch;
+use crate::api::health::{HealthProblem, readiness, readmission, safe_to_stop};
+use crate::api::inspection::{self, Inventory};
+use crate::api::parts::BrokerParts;
+use crate::api::peer_messages;
+use crate::api::request::DispatchResult;
+use crate::shard::admin::topics::CreateTopicResults;
+use crate::shard::balancing::leaders::LeaderBalancer;
+use crate::shard::balancing::replicas::ReplicaBalancer;
+use crate::shard::balancing::throttles;
+use crate::shard::cluster::levels::RaiseError;
+use crate::shard::cluster::membership;
+use crate::shard::cluster::registration::Registration;
+use crate::shard::cluster::removal::RemovalError;
+use crate::shard::cluster::rollback;
+use crate::shard::context::ShardContext;
+use crate::shard::data_directory;
+use crate::shard::internal_rpc::controller::ControllerError;
+use crate::shard::internal_rpc::peer_requests::LocalRequestHandler;
+use crate::shard::partitions::metadata_replica;
+use crate::shard::schemas::client::RegistryClient;
+use crate::shard::scrub::pass::start_scrubbing;
+use crate::state::connection::{Connection, RequestClass};
+use crate::state::hosts::Hosts;
+use crate::state::internal_rpc::message::{ForwardedClient, NodeMessage};
+use crate::state::node_state::NodeState;
+use crate::state::runtime::{Runtime, random_u128};
 
 /// The broker of one node on one of its shards.
 pub struct Broker {
@@ -72,7 +72,13 @@ impl Broker {
                 sync,
             )?);
             rollback::load_disk_history(config, membership, &hosts)?;
-            replica::open(config, membership, metadata, undecodable, &mut hosts.own_host().borrow_mut())?;
+            metadata_replica::open(
+                config,
+                membership,
+                metadata,
+                undecodable,
+                &mut hosts.own_host().borrow_mut(),
+            )?;
         }
         let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, local_dispatcher);
         Ok(Rc::new(Broker { parts, shard }))
@@ -271,7 +277,7 @@ impl Broker {
 
     /// Handles a message from another node. Must be called on shard 0.
     pub fn on_node_message(&self, from: NodeId, message: NodeMessage) {
-        incoming::dispatch_node_message(&self.parts, from, message);
+        peer_messages::dispatch_node_message(&self.parts, from, message);
     }
 
     /// Handles the result of a background task on one of this shard's logs. If the task found corruption, the

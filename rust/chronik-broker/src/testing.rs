@@ -15,8 +15,8 @@ use chronik_security::{SecretRandom, SecurityProtocol};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
-use crate::config::BrokerConfig;
-use crate::runtime::{LocalFuture, Runtime};
+use crate::state::config::BrokerConfig;
+use crate::state::runtime::{LocalFuture, Runtime};
 
 const FIRST_PORT: u16 = 10_000;
 

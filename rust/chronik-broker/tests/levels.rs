@@ -93,7 +93,8 @@ struct LevelErrorCounter(Arc<AtomicUsize>);
 
 impl Subscriber for LevelErrorCounter {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() == tracing::Level::ERROR && metadata.target() == "chronik_broker::cluster::levels"
+        *metadata.level() == tracing::Level::ERROR
+            && metadata.target() == "chronik_broker::shard::cluster::levels"
     }
 
     fn event(&self, _: &Event<'_>) {

@@ -1,0 +1,131 @@
+//! Holds unclean elections, which rebuild partitions that have lost their majority. Only an ElectLeaders
+//! request starts one.
+//!
+//! 1. This node surveys the replicas (`internal_rpc::replica_survey`) and chooses the survivor
+//!    ([`unclean_election::plan`]). Nothing has changed so far.
+//! 2. One metadata command records the election and assigns new generations to the other replicas. From then
+//!    on the election completes without this node, and after any restart.
+//! 3. Each node applies the election to its replica (`partitions::fencing`). The survivor becomes the leader,
+//!    and the new replicas copy its log.
+
+use std::collections::BTreeMap;
+
+use chronik_metadata::unclean_election::{self, ElectionPlan};
+use chronik_metadata::{Action, ElectUnclean, ItemError};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::api::parts::BrokerParts;
+use crate::limits;
+use crate::shard::errors;
+use crate::shard::internal_rpc::controller::ControllerError;
+use crate::state::runtime::timeout_at;
+
+/// For each partition, its election or the reason why it has none.
+pub(crate) type ElectionResults = BTreeMap<PartitionKey, Result<ElectionPlan, ItemError>>;
+
+/// Holds an election for each partition that needs one, and waits for the new leaders. The results omit
+/// partitions that do not exist. The caller has passed the metadata read gate.
+pub(crate) async fn elect(broker: &BrokerParts, keys: &[PartitionKey], deadline_ms: u64) -> ElectionResults {
+    if let Err(error) = Action::ElectUnclean(ElectUnclean::default()).check_level(broker.node.image().level) {
+        return keys.iter().map(|key| (*key, Err(level_error(broker, *key, &error)))).collect();
+    }
+    let mut results = ElectionResults::new();
+    for keys in keys.chunks(limits::UNCLEAN_ELECTIONS_PER_COMMAND_MAX) {
+        let image = broker.node.image();
+        let survey = broker.controller.survey_replicas(&image, keys, deadline_ms).await;
+        let plan = |key: &PartitionKey| {
+            let assignment = image.assignment(*key)?;
+            let statuses: Vec<_> =
+                assignment.replicas.iter().map(|node| (*node, survey.status(*key, *node))).collect();
+            Some((*key, unclean_election::plan(assignment, &statuses)))
+        };
+        let mut planned = keys.iter().filter_map(plan).collect();
+        commit(broker, &mut planned, survey.live.into_iter().collect(), deadline_ms).await;
+        results.append(&mut planned);
+    }
+    for (key, result) in &mut results {
+        if let Ok(plan) = result
+            && !await_new_leader(broker, *key, plan.election.term, deadline_ms).await
+        {
+            *result = Err(timeout_error("is recorded and continues in the background", plan));
+        }
+    }
+    results
+}
+
+/// Returns the error for a cluster whose level allows no survey.
+fn level_error(broker: &BrokerParts, key: PartitionKey, cause: &ItemError) -> ItemError {
+    match broker.node.with_cluster_view(|view| view.live_leader(key)) {
+        Some(_) => ItemError {
+            code: ErrorCode::ELECTION_NOT_NEEDED,
+            message: "Leader election not needed for topic partition.".to_owned(),
+        },
+        None => ItemError {
+            code: ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
+            message: format!("Eligible topic partition leaders are not available. {}", cause.message),
+        },
+    }
+}
+
+fn timeout_error(state: &str, plan: &ElectionPlan) -> ItemError {
+    let message = format!("The request timed out. The election {state}, with this result: {}", plan.report);
+    ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message }
+}
+
+/// Proposes the planned elections, and replaces those that are not known to have taken effect by errors.
+async fn commit(broker: &BrokerParts, planned: &mut ElectionResults, live: Vec<NodeId>, deadline_ms: u64) {
+    let elections = planned
+        .iter()
+        .filter_map(|(key, plan)| Some(((key.topic, key.partition), plan.as_ref().ok()?.election)));
+    let command = ElectUnclean { elections: elections.collect(), live };
+    if command.elections.is_empty() {
+        return;
+    }
+    let is_applied = match broker.controller.call(Action::ElectUnclean(command), deadline_ms).await {
+        Ok(reply) => {
+            Ok(broker.controller.await_image(deadline_ms, |image| image.offset >= reply.offset).await)
+        }
+        Err(ControllerError::TimedOut { .. }) => Ok(false),
+        Err(error) => Err(errors::to_item_error(&error)),
+    };
+    let image = broker.node.image();
+    for (key, result) in planned {
+        let Ok(plan) = result else { continue };
+        if let Some(topic) = image.topic_by_id(key.topic)
+            && topic
+                .partition(key.partition)
+                .is_some_and(|known| known.unclean_election == Some(plan.election))
+        {
+            tracing::warn!(node = broker.node.config.node.0, topic = %topic.name, partition = key.partition.0,
+                "unclean leader election: {}", plan.report);
+            continue;
+        }
+        *result = Err(match &is_applied {
+            Ok(true) => ItemError {
+                code: ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE,
+                message:
+                    "Eligible topic partition leaders are not available. The replicas changed during the \
+                          election, so it was not held. Retry the request."
+                        .to_owned(),
+            },
+            Ok(false) => timeout_error("may still take effect", plan),
+            Err(error) => error.clone(),
+        });
+    }
+}
+
+/// Waits until this node knows a leader of a later term than `term`. Returns false at the deadline.
+async fn await_new_leader(broker: &BrokerParts, key: PartitionKey, term: u64, deadline_ms: u64) -> bool {
+    let mut view_changes = broker.node.view.subscribe();
+    loop {
+        view_changes.borrow_and_update();
+        let leader = broker.node.with_cluster_view(|view| view.live_leader(key));
+        if leader.is_some_and(|(_, epoch)| u64::try_from(epoch.0).is_ok_and(|epoch| epoch > term)) {
+            return true;
+        }
+        if !matches!(timeout_at(&*broker.runtime, deadline_ms, view_changes.changed()).await, Some(Ok(()))) {
+            return false;
+        }
+    }
+}

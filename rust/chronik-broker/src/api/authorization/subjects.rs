@@ -1,0 +1,115 @@
+//! Authorizes access to subjects. Kafka's ACLs have no resource type for subjects, so `T-key` and `T-value` are
+//! authorized as topic `T`, and any other subject as a topic with its own name, in whichever context it is. A whole
+//! context is authorized as the cluster.
+
+use std::collections::BTreeSet;
+
+use chronik_coordinator::registry::{RegistryError, RegistryState, Version, code, names};
+use chronik_security::{CLUSTER_NAME, Operation, ResourceType};
+use chronik_wire::api::ApiKey;
+
+use crate::api::permissions::Permissions;
+use crate::state::connection::Connection;
+use crate::state::internal_rpc::message::ForwardedClient;
+use crate::state::node_state::NodeState;
+
+/// The permissions of one client on the registry.
+pub struct SubjectAccess {
+    permissions: Permissions,
+    principal: String,
+}
+
+impl SubjectAccess {
+    /// Returns `None` if the client is subject to ACLs and the node has not caught up with the metadata since it
+    /// started.
+    pub fn for_client(node: &NodeState, client: &ForwardedClient) -> Option<SubjectAccess> {
+        let connection = Connection::for_forwarded_request(Some(client.clone()));
+        let permissions = Permissions::for_connection(&node.access, &connection, ApiKey::Metadata);
+        (permissions.is_unrestricted() || node.membership.has_caught_up())
+            .then(|| SubjectAccess { permissions, principal: client.principal.clone() })
+    }
+
+    /// The access of the process that runs the node, which ACLs do not restrict.
+    pub fn in_process(node: &NodeState) -> SubjectAccess {
+        let permissions =
+            Permissions::for_connection(&node.access, &Connection::in_process(), ApiKey::Metadata);
+        SubjectAccess { permissions, principal: String::new() }
+    }
+
+    /// Whether the client may read a subject. A denial is not logged.
+    pub fn may_read(&self, subject: &str) -> bool {
+        let (kind, name) = resource_of(subject);
+        self.permissions.allows(Operation::Describe, kind, name)
+    }
+
+    /// Whether the client may read a version: it may read its subject, or a version that refers to it, because a
+    /// deserializer needs the references of the schemas that it reads.
+    pub fn may_read_version(&self, state: &RegistryState, version: &Version) -> bool {
+        let (mut pending, mut seen) = (vec![version], BTreeSet::new());
+        while let Some(version) = pending.pop() {
+            if self.may_read(&version.subject) {
+                return true;
+            }
+            let unseen =
+                state.referrers(version).filter(|&other| seen.insert((&other.subject, other.number)));
+            pending.extend(unseen.map(|other| &**other));
+        }
+        false
+    }
+
+    /// Whether the client may read one of the versions that use a schema.
+    pub fn may_read_schema(&self, state: &RegistryState, context: &str, id: i32) -> bool {
+        state.versions_with_id(context, id).any(|version| self.may_read_version(state, version))
+    }
+
+    /// Authorizes an operation on a subject or context, and logs a denial.
+    ///
+    /// # Errors
+    /// 40301.
+    pub fn authorize(&self, operation: Operation, scope: &str) -> Result<(), RegistryError> {
+        let (kind, name) = resource_of(scope);
+        self.authorize_resource(operation, kind, name)
+    }
+
+    /// Authorizes an operation on a topic, and logs a denial.
+    ///
+    /// # Errors
+    /// 40301.
+    pub fn authorize_topic(&self, operation: Operation, topic: &str) -> Result<(), RegistryError> {
+        self.authorize_resource(operation, ResourceType::Topic, topic)
+    }
+
+    /// Whether the client may describe a topic. A denial is not logged.
+    pub fn may_describe_topic(&self, topic: &str) -> bool {
+        self.permissions.can_describe_topic(topic)
+    }
+
+    fn authorize_resource(
+        &self,
+        operation: Operation,
+        kind: ResourceType,
+        name: &str,
+    ) -> Result<(), RegistryError> {
+        self.permissions.authorize(operation, kind, name).map_err(|_| {
+            let resource = match kind {
+                ResourceType::Topic => format!("topic '{}'", names::excerpt(name)),
+                _ => "the cluster".to_owned(),
+            };
+            let message = format!(
+                "{} is denied operation {operation:?} on {resource}. Add an ACL that allows it.",
+                self.principal
+            );
+            RegistryError::new(code::FORBIDDEN, message)
+        })
+    }
+}
+
+fn resource_of(scope: &str) -> (ResourceType, &str) {
+    match names::split(scope).1 {
+        "" => (ResourceType::Cluster, CLUSTER_NAME),
+        name => {
+            let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"));
+            (ResourceType::Topic, topic.unwrap_or(name))
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! FindCoordinator (key 10), versions 0-6.
+//!
+//! Returns the leader of the internal topic's partition that is responsible for a key. The first request
+//! creates the internal topic and waits for the partition's first leader. During later elections, the error
+//! is COORDINATOR_NOT_AVAILABLE. On the pinned address, this node is returned for every key and forwards the
+//! client's requests to the real coordinator.
+//!
+//! Versions:
+//!
+//! - 1: key types and error messages.
+//! - 3: flexible.
+//! - 4: several keys per request.
+//! - 6: share coordinators.
+//!
+//! Tests: tests/groups.rs, tests/broker/test_groups.py.
+
+use chronik_coordinator::share::ShareKey;
+use chronik_metadata::Endpoint;
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::messages::find_coordinator::{
+    Coordinator, FindCoordinatorRequest, FindCoordinatorResponse, GROUP, SHARE, TRANSACTION,
+};
+
+use super::{Context, HandlerResult};
+use crate::limits;
+use crate::shard::coordinators::topics::InternalTopic;
+use crate::state::connection::CloseReason;
+
+const BATCHED_KEYS_FROM: i16 = 4;
+const NO_NODE: i32 = -1;
+
+pub(crate) async fn handle(
+    context: Context,
+    mut request: FindCoordinatorRequest,
+) -> HandlerResult<FindCoordinatorResponse> {
+    if request.coordinator_keys.len() > limits::REQUEST_PARTITIONS_MAX {
+        return Err(CloseReason::CannotRespond("too many keys in FindCoordinator request"));
+    }
+    if context.version < BATCHED_KEYS_FROM {
+        let found = find_coordinator(&context, request.key_type, std::mem::take(&mut request.key)).await;
+        return Ok(Some(FindCoordinatorResponse {
+            error_code: found.error_code,
+            error_message: found.error_message,
+            node_id: found.node_id,
+            host: found.host,
+            port: found.port,
+            ..Default::default()
+        }));
+    }
+    let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
+    for key in request.coordinator_keys {
+        coordinators.push(find_coordinator(&context, request.key_type, key).await);
+    }
+    Ok(Some(FindCoordinatorResponse { coordinators, ..Default::default() }))
+}
+
+async fn find_coordinator(context: &Context, key_type: i8, key: String) -> Coordinator {
+    let topic = match key_type {
+        GROUP => InternalTopic::ConsumerOffsets,
+        TRANSACTION => InternalTopic::TransactionState,
+        SHARE if ShareKey::from_coordinator_key(&key).is_none() => {
+            return error_result(
+                key,
+                ErrorCode::INVALID_REQUEST,
+                "Invalid key format: expected - groupId:topicId:partition",
+            );
+        }
+        SHARE => InternalTopic::ShareGroupState,
+        _ => {
+            let message = "Unknown key type. Expected 0 (group), 1 (transaction) or 2 (share).";
+            return error_result(key, ErrorCode::INVALID_REQUEST, message);
+        }
+    };
+    let deadline_ms = context.arrived_ms + limits::COORDINATOR_SEARCH_MS;
+    let node = match context.broker.coordinators.find(topic, &key, deadline_ms).await {
+        Ok(_) if context.connection.pinned => context.broker.node.config.node,
+        Ok(node) => node,
+        Err(code) => {
+            return error_result(
+                key,
+                code,
+                "The coordinator is not available. Its partition has no leader; retry the request.",
+            );
+        }
+    };
+    let Some(Endpoint { host, port }) = context.advertised_endpoint(node) else {
+        return error_result(
+            key,
+            ErrorCode::COORDINATOR_NOT_AVAILABLE,
+            "The coordinator is not available. Its address is not known.",
+        );
+    };
+    Coordinator {
+        key,
+        node_id: node.0,
+        host,
+        port: i32::from(port),
+        error_code: ErrorCode::NONE,
+        error_message: None,
+    }
+}
+
+fn error_result(key: String, error_code: ErrorCode, message: &str) -> Coordinator {
+    Coordinator {
+        key,
+        node_id: NO_NODE,
+        host: String::new(),
+        port: NO_NODE,
+        error_code,
+        error_message: Some(message.to_owned()),
+    }
+}

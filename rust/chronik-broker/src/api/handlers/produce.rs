@@ -1,0 +1,486 @@
+//! Produce (key 0), versions 3-13. Versions 0-2 are advertised for old librdkafka clients, but rejected.
+//!
+//! The handler takes these steps:
+//!
+//! 1. It validates the single batch of each partition (length, magic, CRC and counts) and its records.
+//! 2. It submits all batches to their replicas before it first suspends, so that the Produce requests of one
+//!    connection can be pipelined and stay in order. If a topic is not yet known on this node, later requests
+//!    of the connection wait until this one has submitted its batches. They also wait while a batch is validated
+//!    against the Schema Registry (see `produce/schema_validator`).
+//! 3. The first batch of a transaction in a partition is appended only after the transaction coordinator has
+//!    confirmed that the partition belongs to the transaction (KIP-890; see `produce/verification`).
+//! 4. It waits for the acknowledgements that `acks` requires, and responds.
+//!
+//! Partitions fail independently. With `acks=0` there is no response, and a failure closes the connection. On
+//! the pinned address, a batch for a partition with another leader is forwarded to that leader.
+//!
+//! The size of the request counts toward `producer_byte_rate` on arrival. A client over its quota gets a
+//! throttle time, and its connection is muted for that time.
+//!
+//! Versions:
+//!
+//! - 3: transactions; only record batches of format v2.
+//! - 7: zstd.
+//! - 8: error messages.
+//! - 9: flexible.
+//! - 10: leader hints (KIP-951).
+//! - 11: TRANSACTION_ABORTABLE.
+//! - 12: the request itself adds its partitions to the transaction.
+//! - 13: topic ids.
+//!
+//! Tests: tests/produce.rs, tests/transactions.rs, tests/broker/test_producers.py.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use chronik_metadata::{MetaImage, SchemaValidation, TimestampType, TopicConfig};
+use chronik_mutants::{Mutant, is_injected};
+use chronik_replica::{Acks, AppendError};
+use chronik_wire::api::ApiKey;
+use chronik_wire::batch::{
+    BatchHeader, BatchLimits, BatchView, Compression, into_mutable, validate_produced,
+};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::error_response::{ErrorResponse, RequestedTopics, TopicNameOrId};
+use chronik_wire::messages::common::LeaderIdAndEpoch;
+use chronik_wire::messages::produce::{
+    PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
+};
+use chronik_wire::types::Offset;
+
+use super::{Context, HandlerResult};
+use crate::api::admin::throttling::{charge_and_throttle, find_quota};
+use crate::api::fetch::leader_hint::{current_leader_hint, leader_endpoints};
+use crate::api::interception::{finish_interception, intercept};
+use crate::api::produce::transactional;
+use crate::limits;
+use crate::shard::errors;
+use crate::shard::metadata::lookup::{PartitionLookupError, ResolvedPartition};
+use crate::shard::produce::forwarded::BatchToForward;
+use crate::shard::produce::pending::{AppendStart, PendingBatch, start_transactional_append};
+use crate::shard::produce::record_rules::{BatchRejection, prepare_for_storage};
+use crate::shard::produce::verification::ProduceTransaction;
+use crate::state::connection::CloseReason;
+use crate::state::counters::{add, increment};
+use crate::state::interception::faults::Faults;
+use crate::state::interception::subject::{Subject, topic_name};
+use crate::state::quotas::QuotaType;
+
+const BY_ID_FROM: i16 = 13;
+const LEADER_HINT_FROM: i16 = 10;
+const ZSTD_FROM: i16 = 7;
+
+/// The options that all batches of one request share.
+struct AppendOptions {
+    acks: Acks,
+    deadline_ms: u64,
+    transaction: Option<ProduceTransaction>,
+    /// The faults that a test's interceptions inject into this request.
+    faults: Faults,
+}
+
+/// A well-formed batch in the form in which it will be stored.
+struct PreparedBatch {
+    target: ResolvedPartition,
+    batch: BytesMut,
+    header: BatchHeader,
+    append_time_ms: i64,
+}
+
+/// A batch that is submitted only after it has passed schema validation.
+struct DeferredBatch {
+    /// The batch's position in the request.
+    index: usize,
+    prepared: PreparedBatch,
+    settings: SchemaValidation,
+}
+
+pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
+    let version = context.version;
+    let faults = intercept(&mut context, ApiKey::Produce, &|image| {
+        Subject::from_request(image, &request, &RequestedTopics::NoTopics)
+    })
+    .await;
+    let quota = find_quota(&context, QuotaType::Produce);
+    let throttle_time_ms =
+        quota.map_or(0, |quota| charge_and_throttle(&context, &quota, context.frame_bytes));
+    let acks = match request.acks {
+        -1 => Acks::All,
+        0 => Acks::None,
+        1 => Acks::Leader,
+        _ => {
+            finish_interception(&context, &faults)?;
+            let rejection = request.error_response(version, ErrorCode::INVALID_REQUIRED_ACKS);
+            return Ok(Some(ProduceResponse { throttle_time_ms, ..rejection }));
+        }
+    };
+    let options = AppendOptions {
+        acks,
+        deadline_ms: context.deadline_ms(request.timeout_ms.max(limits::QUORUM_WAIT_MS_MIN)),
+        transaction: ProduceTransaction::from_request(&request, version),
+        faults,
+    };
+    let (partitions, mut records) = flatten_partitions(request, version);
+    if partitions.len() > limits::REQUEST_PARTITIONS_MAX {
+        return Err(CloseReason::CannotRespond("too many partitions in Produce request"));
+    }
+    let pending = start_appends(&context, &partitions, &mut records, &options).await;
+    match pending.iter().find(|batch_state| !matches!(batch_state, PendingBatch::Rejected(_))) {
+        Some(PendingBatch::Forwarded(..)) => context.add_trace_step("is forwarded to the leader"),
+        Some(_) if acks == Acks::All => context.add_trace_step("waits for a majority of the replicas"),
+        _ => {}
+    }
+
+    let mut results = Vec::with_capacity(pending.len());
+    for ((topic, partition), batch_state) in partitions.into_iter().zip(pending) {
+        results.push((topic, finish_append(&context, partition, batch_state).await));
+    }
+    if options.faults.has_errors() {
+        inject_errors(&context.broker.node.image(), &options.faults, &mut results);
+    }
+    finish_interception(&context, &options.faults)?;
+    if acks == Acks::None {
+        let first_error =
+            results.iter().map(|(_, result)| result.error_code).find(|code| *code != ErrorCode::NONE);
+        return first_error.map_or(Ok(None), |code| Err(CloseReason::UnacknowledgedProduceFailed(code.0)));
+    }
+    Ok(Some(build_response(&context, results, throttle_time_ms)))
+}
+
+/// Replaces the results of the partitions for which an interception injects an error, whether or not their
+/// batches were appended.
+fn inject_errors(
+    image: &MetaImage,
+    faults: &Faults,
+    results: &mut [(TopicNameOrId, PartitionProduceResponse)],
+) {
+    for (topic, result) in results {
+        if let Some(code) = faults.error_for(topic_name(image, topic), Some(result.index)) {
+            *result = error_result(result.index, code.into());
+        }
+    }
+}
+
+/// Returns the partitions of a request and their batches, as two parallel lists.
+fn flatten_partitions(
+    request: ProduceRequest,
+    version: i16,
+) -> (Vec<(TopicNameOrId, i32)>, Vec<Option<Bytes>>) {
+    let (mut partitions, mut records) = (Vec::new(), Vec::new());
+    for topic in request.topic_data {
+        let name = || TopicNameOrId::new(version >= BY_ID_FROM, &topic.name, topic.topic_id);
+        for partition in topic.partition_data {
+            partitions.push((name(), partition.index));
+            records.push(partition.records);
+        }
+    }
+    (partitions, records)
+}
+
+/// Submits every batch to its replica. Batches of known topics are submitted before the first suspension, and
+/// the others after the metadata read gate.
+///
+/// The requests of one connection run this function one at a time, so a request that waits for metadata, the
+/// Schema Registry or the transaction coordinator is not overtaken by a later one.
+async fn start_appends(
+    context: &Context,
+    partitions: &[(TopicNameOrId, i32)],
+    records: &mut [Option<Bytes>],
+    options: &AppendOptions,
+) -> Vec<PendingBatch> {
+    let order_guard = if is_injected(Mutant::ProducesOvertake) {
+        None
+    } else {
+        Some(context.connection.lock_produce_order().await)
+    };
+    let mut deferred = Vec::new();
+    let started =
+        context.broker.lookup.resolve_partitions(options.deadline_ms, partitions, |index, image, target| {
+            let records = records.get_mut(index).and_then(Option::take);
+            start_append(context, image, target, records, options, |prepared, settings| {
+                deferred.push(DeferredBatch { index, prepared, settings });
+            })
+        });
+    let reject_absent = |error| match error {
+        PartitionLookupError::Unknown(code) => PendingBatch::Rejected(code.into()),
+        PartitionLookupError::Unconfirmed => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
+    };
+    let mut pending: Vec<PendingBatch> =
+        started.await.into_iter().map(|started| started.unwrap_or_else(reject_absent)).collect();
+    if !deferred.is_empty() {
+        Box::pin(validate_schemas_and_submit(context, deferred, &mut pending, options)).await;
+    }
+    if let Some(transaction) = &options.transaction {
+        // Box the future below, because it would otherwise enlarge the future of every Produce request.
+        let AppendOptions { acks, deadline_ms, .. } = *options;
+        Box::pin(transactional::verify_and_append(transaction, context, &mut pending, acks, deadline_ms))
+            .await;
+    }
+    drop(order_guard);
+    pending
+}
+
+/// Validates one batch and submits it to the local replica, or forwards it to the leader on the pinned
+/// address. A batch that needs schema validation is passed to `defer`, and counts as rejected until it has passed.
+fn start_append(
+    context: &Context,
+    image: &Arc<MetaImage>,
+    target: ResolvedPartition,
+    records: Option<Bytes>,
+    options: &AppendOptions,
+    defer: impl FnOnce(PreparedBatch, SchemaValidation),
+) -> PendingBatch {
+    let (topic, partition) = (&*target.topic.name, Some(target.key.partition.0));
+    if let Some(code) =
+        options.faults.error_for(topic, partition).filter(|_| options.faults.rejects(topic, partition))
+    {
+        return PendingBatch::Rejected(code.into());
+    }
+    if target.topic.is_internal() {
+        let message = format!("Cannot append to internal topic {}", target.topic.name);
+        return PendingBatch::Rejected(BatchRejection {
+            message: Some(message),
+            ..ErrorCode::INVALID_TOPIC_EXCEPTION.into()
+        });
+    }
+    let config = &context.broker.node.config;
+    let settings = context.broker.topic_configs.get(image, &target.topic, config);
+    let wall_ms = context.broker.runtime.wall_ms();
+    let records = records.map(|records| copy_if_small_part_of_frame(records, context.frame_bytes));
+    let (batch, header) = match validate_and_prepare_batch(records, &settings, context.version, wall_ms) {
+        Ok(validated) => validated,
+        Err(rejection) => return PendingBatch::Rejected(rejection),
+    };
+    if header.attributes.is_transactional() && options.transaction.is_none() {
+        // A transactional batch requires a transactional id in the request.
+        return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
+    }
+    let key = target.key;
+    let leader =
+        context.broker.node.with_cluster_view(|view| view.live_leader(key)).map(|(leader, _)| leader);
+    if let (true, Some(leader)) = (context.connection.pinned, leader.filter(|leader| *leader != config.node))
+    {
+        let forwarded = BatchToForward {
+            key,
+            topic: Arc::clone(&target.topic.name),
+            transaction: options.transaction.clone(),
+            batch: batch.freeze(),
+            acks: options.acks,
+        };
+        let now_ms = context.broker.runtime.now_ms();
+        return match forwarded.send(&context.broker.peers, leader, now_ms, options.deadline_ms) {
+            Some(forwarded) => PendingBatch::Forwarded(target, forwarded),
+            None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
+        };
+    }
+    let append_time_ms = if settings.timestamp_type == TimestampType::LogAppendTime { wall_ms } else { -1 };
+    let prepared = PreparedBatch { target, batch, header, append_time_ms };
+    let Some(validation) = settings.schema_validation else { return submit(context, prepared, options) };
+    defer(prepared, validation);
+    PendingBatch::Rejected(ErrorCode::REQUEST_TIMED_OUT.into())
+}
+
+/// Validates the deferred batches in order, and replaces their entries in `pending`.
+async fn validate_schemas_and_submit(
+    context: &Context,
+    deferred: Vec<DeferredBatch>,
+    pending: &mut [PendingBatch],
+    options: &AppendOptions,
+) {
+    context.add_trace_step("is validated against the Schema Registry");
+    let validator = &context.broker.schema_validator;
+    let _order_guard =
+        if context.connection.is_forwarded { Some(validator.lock_forwarded_order().await) } else { None };
+    let mut validation = validator.begin_request(options.deadline_ms);
+    for DeferredBatch { index, prepared, settings } in deferred {
+        let PreparedBatch { target, batch, header, append_time_ms } = prepared;
+        let batch = batch.freeze();
+        let outcome = match BatchView::parse(batch.clone()) {
+            Ok(view) => validation.validate(&target.topic.name, settings, &view).await,
+            Err(error) => Err(error.into()),
+        };
+        let Some(batch_state) = pending.get_mut(index) else { continue };
+        *batch_state = outcome.map_or_else(PendingBatch::Rejected, |()| {
+            submit(
+                context,
+                PreparedBatch { target, batch: into_mutable(batch), header, append_time_ms },
+                options,
+            )
+        });
+    }
+}
+
+/// Submits a batch to the local replica.
+fn submit(context: &Context, prepared: PreparedBatch, options: &AppendOptions) -> PendingBatch {
+    let PreparedBatch { target, batch, header, append_time_ms } = prepared;
+    let (key, transactional) = (target.key, header.attributes.is_transactional());
+    let (acks, deadline_ms) = (options.acks, options.deadline_ms);
+    let needs_verification = options
+        .transaction
+        .as_ref()
+        .is_some_and(|transaction| transaction.adds_partitions || context.broker.transactions.is_enabled());
+    let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
+    let reply = context.broker.hosts.run_on_host(key, move |host| {
+        if transactional && needs_verification {
+            start_transactional_append(host, key, batch, &header, acks, deadline_ms)
+        } else {
+            AppendStart::Appending(host.append(key, batch, acks, deadline_ms))
+        }
+    });
+    PendingBatch::Appending { target, reply, records_and_bytes, append_time_ms }
+}
+
+/// Copies a batch that is smaller than half of its request frame. The batch would otherwise keep the whole
+/// frame's buffer allocated for as long as it stays in memory.
+fn copy_if_small_part_of_frame(records: Bytes, frame_bytes: usize) -> Bytes {
+    if records.len() < frame_bytes / 2 { Bytes::copy_from_slice(&records) } else { records }
+}
+
+/// Validates a partition's batch. Returns it as it will be stored, in an unshared buffer, together with its
+/// original header.
+fn validate_and_prepare_batch(
+    records: Option<Bytes>,
+    settings: &TopicConfig,
+    version: i16,
+    wall_ms: i64,
+) -> Result<(BytesMut, BatchHeader), BatchRejection> {
+    let records = records.ok_or(ErrorCode::INVALID_RECORD)?;
+    let limits = BatchLimits { max_batch_bytes: settings.max_message_bytes.min(limits::BATCH_BYTES_MAX) };
+    let view = validate_produced(&records, &limits)?;
+    let header = *view.header();
+    if header.attributes.compression() == Ok(Compression::Zstd) && version < ZSTD_FROM {
+        return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE.into());
+    }
+    drop(records);
+    Ok((prepare_for_storage(view, settings, wall_ms)?, header))
+}
+
+/// Waits for the outcome of one batch, updates the counters and builds the partition's result.
+async fn finish_append(
+    context: &Context,
+    partition: i32,
+    batch_state: PendingBatch,
+) -> PartitionProduceResponse {
+    let counters = &context.broker.node.counters;
+    let (target, reply, (records, bytes), append_time_ms) = match batch_state {
+        PendingBatch::Rejected(rejection) => {
+            increment(&counters.batches_refused);
+            counters.count_partition_error(rejection.code);
+            return error_result(partition, rejection);
+        }
+        PendingBatch::Forwarded(target, forwarded) => {
+            increment(&counters.produces_forwarded);
+            return forwarded.wait_for_result(&context.broker.peers, target.key).await;
+        }
+        PendingBatch::Appending { target, reply, records_and_bytes, append_time_ms } => {
+            (target, reply, records_and_bytes, append_time_ms)
+        }
+    };
+    // If the replica or its shard no longer exists, the batch may or may not commit. Report that as a
+    // timeout.
+    let outcome = match reply.await {
+        Ok(AppendStart::Appending(outcome)) => outcome.await.unwrap_or(Err(AppendError::TimedOut)),
+        Ok(AppendStart::Unverified(_, unverified)) => {
+            Err(AppendError::Unverified { producer: unverified.producer })
+        }
+        Err(_) => Err(AppendError::TimedOut),
+    };
+    match outcome {
+        Ok(appended) => {
+            assert!(appended.base_offset >= Offset::ZERO, "records were appended without an offset");
+            if appended.duplicate {
+                context.add_trace_step("is a duplicate, and gets the offset of the original");
+                increment(&counters.batches_deduplicated);
+            } else {
+                increment(&counters.batches_appended);
+                add(&counters.records_appended, records);
+                add(&counters.bytes_appended, bytes);
+                context.broker.node.topic_traffic.count_produced(target.key.topic, records, bytes);
+            }
+            PartitionProduceResponse {
+                index: partition,
+                base_offset: appended.base_offset.0,
+                log_append_time_ms: append_time_ms,
+                log_start_offset: appended.log_start.0,
+                ..PartitionProduceResponse::default()
+            }
+        }
+        Err(error) => {
+            increment(&counters.batches_refused);
+            let mut response = error_result(partition, errors::from_append_error(&error).into());
+            counters.count_partition_error(response.error_code);
+            if response.error_code == ErrorCode::NOT_LEADER_OR_FOLLOWER {
+                response.current_leader = current_leader_hint(&context.broker.node.view, target.key);
+            }
+            response.error_message = Some(error.to_string());
+            response
+        }
+    }
+}
+
+fn error_result(partition: i32, rejection: BatchRejection) -> PartitionProduceResponse {
+    PartitionProduceResponse {
+        index: partition,
+        error_code: rejection.code,
+        base_offset: -1,
+        record_errors: rejection.record_errors,
+        error_message: rejection.message,
+        ..PartitionProduceResponse::default()
+    }
+}
+
+fn build_response(
+    context: &Context,
+    results: Vec<(TopicNameOrId, PartitionProduceResponse)>,
+    throttle_time_ms: i32,
+) -> ProduceResponse {
+    let mut responses: Vec<TopicProduceResponse> = Vec::new();
+    let mut leaders: Vec<LeaderIdAndEpoch> = Vec::new();
+    let mut last_topic: Option<TopicNameOrId> = None;
+    for (topic, mut result) in results {
+        let code = errors::downgrade_for_version(result.error_code, ApiKey::Produce, context.version);
+        result.error_code = errors::downgrade_for_release(code, context.kafka_release());
+        if context.connection.pinned {
+            // Omit the leader hint, because a client of the pinned address knows only this node.
+            result.current_leader = LeaderIdAndEpoch::default();
+        }
+        if context.version >= LEADER_HINT_FROM && result.error_code.is_error() {
+            leaders.push(result.current_leader.clone());
+        }
+        if last_topic.as_ref() != Some(&topic) {
+            responses.push(TopicProduceResponse {
+                name: topic.name(),
+                topic_id: topic.id(),
+                partition_responses: Vec::new(),
+            });
+            last_topic = Some(topic);
+        }
+        if let Some(response) = responses.last_mut() {
+            response.partition_responses.push(result);
+        }
+    }
+    let image: Arc<MetaImage> = context.broker.node.image();
+    ProduceResponse {
+        responses,
+        throttle_time_ms,
+        node_endpoints: leader_endpoints(&image, &leaders, context.connection.listener.as_deref()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_batch_is_copied_out_of_a_large_request_buffer() {
+        let frame = Bytes::from(vec![7; 1_000]);
+        let shares_frame = |length: usize| {
+            let batch = frame.slice(..length);
+            let stored = copy_if_small_part_of_frame(batch.clone(), frame.len());
+            assert_eq!(stored, batch);
+            stored.as_ptr() == frame.as_ptr()
+        };
+        assert!(!shares_frame(499), "a batch below half of the request must be copied");
+        assert!(shares_frame(500), "a batch of at least half of the request must not be copied");
+    }
+}

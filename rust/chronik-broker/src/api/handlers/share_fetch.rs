@@ -1,0 +1,379 @@
+//! ShareFetch (key 78), versions 1-2.
+//!
+//! A member of a share group acquires available records from the partitions of its share session. The
+//! acquisition locks expire on the broker clock. The same request can acknowledge records that the member
+//! acquired earlier; fetching and acknowledging run concurrently. Acknowledgements take effect, and the
+//! response is sent, once the share coordinator has committed them.
+//!
+//! Each partition first passes its read gate to confirm that this node is the leader. A partition with
+//! another leader gets an error with a leader hint. If no records are available, the request waits for up to
+//! `max_wait_ms`. The record bytes count toward `consumer_byte_rate`, as for Fetch.
+//!
+//! Version 2 adds strict record limits (KIP-1206) and lock renewal (KIP-1222).
+//!
+//! Not supported: forwarding from the pinned address. Partitions with another leader get
+//! NOT_LEADER_OR_FOLLOWER there.
+//!
+//! Tests: tests/share_fetches.rs, tests/clients/test_java.py.
+
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::Poll;
+
+use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
+use chronik_wire::codec::Records;
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::error_response::TopicNameOrId;
+use chronik_wire::messages::share_fetch::{
+    AcquiredRecords, PartitionData, ShareFetchRequest, ShareFetchResponse, ShareFetchableTopicResponse,
+};
+use chronik_wire::types::PartitionKey;
+use tokio::sync::{oneshot, watch};
+
+use super::share_acknowledge::submit_acknowledgements;
+use super::{Context, HandlerResult};
+use crate::api::admin::throttling::{charge_and_throttle, find_quota};
+use crate::api::fetch::parked::ParkedWaiter;
+use crate::api::share_groups::partitions::{confirm_leadership, leader_hints};
+use crate::limits;
+use crate::shard::share_groups::acknowledgements::PartitionAcknowledgements;
+use crate::shard::share_groups::rules::{ShareRules, sessions_max};
+use crate::state::connection::CloseReason;
+use crate::state::counters::increment;
+use crate::state::quotas::{Quota, QuotaType};
+use crate::state::runtime::timeout_at;
+use crate::state::share_groups::leader_requests::{AcquiredBatches, ShareLeaderRequest};
+use crate::state::share_groups::sessions::{SessionPlan, ShareMember};
+use crate::state::share_groups::table::ShareHandle;
+
+const RENEWALS_FROM: i16 = 2;
+const ACQUIRE_MODE_RECORD_LIMIT: i8 = 1;
+
+/// The topic id and partition index that identify a partition in a share session.
+type SharePartitionId = (chronik_wire::types::TopicId, i32);
+
+pub(crate) async fn handle(
+    context: Context,
+    mut request: ShareFetchRequest,
+) -> HandlerResult<ShareFetchResponse> {
+    let error_response =
+        |code| Ok(Some(ShareFetchResponse { error_code: code, ..ShareFetchResponse::default() }));
+    let member = match ShareMember::from_ids(request.group_id.as_ref(), request.member_id.as_ref()) {
+        Ok(member) => member,
+        Err(code) => return error_response(code),
+    };
+    let renews = context.version >= RENEWALS_FROM && request.is_renew_ack;
+    let fetch_limits = request.max_bytes | request.min_bytes | request.max_records | request.max_wait_ms;
+    if renews && fetch_limits != 0 {
+        return error_response(ErrorCode::INVALID_REQUEST);
+    }
+    if request.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>()
+        > limits::REQUEST_PARTITIONS_MAX
+    {
+        return Err(CloseReason::CannotRespond("too many partitions in ShareFetch request"));
+    }
+    let plan = match begin_session(&context, &member, &request) {
+        Ok(plan) => plan,
+        Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED) => {
+            // Delay the error by `max_wait_ms`, because the client retries immediately.
+            context.broker.runtime.sleep_until(wait_deadline_ms(&context, &request)).await;
+            return error_response(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
+        }
+        Err(code) => return error_response(code),
+    };
+    let acknowledgements = take_acknowledgements(&mut request);
+    let fetches = !plan.closes_session && !renews && request.max_records > 0 && request.max_bytes > 0;
+    let partitions = if fetches { plan.partitions } else { Vec::new() };
+    let acknowledged: Vec<SharePartitionId> =
+        acknowledgements.iter().map(|(partition, _)| *partition).collect();
+    let acknowledging = submit_acknowledgements(&context, member.clone(), acknowledgements, renews);
+    let fetching = ActiveShareFetch::new(&context, &member, &request).run(partitions);
+    let (codes, parts) = tokio::join!(acknowledging, fetching);
+    if plan.closes_session {
+        context.broker.node.share.close_session(&member, None);
+    }
+    let acknowledgements = acknowledged.into_iter().zip(codes).collect();
+    Ok(Some(build_response(&context, &member, parts, acknowledgements, plan.opened_session.is_some())))
+}
+
+fn wait_deadline_ms(context: &Context, request: &ShareFetchRequest) -> u64 {
+    let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(limits::FETCH_WAIT_MS_MAX);
+    context.arrived_ms + wait_ms
+}
+
+/// Removes the acknowledgement batches from the request and returns them by partition.
+fn take_acknowledgements(request: &mut ShareFetchRequest) -> Vec<PartitionAcknowledgements> {
+    let topics = request.topics.iter_mut();
+    let partitions =
+        topics.flat_map(|topic| topic.partitions.iter_mut().map(|partition| (topic.topic_id, partition)));
+    let acknowledgements = partitions.map(|(topic, partition)| {
+        ((topic, partition.partition_index), std::mem::take(&mut partition.acknowledgement_batches))
+    });
+    acknowledgements.filter(|(_, batches)| !batches.is_empty()).collect()
+}
+
+/// One partition of a ShareFetch request, and its result so far.
+struct SharePartitionFetch {
+    partition: SharePartitionId,
+    /// The partition's key and the handle of its share-partition leader. `None` if the read gate did not
+    /// confirm that this node leads the partition, or if the client is not authorized.
+    leader: Option<(PartitionKey, ShareHandle)>,
+    error: ErrorCode,
+    acquired: AcquiredBatches,
+}
+
+/// The fetching half of a ShareFetch request in progress.
+struct ActiveShareFetch {
+    context: Context,
+    member: ShareMember,
+    mode: AcquireMode,
+    records_max: i64,
+    batch_records: i64,
+    bytes_max: usize,
+    quota: Option<Quota>,
+    gate_deadline_ms: u64,
+    long_poll_deadline_ms: u64,
+}
+
+/// The per-partition results of a share fetch, and the quota to charge for them.
+struct ShareFetchResult {
+    parts: Vec<SharePartitionFetch>,
+    quota: Option<Quota>,
+}
+
+impl ActiveShareFetch {
+    fn new(context: &Context, member: &ShareMember, request: &ShareFetchRequest) -> ActiveShareFetch {
+        let quota = find_quota(context, QuotaType::Fetch);
+        let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
+        let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0);
+        let strict =
+            context.version >= RENEWALS_FROM && request.share_acquire_mode == ACQUIRE_MODE_RECORD_LIMIT;
+        let long_poll_deadline_ms = wait_deadline_ms(context, request);
+        let gate_cap_ms = context.broker.node.config.gate_cap_ms;
+        let gate_ms =
+            (long_poll_deadline_ms - context.arrived_ms).max(limits::GATE_WAIT_MS_MIN).min(gate_cap_ms);
+        ActiveShareFetch {
+            context: context.clone(),
+            member: member.clone(),
+            mode: if strict { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized },
+            records_max: request.max_records.into(),
+            batch_records: request.batch_size.max(1).into(),
+            bytes_max: bytes_max.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes),
+            quota,
+            gate_deadline_ms: context.arrived_ms + gate_ms,
+            long_poll_deadline_ms,
+        }
+    }
+
+    async fn run(self, partitions: Vec<SharePartitionId>) -> ShareFetchResult {
+        let broker = &self.context.broker;
+        let led = confirm_leadership(&self.context, &partitions, self.gate_deadline_ms).await;
+        let part = |(partition, led): (SharePartitionId, Result<_, ErrorCode>)| {
+            let allowed =
+                self.context.permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(partition.0));
+            let leader = allowed.and(led).map(|(key, epoch)| {
+                (key, broker.share_leaders.get_or_start_leader(&self.member.group, key, epoch))
+            });
+            let (leader, error) = match leader {
+                Ok(leader) => (Some(leader), ErrorCode::NONE),
+                Err(code) => (None, code),
+            };
+            SharePartitionFetch { partition, leader, error, acquired: AcquiredBatches::default() }
+        };
+        let mut parts: Vec<SharePartitionFetch> = partitions.into_iter().zip(led).map(part).collect();
+        self.acquire_records(&mut parts).await;
+        if !has_records_or_error(&parts) {
+            self.long_poll(&mut parts).await;
+        }
+        ShareFetchResult { parts, quota: self.quota }
+    }
+
+    /// Acquires the available records from each share-partition leader in order, until the record or byte
+    /// limit is reached.
+    async fn acquire_records(&self, parts: &mut [SharePartitionFetch]) {
+        let (mut records, mut bytes) = (0, 0);
+        for part in parts {
+            let Some((_, handle)) = part.leader.as_mut().filter(|_| part.error == ErrorCode::NONE) else {
+                continue;
+            };
+            if records >= self.records_max || bytes >= self.bytes_max {
+                return;
+            }
+            handle.changes.borrow_and_update();
+            let acquire = AcquireRequest {
+                member: Arc::clone(&self.member.member),
+                records_max: self.records_max - records,
+                batch_size: self.batch_records,
+                mode: self.mode,
+            };
+            let (reply, receiver) = oneshot::channel();
+            let message =
+                ShareLeaderRequest::Fetch { request: acquire, bytes_max: self.bytes_max - bytes, reply };
+            let result = async {
+                handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
+                receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
+            };
+            let deadline_ms = self.gate_deadline_ms.max(self.long_poll_deadline_ms);
+            match timeout_at(&*self.context.broker.runtime, deadline_ms, result).await {
+                Some(Ok(acquired)) => {
+                    records += acquired.ranges.iter().map(record_count).sum::<i64>();
+                    bytes += acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
+                    part.acquired = acquired;
+                }
+                Some(Err(code)) => part.error = code,
+                // The share-partition leader did not respond in time, typically because it is still loading
+                // its state.
+                None => part.error = ErrorCode::OFFSET_NOT_AVAILABLE,
+            }
+        }
+    }
+
+    /// Waits until records have been acquired, an error occurs or `max_wait_ms` has passed. Records become
+    /// available when they are appended or released.
+    async fn long_poll(&self, parts: &mut [SharePartitionFetch]) {
+        let broker = &self.context.broker;
+        let keys: Vec<PartitionKey> =
+            parts.iter().filter_map(|part| part.leader.as_ref()).map(|(key, _)| *key).collect();
+        if broker.runtime.now_ms() >= self.long_poll_deadline_ms {
+            return;
+        }
+        increment(&broker.node.counters.share_fetches_parked);
+        let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
+        loop {
+            // Records may have arrived before the waiter was registered, so try first. Any later change wakes
+            // the request.
+            self.acquire_records(parts).await;
+            if has_records_or_error(parts) {
+                return;
+            }
+            let handles = parts.iter_mut().filter_map(|part| part.leader.as_mut());
+            let released = wait_for_any_change(handles.map(|(_, handle)| &mut handle.changes).collect());
+            let change = async {
+                tokio::select! {
+                    biased;
+                    _ = parked.waiter.wait_for_changes() => {}
+                    () = released => {}
+                }
+            };
+            if timeout_at(&*broker.runtime, self.long_poll_deadline_ms, change).await.is_none() {
+                return;
+            }
+        }
+    }
+}
+
+/// Completes when any receiver changes or its sender is dropped. Never completes if `receivers` is empty.
+async fn wait_for_any_change(receivers: Vec<&mut watch::Receiver<u64>>) {
+    let mut changes: Vec<_> = receivers.into_iter().map(|receiver| Box::pin(receiver.changed())).collect();
+    poll_fn(|task| {
+        let changed = changes.iter_mut().any(|change| Pin::as_mut(change).poll(task).is_ready());
+        if changed { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+/// Whether the response should be sent now: a partition has an error or has acquired records. Waiting longer
+/// would use up the lock duration of those records.
+fn has_records_or_error(parts: &[SharePartitionFetch]) -> bool {
+    parts.iter().any(|part| part.error != ErrorCode::NONE || !part.acquired.ranges.is_empty())
+}
+
+fn record_count(range: &AcquiredRange) -> i64 {
+    range.last.0 - range.first.0 + 1
+}
+
+/// Builds the response. The first response of a session lists every partition. Later ones list only the
+/// partitions with records, an error or an acknowledgement result.
+fn build_response(
+    context: &Context,
+    member: &ShareMember,
+    fetched: ShareFetchResult,
+    acknowledgements: Vec<(SharePartitionId, ErrorCode)>,
+    is_first: bool,
+) -> ShareFetchResponse {
+    let mut results: Vec<(SharePartitionId, PartitionData)> = Vec::new();
+    let mut bytes = 0;
+    for part in fetched.parts {
+        context.broker.node.counters.count_partition_error(part.error);
+        if !is_first && part.error == ErrorCode::NONE && part.acquired.ranges.is_empty() {
+            continue;
+        }
+        bytes += part.acquired.batches.iter().map(|batch| batch.len()).sum::<usize>();
+        context.broker.node.topic_traffic.count_fetched(part.partition.0, &part.acquired.batches);
+        results.push((part.partition, to_partition_data(part)));
+    }
+    for (partition, code) in acknowledgements {
+        let index = results.iter().position(|(known, _)| *known == partition);
+        let data = match index.and_then(|index| results.get_mut(index)) {
+            Some((_, data)) => data,
+            None => {
+                results.push((partition, empty_partition_data(partition)));
+                let Some((_, data)) = results.last_mut() else { continue };
+                data
+            }
+        };
+        data.acknowledge_error_code = code;
+    }
+    results.sort_by_key(|(partition, _)| *partition);
+    let codes = results.iter().map(|(partition, data)| (*partition, fetch_or_acknowledge_error(data)));
+    let (hints, node_endpoints) = leader_hints(context, codes);
+    let node = &context.broker.node;
+    let lock_ms = ShareRules::resolve(&node.config, &node.image(), &member.group).delivery.lock_duration_ms;
+    let mut responses: Vec<ShareFetchableTopicResponse> = Vec::new();
+    for (((topic_id, _), mut data), current_leader) in results.into_iter().zip(hints) {
+        data.current_leader = current_leader;
+        match responses.last_mut().filter(|last| last.topic_id == topic_id) {
+            Some(last) => last.partitions.push(data),
+            None => responses.push(ShareFetchableTopicResponse { topic_id, partitions: vec![data] }),
+        }
+    }
+    ShareFetchResponse {
+        throttle_time_ms: fetched
+            .quota
+            .as_ref()
+            .map_or(0, |quota| charge_and_throttle(context, quota, bytes)),
+        acquisition_lock_timeout_ms: i32::try_from(lock_ms).unwrap_or(i32::MAX),
+        responses,
+        node_endpoints,
+        ..ShareFetchResponse::default()
+    }
+}
+
+fn empty_partition_data((_, partition_index): SharePartitionId) -> PartitionData {
+    PartitionData { partition_index, ..PartitionData::default() }
+}
+
+fn to_partition_data(part: SharePartitionFetch) -> PartitionData {
+    let acquired = |range: &AcquiredRange| AcquiredRecords {
+        first_offset: range.first.0,
+        last_offset: range.last.0,
+        delivery_count: range.delivery_count,
+    };
+    PartitionData {
+        error_code: part.error,
+        acquired_records: part.acquired.ranges.iter().map(acquired).collect(),
+        records: part.acquired.batches.into_iter().collect::<Records>(),
+        ..empty_partition_data(part.partition)
+    }
+}
+
+/// Returns the fetch error, or else the acknowledgement error. This code decides whether the partition gets a
+/// leader hint.
+fn fetch_or_acknowledge_error(data: &PartitionData) -> ErrorCode {
+    if data.error_code == ErrorCode::NONE { data.acknowledge_error_code } else { data.error_code }
+}
+
+fn begin_session(
+    context: &Context,
+    member: &ShareMember,
+    request: &ShareFetchRequest,
+) -> Result<SessionPlan, ErrorCode> {
+    let node = &context.broker.node;
+    let plan = node.share.begin_fetch(member, request, sessions_max(&node.config, &node.image()))?;
+    if let Some(session_number) = plan.opened_session {
+        increment(&node.counters.share_sessions_opened);
+        context.connection.share_sessions.register(&node.share, member, session_number);
+    }
+    Ok(plan)
+}

@@ -1,0 +1,145 @@
+//! Determines whether this node is ready: it serves clients, and its replicas have caught up and vote.
+//!
+//! Each replica must be in sync *once* after the node has started. Later lag does not make the node unready:
+//! under load, that would take nodes out of service when they are needed most.
+//!
+//! A partition without a leader cannot be caught up with, and may never get one. The node stops waiting when only
+//! such partitions are left and elections have had time to finish.
+
+use std::rc::Rc;
+
+use chronik_metadata::MetaImage;
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use super::problem::{HealthProblem, count_groups};
+use super::replicas::{assigned_partitions, voting_replicas};
+use crate::api::parts::BrokerParts;
+use crate::limits;
+use crate::state::cluster::view::ClusterView;
+use crate::state::node_state::NodeState;
+
+/// Returns why the node cannot serve clients, or `None` if it can. Its replicas may still be catching up.
+pub fn not_serving_reason(node: &NodeState) -> Option<String> {
+    let id = node.config.node;
+    if let Some(error) = node.undecodable.error() {
+        Some(format!("node {id} has stopped a replica: {error}"))
+    } else if let Some((open, all)) = node.background_tasks.opening_progress() {
+        Some(format!("node {id} is starting: {open} of {all} replicas are open"))
+    } else if !has_or_is_electing_controller(node) {
+        Some(format!(
+            "node {id} has no controller: electing one requires a majority of the nodes to be connected"
+        ))
+    } else if !node.membership.has_caught_up() {
+        Some(format!("node {id} is still catching up with the cluster metadata"))
+    } else {
+        None
+    }
+}
+
+/// Returns why the node is not ready, or `None` if it is ready.
+pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
+    let id = node.config.node;
+    if node.readiness.is_readmission_blocked() {
+        return Some(
+            format!("node {id} has no vote: its disk is new and cannot be readmitted safely; see its log")
+                .into(),
+        );
+    }
+    if let Some(reason) = not_serving_reason(node) {
+        return Some(reason.into());
+    }
+    if node.membership.needs_readmission() {
+        return Some(
+            format!("node {id} has no vote: its disk is new and has not been readmitted; see --auto-readmit")
+                .into(),
+        );
+    }
+    let partitions = node.readiness.pending_partitions();
+    (!partitions.is_empty()).then(|| HealthProblem {
+        summary: format!(
+            "node {id} is still catching up: it is not yet an in-sync voter of {}",
+            count_groups(&partitions)
+        ),
+        partitions: partitions.to_vec(),
+    })
+}
+
+/// Whether a majority of the metadata quorum is alive, and has a leader or has only just lost it. Without that
+/// tolerance, every controller election would make all nodes unready at once.
+fn has_or_is_electing_controller(node: &NodeState) -> bool {
+    let voters = metadata_voters(node, &node.image());
+    let is_electing = node.readiness.has_had_controller_recently();
+    node.view.with(|view| {
+        2 * voters.iter().filter(|voter| view.is_alive(**voter)).count() > voters.len()
+            && (is_electing || view.live_leader(PartitionKey::META).is_some())
+    })
+}
+
+fn metadata_voters(node: &NodeState, image: &MetaImage) -> Vec<NodeId> {
+    let quorum = image.target_quorum(&node.config.voters).into_iter();
+    quorum.filter(|(_, votes)| *votes).map(|(member, _)| member.node).collect()
+}
+
+/// Publishes the partitions that have not been in sync since this node started, until there are none.
+pub(crate) async fn track_catch_up(broker: Rc<BrokerParts>) {
+    let (node, runtime) = (&*broker.node, &*broker.runtime);
+    if node.membership.startup.await_registration().await.is_none() {
+        return;
+    }
+    let mut images = node.metadata.subscribe();
+    while !node.membership.has_caught_up() || node.membership.needs_readmission() {
+        if images.changed().await.is_err() {
+            return;
+        }
+    }
+    let mut pending = assigned_partitions(&node.image(), node.config.node);
+    let (mut progress_ms, mut pause_ms) = (runtime.now_ms(), 1);
+    loop {
+        let (voting, image) = (voting_replicas(&broker, pending.clone()).await, node.image());
+        let is_in_sync = |key| voting.get(&key).is_some_and(|replica| replica.is_in_sync);
+        let count_before = pending.len();
+        pending = pending
+            .iter()
+            .copied()
+            .filter(|key| !is_in_sync(*key) && needs_vote(node, &image, *key))
+            .collect();
+        let may_progress = pending.len() < count_before
+            || not_serving_reason(node).is_some()
+            || node.view.with(|view| pending.iter().any(|key| may_have_leader(view, &image, *key)));
+        if may_progress {
+            progress_ms = runtime.now_ms();
+        } else if runtime.now_ms() >= progress_ms + limits::ELECTION_GRACE_MS {
+            let summary = "not waiting for partitions that have no leader".to_owned();
+            let problem = HealthProblem { summary, partitions: std::mem::take(&mut pending).to_vec() };
+            tracing::warn!(node = node.config.node.0, "{}", problem.describe(&image, |_| true));
+        }
+        node.readiness.set_pending_partitions(pending.clone());
+        if pending.is_empty() {
+            return;
+        }
+        runtime.sleep_until(runtime.now_ms() + pause_ms).await;
+        pause_ms = (2 * pause_ms).min(limits::CATCH_UP_POLL_MS);
+    }
+}
+
+/// Whether a group lacks a voter without this node. That is not so for a replica that is being moved here, which
+/// can take hours, because the replica that it replaces still votes.
+fn needs_vote(node: &NodeState, image: &MetaImage, key: PartitionKey) -> bool {
+    let own = node.config.node;
+    if key == PartitionKey::META {
+        return metadata_voters(node, image).contains(&own);
+    }
+    image.assignment(key).is_some_and(|assignment| {
+        let is_moving_here =
+            assignment.adding.contains(&own) && assignment.adding.len() <= assignment.removing.len();
+        assignment.replicas.contains(&own) && !is_moving_here
+    })
+}
+
+/// Whether a partition has a leader, or has a replica on a node that the controller reaches but that has not
+/// connected to this node yet. Such a node may be the leader, and still have this node's old address in its DNS cache.
+fn may_have_leader(view: &ClusterView, image: &MetaImage, key: PartitionKey) -> bool {
+    let is_not_connected = |peer: &NodeId| !view.is_alive(*peer) && view.is_in_isr(PartitionKey::META, *peer);
+    view.live_leader(key).is_some()
+        || image.assignment(key).is_none_or(|assignment| assignment.replicas.iter().any(is_not_connected))
+}

@@ -1,0 +1,94 @@
+//! Determines whether stopping this node now would cost a partition or the metadata quorum its majority.
+//!
+//! A group tolerates the stop if a majority of its voters is on other nodes and in sync. A voter that lags does
+//! not count, because writes would stall until it has caught up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chronik_metadata::removal::format_nodes_with_verb;
+use chronik_wire::types::NodeId;
+
+use super::peers::ReplicaReports;
+use super::problem::{HealthProblem, count_groups};
+use super::replicas::{ReplicaHealth, assigned_partitions, voting_replicas};
+use crate::api::parts::BrokerParts;
+use crate::limits;
+
+/// Returns why this node must keep running, or `None` if it can be stopped.
+pub(crate) async fn unsafe_to_stop_reason(broker: &BrokerParts) -> Option<HealthProblem> {
+    let (node, own) = (&*broker.node, broker.node.config.node);
+    let deadline_ms = broker.runtime.now_ms() + limits::HEALTH_QUERY_TIMEOUT_MS;
+    if broker.controller.pass_metadata_gate(deadline_ms).await.is_err() {
+        return Some(format!("node {own} is not known to be safe to stop: it cannot reach a majority of the metadata quorum").into());
+    }
+    let reports = ReplicaReports::collect(broker, own).await;
+    let (mut partitions, mut has_small_groups) = (Vec::new(), false);
+    let mut unhealthy: BTreeMap<NodeId, ReplicaHealth> = BTreeMap::new();
+    for (key, replica) in voting_replicas(broker, assigned_partitions(&node.image(), own)).await {
+        let peers = || replica.voters.iter().copied().filter(|voter| *voter != own);
+        let others: Vec<ReplicaHealth> = peers().map(|peer| reports.health(node, key, peer)).collect();
+        if loses_majority(&others) {
+            partitions.push(key);
+            has_small_groups |= others.len() < 2;
+            unhealthy.extend(peers().zip(others).filter(|(_, health)| *health != ReplicaHealth::InSync));
+        }
+    }
+    if partitions.is_empty() {
+        return None;
+    }
+    let (groups, causes) = (count_groups(&partitions), describe_causes(&unhealthy, has_small_groups));
+    let summary =
+        format!("node {own} is not safe to stop: {groups} would have no in-sync majority, because {causes}");
+    Some(HealthProblem { summary, partitions })
+}
+
+/// Whether a group needs this node's voter, given the health of all its `others`. A group that is offline even
+/// with this node has no majority to lose, and must not block every restart.
+fn loses_majority(others: &[ReplicaHealth]) -> bool {
+    let is_majority = |count: usize| 2 * count > others.len() + 1;
+    let at_least = |required| others.iter().filter(|health| **health >= required).count();
+    is_majority(1 + at_least(ReplicaHealth::Unknown)) && !is_majority(at_least(ReplicaHealth::InSync))
+}
+
+fn describe_causes(unhealthy: &BTreeMap<NodeId, ReplicaHealth>, has_small_groups: bool) -> String {
+    let mut causes = Vec::new();
+    for (health, state) in [
+        (&[ReplicaHealth::Unreachable, ReplicaHealth::Unknown][..], "down or not responding"),
+        (&[ReplicaHealth::NotVoting], "not voting"),
+        (&[ReplicaHealth::Lagging], "not in sync"),
+    ] {
+        let nodes: BTreeSet<NodeId> =
+            unhealthy.keys().copied().filter(|node| health.contains(&unhealthy[node])).collect();
+        if !nodes.is_empty() {
+            causes.push(format!("{} {state}", format_nodes_with_verb(&nodes)));
+        }
+    }
+    if has_small_groups {
+        causes.push("fewer than 3 voting replicas tolerate no outage".to_owned());
+    }
+    causes.join(" and ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ReplicaHealth::*;
+    use super::*;
+
+    #[test]
+    fn only_in_sync_voters_replace_this_node() {
+        for others in
+            [&[][..], &[InSync], &[InSync, Lagging], &[Lagging, Unreachable], &[InSync, InSync, NotVoting]]
+        {
+            assert!(loses_majority(others), "{others:?}");
+        }
+        assert!(loses_majority(&[Unknown, Unreachable]));
+        assert!(!loses_majority(&[InSync, InSync]));
+        assert!(!loses_majority(&[InSync, InSync, InSync, Unreachable]));
+    }
+
+    #[test]
+    fn an_offline_group_has_no_majority_to_lose() {
+        assert!(!loses_majority(&[Unreachable]));
+        assert!(!loses_majority(&[NotVoting, Unreachable]));
+    }
+}

@@ -1,0 +1,196 @@
+//! The cluster as it is reported to one client: the live brokers, their addresses, and the partition leaders.
+//!
+//! Each response that describes the cluster is built from one view, which is taken after the read gate of the
+//! metadata group. On a connection to the pinned address, the view lists only this node, as the leader of
+//! every partition that it hosts. If the gate could not be passed, this node may be partitioned from the
+//! others, so it omits itself from the brokers and lists all the others.
+
+use std::sync::Arc;
+
+use chronik_metadata::{Assignment, Broker as Registration, Endpoint, MetaImage, Topic};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
+
+use crate::api::request::Context;
+use crate::shard::internal_rpc::controller::ControllerClient;
+use crate::state::cluster::shared_view::SharedView;
+
+/// The cluster metadata from which one response is built.
+pub(crate) struct MetadataView {
+    pub(crate) image: Arc<MetaImage>,
+    /// Whether the read gate was passed. Only then can the response state that a topic does not exist, or
+    /// that this node is live.
+    pub(crate) has_passed_gate: bool,
+    /// The node that serves the request.
+    node: NodeId,
+    pinned: bool,
+    listener: Option<Arc<str>>,
+}
+
+/// A broker as it is listed in a response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ListedBroker {
+    pub(crate) id: NodeId,
+    pub(crate) endpoint: Endpoint,
+    pub(crate) rack: Option<String>,
+    pub(crate) is_live: bool,
+}
+
+/// A partition as it is listed in a response.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ListedPartition {
+    pub(crate) error_code: ErrorCode,
+    pub(crate) index: i32,
+    pub(crate) leader_id: i32,
+    pub(crate) leader_epoch: i32,
+    pub(crate) replicas: Vec<i32>,
+    pub(crate) isr: Vec<i32>,
+    pub(crate) offline: Vec<i32>,
+}
+
+/// The value that the Kafka protocol uses for an unknown node id or leader epoch.
+const UNKNOWN: i32 = -1;
+
+impl MetadataView {
+    /// Tries to pass the metadata read gate, and returns the view for the request.
+    pub(crate) async fn for_request(context: &Context) -> MetadataView {
+        let gate_result =
+            context.broker.controller.pass_metadata_gate(context.metadata_gate_deadline_ms()).await;
+        if let Err(error) = &gate_result {
+            tracing::debug!(node = context.broker.node.config.node.0, %error, "responding with possibly stale metadata");
+        }
+        MetadataView {
+            image: context.broker.node.image(),
+            has_passed_gate: gate_result.is_ok(),
+            node: context.broker.node.config.node,
+            pinned: context.connection.pinned,
+            listener: context.connection.listener.clone(),
+        }
+    }
+
+    /// Returns the brokers to list, sorted by id: the live ones, and with `include_down` also those that are
+    /// down. On the pinned address, it returns only this node. If the read gate was not passed, it returns
+    /// all other brokers as live, or this node if it is the only one.
+    pub(crate) fn list_brokers(&self, view: &SharedView, include_down: bool) -> Vec<ListedBroker> {
+        let own = self.node;
+        if self.pinned {
+            let listener_endpoint =
+                self.listener.as_deref().and_then(|name| self.image.endpoint_of(own, Some(name)));
+            return self
+                .image
+                .brokers
+                .get(&own)
+                .map(|own| pinned_broker(own, listener_endpoint))
+                .into_iter()
+                .collect();
+        }
+        let live = view.with(|view| view.live_nodes());
+        let to_listed = |registration: &Registration, is_live| ListedBroker {
+            id: registration.id,
+            endpoint: self
+                .image
+                .endpoint_of(registration.id, self.listener.as_deref())
+                .unwrap_or(&registration.endpoint)
+                .clone(),
+            rack: registration.rack.clone(),
+            is_live,
+        };
+        let registered = self.image.brokers.values();
+        if self.has_passed_gate {
+            return registered
+                .map(|registration| to_listed(registration, live.contains(&registration.id)))
+                .filter(|listed| listed.is_live || include_down)
+                .collect();
+        }
+        let is_only_broker = self.image.brokers.len() <= 1;
+        registered
+            .filter(|registration| registration.id != own || is_only_broker)
+            .map(|registration| to_listed(registration, true))
+            .collect()
+    }
+
+    /// Returns the node id of the controller, or -1 if the controller is unknown or down, or the read gate
+    /// was not passed. On the pinned address, it always returns this node's id.
+    pub(crate) async fn controller_id(&self, controller: &ControllerClient, view: &SharedView) -> i32 {
+        if self.pinned {
+            return self.node.0;
+        }
+        match controller.controller_node().await {
+            Some(node) if self.has_passed_gate && view.with(|view| view.is_alive(node)) => node.0,
+            _ => UNKNOWN,
+        }
+    }
+
+    /// Returns up to `count` partitions of `topic`, starting at index `from`.
+    pub(crate) fn list_partitions(
+        &self,
+        view: &SharedView,
+        topic: &Topic,
+        from: usize,
+        count: usize,
+    ) -> Vec<ListedPartition> {
+        let indexed = (0..).zip(&topic.partitions).skip(from).take(count);
+        indexed.map(|(index, assignment)| self.describe_partition(view, topic, index, assignment)).collect()
+    }
+
+    fn describe_partition(
+        &self,
+        view: &SharedView,
+        topic: &Topic,
+        index: i32,
+        assignment: &Assignment,
+    ) -> ListedPartition {
+        let key = PartitionKey::new(topic.id, PartitionIndex(index));
+        let own = self.node;
+        view.with(|view| {
+            let known = view.leadership(key);
+            let leader_epoch = known.map_or(UNKNOWN, |known| known.epoch.0);
+            let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect::<Vec<_>>();
+            if self.pinned {
+                let only_this_node: Vec<i32> = ids(&[own]);
+                let hosted = assignment.replicas.contains(&own);
+                return ListedPartition {
+                    error_code: if hosted { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
+                    index,
+                    leader_id: if hosted { own.0 } else { UNKNOWN },
+                    leader_epoch,
+                    replicas: if hosted { only_this_node.clone() } else { Vec::new() },
+                    isr: if hosted { only_this_node } else { Vec::new() },
+                    offline: Vec::new(),
+                };
+            }
+            let leader = view.live_leader(key).map(|(leader, _)| leader);
+            // As in Kafka, a removed broker stays listed as an offline replica until it is replaced, so that every tool
+            // counts the partition as under-replicated.
+            let vacancies = || {
+                assignment.vacancies().filter(|node| !assignment.replicas.contains(node)).map(|node| node.0)
+            };
+            ListedPartition {
+                error_code: if leader.is_some() { ErrorCode::NONE } else { ErrorCode::LEADER_NOT_AVAILABLE },
+                index,
+                leader_id: leader.map_or(UNKNOWN, |leader| leader.0),
+                leader_epoch,
+                replicas: assignment.replicas.iter().map(|node| node.0).chain(vacancies()).collect(),
+                isr: known.map_or_else(Vec::new, |known| ids(&known.isr)),
+                offline: assignment
+                    .replicas
+                    .iter()
+                    .filter(|node| !view.is_alive(**node))
+                    .map(|node| node.0)
+                    .chain(vacancies())
+                    .collect(),
+            }
+        })
+    }
+}
+
+/// Returns this node's entry for a client of the pinned address. It prefers the endpoint of the connection's
+/// named listener, then the pinned address, then the default address.
+fn pinned_broker(own: &Registration, listener_endpoint: Option<&Endpoint>) -> ListedBroker {
+    ListedBroker {
+        id: own.id,
+        endpoint: listener_endpoint.or(own.pinned.as_ref()).unwrap_or(&own.endpoint).clone(),
+        rack: own.rack.clone(),
+        is_live: true,
+    }
+}

@@ -1,0 +1,26 @@
+//! The top layer: everything that serves a request, and therefore needs [`parts::BrokerParts`] or a
+//! [`request::Context`]. `dispatch` selects one of the `handlers`, and `execution` runs it. Code that several
+//! handlers share is grouped by subject.
+
+mod admin;
+mod authentication;
+pub(crate) mod authorization;
+mod coordinator_routing;
+pub(crate) mod dispatch;
+mod execution;
+pub(crate) mod features;
+mod fetch;
+mod handlers;
+pub mod health;
+pub mod inspection;
+mod interception;
+mod metadata_view;
+pub(crate) mod parts;
+pub(crate) mod peer_messages;
+mod permissions;
+mod produce;
+pub(crate) mod request;
+pub(crate) mod required_permissions;
+mod share_groups;
+mod topic_configs;
+mod versions;

@@ -1,0 +1,79 @@
+//! Dispatches messages from other nodes to the components that handle them.
+
+use std::rc::Rc;
+
+use chronik_wire::types::NodeId;
+
+use crate::api::parts::BrokerParts;
+use crate::limits;
+use crate::state::internal_rpc::calls::CallResponse;
+use crate::state::internal_rpc::message::NodeMessage;
+
+/// Passes a message from another node to its handler. Runs on shard 0.
+pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
+    let BrokerParts { node, runtime, cluster, controller, peers, removal, .. } = &**broker;
+    match message {
+        NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
+            cluster.on_level_report(from, levels);
+            cluster.on_heartbeat(from, incarnation, leadership_version);
+        }
+        NodeMessage::VoterStatusRequest { incarnation } => cluster.on_voter_status_request(from, incarnation),
+        NodeMessage::VoterStatusReply { incarnation, directory, members, levels } => {
+            cluster.on_voter_status_reply(from, incarnation, directory, &members, levels);
+        }
+        NodeMessage::DiskHistory { incarnation, directory, lineage } => {
+            cluster.on_disk_history(from, incarnation, directory, &lineage);
+        }
+        NodeMessage::DiskHistoryReply { incarnation, checked, missing } => {
+            cluster.on_disk_history_reply(from, incarnation, checked, missing);
+        }
+        NodeMessage::LeadershipRequest => cluster.send_leaderships(from),
+        NodeMessage::Leadership { from_version, to_version, changes } => {
+            cluster.on_leadership_announcement(from, from_version, to_version, &changes);
+        }
+        NodeMessage::ControllerCall { call_id, command } => {
+            runtime.spawn(Box::pin(Rc::clone(controller).handle_call(from, call_id, command)));
+        }
+        NodeMessage::AwaitTopics { call_id, applied, topics } => {
+            let broker = Rc::clone(broker);
+            runtime.spawn(Box::pin(async move {
+                let deadline_ms = broker.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
+                if broker.controller.await_topics_locally(applied, &topics, deadline_ms).await {
+                    broker.node.rpc.send(from, NodeMessage::AwaitTopicsReply { call_id });
+                }
+            }));
+        }
+        NodeMessage::QuorumStatusRequest { call_id, applied } => {
+            let has_reached_target = removal.has_metadata_group_reached_target(applied);
+            node.rpc.send(from, NodeMessage::QuorumStatusReply { call_id, has_reached_target });
+        }
+        NodeMessage::ForwardRequest { call_id, client, frame } => {
+            peers.on_forwarded_request(from, call_id, client, frame)
+        }
+        NodeMessage::SurveyRequest { call_id, applied, partitions } => {
+            runtime.spawn(Box::pin(Rc::clone(controller).serve_survey(from, call_id, applied, partitions)));
+        }
+        NodeMessage::RegistryRead { call_id, from: offset } => {
+            runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_read(from, call_id, offset)));
+        }
+        NodeMessage::RegistryWrite { call_id, command } => {
+            // A duplicate deletion could delete a version that was registered after the original.
+            if peers.is_first_delivery(from, call_id) {
+                runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_write(from, call_id, command)));
+            }
+        }
+        NodeMessage::AwaitTopicsReply { call_id } => node.rpc.calls.complete(call_id, CallResponse::Done),
+        NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {
+            node.rpc.calls.complete(
+                call_id,
+                if has_reached_target { CallResponse::Done } else { CallResponse::Rejected },
+            );
+        }
+        NodeMessage::ControllerReply { call_id, reply: bytes }
+        | NodeMessage::SurveyReply { call_id, reply: bytes }
+        | NodeMessage::RegistryReply { call_id, reply: bytes }
+        | NodeMessage::ForwardReply { call_id, frame: bytes } => {
+            node.rpc.calls.complete(call_id, bytes.map_or(CallResponse::Rejected, CallResponse::Bytes));
+        }
+    }
+}

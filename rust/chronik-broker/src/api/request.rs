@@ -1,0 +1,79 @@
+//! The context that accompanies a request through the broker, and the result types of dispatch and handlers.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::api::parts::BrokerParts;
+use crate::api::permissions::Permissions;
+use crate::limits;
+use crate::state::connection::{CloseReason, Connection};
+use crate::state::release::Release;
+use crate::state::timeline::RequestTrace;
+
+/// The information that a handler receives in addition to the request message.
+#[derive(Clone)]
+pub(crate) struct Context {
+    /// The components of this shard's broker.
+    pub(crate) broker: Rc<BrokerParts>,
+    /// The connection on which the request arrived.
+    pub(crate) connection: Connection,
+    /// The client's permissions.
+    pub(crate) permissions: Permissions,
+    /// The API version of the request.
+    pub(crate) version: i16,
+    /// The client id from the request header.
+    pub(crate) client_id: Option<String>,
+    /// The monotonic arrival time, from which the request's deadlines are computed.
+    pub(crate) arrived_ms: u64,
+    /// The size of the request, including its header.
+    pub(crate) frame_bytes: usize,
+    /// The request's trace, if the request is recorded on a timeline (a test cluster's event history).
+    pub(crate) trace: Option<RequestTrace>,
+}
+
+/// The result of dispatching a frame: the chunks of the response frame, no response (`acks=0`), or a reason
+/// to close the connection.
+pub(crate) type DispatchResult = Result<Option<Vec<Bytes>>, CloseReason>;
+
+/// The result of a handler: a response, no response (`acks=0`), or a reason to close the connection.
+pub(crate) type HandlerResult<T> = Result<Option<T>, CloseReason>;
+
+impl Context {
+    /// Returns the Kafka release that the node presents to the sender of this request.
+    pub(crate) fn kafka_release(&self) -> Release {
+        self.broker.node.release_for(&self.connection)
+    }
+
+    /// Adds a step to the request's trace. `text` describes what the request does or waits for from now on.
+    pub(crate) fn add_trace_step(&self, text: &'static str) {
+        if let Some(trace) = &self.trace {
+            trace.add_step(self.broker.runtime.now_us(), text);
+        }
+    }
+
+    /// Returns the deadline of a request with a timeout field. The timeout is clamped between 0 and
+    /// [`limits::REQUEST_TIMEOUT_MS_MAX`].
+    pub(crate) fn deadline_ms(&self, timeout_ms: i32) -> u64 {
+        let timeout_ms = u64::try_from(timeout_ms).unwrap_or(0).min(limits::REQUEST_TIMEOUT_MS_MAX);
+        self.arrived_ms + timeout_ms
+    }
+
+    /// Returns the deadline of an admin request without a timeout field.
+    pub(crate) fn admin_deadline_ms(&self) -> u64 {
+        self.arrived_ms + limits::ADMIN_TIMEOUT_MS
+    }
+
+    /// Returns the deadline at the metadata read gate for requests that describe the cluster. A partitioned
+    /// node must fail them quickly, or its clients never turn to the other nodes. Six peer timeouts are ample
+    /// for an election. The timeout never exceeds `gate_cap_ms`.
+    pub(crate) fn metadata_gate_deadline_ms(&self) -> u64 {
+        let config = &self.broker.node.config;
+        self.arrived_ms + config.gate_cap_ms.min(limits::METADATA_GATE_PEER_TIMEOUTS * config.peer_timeout_ms)
+    }
+
+    /// Returns the latest deadline at a read gate, which is `gate_cap_ms` after the request's arrival.
+    pub(crate) fn gate_deadline_ms(&self) -> u64 {
+        self.arrived_ms + self.broker.node.config.gate_cap_ms
+    }
+}

@@ -1,0 +1,103 @@
+//! Confirms at the read gate that this node leads the partitions of a share request, and builds leader hints
+//! for those that it does not lead.
+
+use chronik_replica::{GateError, GatePass, Role};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::error_response::TopicNameOrId;
+use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
+use chronik_wire::types::{LeaderEpoch, PartitionIndex, PartitionKey};
+use tokio::sync::oneshot;
+
+use crate::api::fetch::leader_hint::{current_leader_hint, leader_endpoints};
+use crate::api::request::Context;
+use crate::shard::errors;
+use crate::shard::metadata::lookup::PartitionLookupError;
+use crate::state::hosts::{HostReply, Hosts};
+use crate::state::share_groups::sessions::SessionPartition;
+
+/// The Fetch version whose read gate error codes are used for share requests. Every share group client
+/// handles them.
+const FETCH_VERSION_FOR_GATE_ERRORS: i16 = 18;
+
+type EnteredGate = HostReply<Result<oneshot::Receiver<Result<GatePass, GateError>>, ErrorCode>>;
+
+/// Returns the epoch in which this node leads each partition, confirmed by a read gate pass that starts after
+/// this call. All gates are entered before any is awaited.
+pub(crate) async fn confirm_leadership(
+    context: &Context,
+    partitions: &[SessionPartition],
+    deadline_ms: u64,
+) -> Vec<Result<(PartitionKey, LeaderEpoch), ErrorCode>> {
+    let requested: Vec<(TopicNameOrId, i32)> =
+        partitions.iter().map(|(topic, partition)| (TopicNameOrId::Id(*topic), *partition)).collect();
+    let broker = &context.broker;
+    let enter = |_, _: &_, target: crate::shard::metadata::lookup::ResolvedPartition| {
+        (target.key, enter_gate(&broker.hosts, target.key, deadline_ms))
+    };
+    let gates = broker.lookup.resolve_partitions(deadline_ms, &requested, enter).await;
+    let mut led = Vec::with_capacity(gates.len());
+    for gate in gates {
+        led.push(match gate {
+            Ok((key, gate)) => await_gate(&broker.hosts, key, gate).await.map(|epoch| (key, epoch)),
+            Err(PartitionLookupError::Unknown(code)) => Err(code),
+            Err(PartitionLookupError::Unconfirmed) => Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+        });
+    }
+    led
+}
+
+/// Returns a leader hint for each partition and the addresses of the hinted leaders. Only partitions that
+/// failed with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH get a real hint, and none does on the pinned
+/// address, whose clients know only this node.
+pub(crate) fn leader_hints(
+    context: &Context,
+    partitions: impl Iterator<Item = (SessionPartition, ErrorCode)>,
+) -> (Vec<LeaderIdAndEpoch>, Vec<NodeEndpoint>) {
+    let hints: Vec<LeaderIdAndEpoch> = partitions
+        .map(|((topic, partition), code)| {
+            let leader_moved_codes = [ErrorCode::NOT_LEADER_OR_FOLLOWER, ErrorCode::FENCED_LEADER_EPOCH];
+            if context.connection.pinned || !leader_moved_codes.contains(&code) {
+                // Send zeros for "no hint", because unlike in Produce and Fetch, this field has no default
+                // value for "unknown".
+                return LeaderIdAndEpoch { leader_id: 0, leader_epoch: 0 };
+            }
+            current_leader_hint(
+                &context.broker.node.view,
+                PartitionKey::new(topic, PartitionIndex(partition)),
+            )
+        })
+        .collect();
+    let known_leaders: Vec<LeaderIdAndEpoch> =
+        hints.iter().filter(|hint| hint.leader_epoch > 0).cloned().collect();
+    (
+        hints,
+        leader_endpoints(
+            &context.broker.node.image(),
+            &known_leaders,
+            context.connection.listener.as_deref(),
+        ),
+    )
+}
+
+fn enter_gate(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> EnteredGate {
+    hosts.run_on_host(key, move |host| {
+        let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
+        if view.role != Role::Leader {
+            return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        }
+        Ok(host.enter_gate(key, deadline_ms))
+    })
+}
+
+async fn await_gate(hosts: &Hosts, key: PartitionKey, gate: EnteredGate) -> Result<LeaderEpoch, ErrorCode> {
+    let not_leader = ErrorCode::NOT_LEADER_OR_FOLLOWER;
+    let gate = gate.await.map_err(|_| not_leader)??;
+    let passed = gate.await.map_err(|_| not_leader)?;
+    passed.map_err(|error| errors::from_fetch_gate_error(error.kind, FETCH_VERSION_FOR_GATE_ERRORS))?;
+    let led = hosts.run_on_host(key, move |host| {
+        let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
+        let leads = view.role == Role::Leader && view.is_established_leader && !view.stopped;
+        if leads { Ok(view.leader_epoch) } else { Err(not_leader) }
+    });
+    led.await.map_err(|_| not_leader)?
+}

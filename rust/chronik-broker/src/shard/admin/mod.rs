@@ -1,0 +1,5 @@
+//! Creates and deletes topics, adds partitions and alters the configuration, through the controller.
+
+pub(crate) mod configs;
+mod partitions;
+pub(crate) mod topics;

@@ -1,0 +1,273 @@
+//! Creates and deletes topics, for the request handlers, for automatic topic creation by Metadata, and for
+//! code that embeds a broker.
+//!
+//! A topic is reported as created only after every live node knows the leader of each of its partitions, and
+//! as deleted only after every live node has applied the deletion. The client's next request therefore works
+//! on any node.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chronik_metadata::config_catalogue;
+use chronik_metadata::{
+    Action, CreateTopics, CreatedTopic, DeleteTopics, DeletedTopic, ItemError, MetaImage, NewTopic,
+    ReplyBody, TopicDefaults, TopicRef,
+};
+use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::types::TopicId;
+
+use crate::shard::errors;
+use crate::shard::internal_rpc::controller::{ControllerClient, ControllerError};
+use crate::shard::metadata::topics::is_internal;
+use crate::state::cluster::shared_view::SharedView;
+use crate::state::config::BrokerConfig;
+use crate::state::metadata::MetadataState;
+use crate::state::runtime::{Runtime, random_u128};
+
+/// The name and creation result of each topic, in request order.
+pub type CreateTopicResults = Vec<(String, Result<CreatedTopic, ItemError>)>;
+/// The name or id and the deletion result of each topic, in request order.
+pub type DeleteTopicResults = Vec<(TopicRef, Result<DeletedTopic, ItemError>)>;
+
+/// The name of Kafka's KRaft metadata log, which is reserved and cannot be used for a topic.
+const METADATA_LOG: &str = "__cluster_metadata";
+
+/// Rejects a name that differs from an existing topic's name only in `.` and `_`, because their metric names
+/// would collide.
+pub(crate) fn check_name_collision(image: &MetaImage, name: &str) -> Result<(), ItemError> {
+    match image.find_colliding_topic(name) {
+        Some(other) => {
+            let message = format!(
+                "Topic '{name}' collides with existing topic: {}. Names must differ in more than '.' and '_'.",
+                other.name
+            );
+            Err(ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message })
+        }
+        None => Ok(()),
+    }
+}
+
+/// Rejects a new topic if it is internal, if its name collides with another topic's, or if its configs are
+/// invalid.
+pub(crate) fn check_new_topic(image: &MetaImage, topic: &NewTopic) -> Result<(), ItemError> {
+    if topic.name == METADATA_LOG {
+        let message = format!("Creation of internal topic {METADATA_LOG} is prohibited.");
+        return Err(ItemError { code: ErrorCode::INVALID_REQUEST, message });
+    }
+    if is_internal(image, &topic.name) {
+        let message = format!(
+            "Creation of internal topic {} is prohibited. The brokers create it on first use.",
+            topic.name
+        );
+        return Err(ItemError { code: ErrorCode::INVALID_TOPIC_EXCEPTION, message });
+    }
+    check_name_collision(image, &topic.name)?;
+    let configs = topic.configs.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
+    config_catalogue::check_additional_topic_rules(&configs.collect())
+}
+
+/// Creates topics, adds partitions and deletes topics through the controller.
+pub(crate) struct TopicAdmin {
+    config: Arc<BrokerConfig>,
+    pub(super) metadata: Arc<MetadataState>,
+    pub(super) view: Arc<SharedView>,
+    pub(super) controller: Rc<ControllerClient>,
+    runtime: Rc<dyn Runtime>,
+}
+
+impl TopicAdmin {
+    pub(crate) fn new(
+        config: Arc<BrokerConfig>,
+        metadata: Arc<MetadataState>,
+        view: Arc<SharedView>,
+        controller: Rc<ControllerClient>,
+        runtime: Rc<dyn Runtime>,
+    ) -> TopicAdmin {
+        TopicAdmin { config, metadata, view, controller, runtime }
+    }
+
+    /// Creates each of `topics` independently, and waits until every live node can serve them. A topic
+    /// without an id is assigned one. With `validate_only`, nothing is changed or proposed.
+    ///
+    /// A topic gets REQUEST_TIMED_OUT if it was created but some live node does not know its leaders by
+    /// `deadline_ms`.
+    pub(crate) async fn create(
+        &self,
+        mut topics: Vec<NewTopic>,
+        validate_only: bool,
+        deadline_ms: u64,
+    ) -> CreateTopicResults {
+        if topics.is_empty() {
+            return CreateTopicResults::new();
+        }
+        for topic in topics.iter_mut().filter(|topic| topic.id == TopicId::ZERO) {
+            topic.id = self.generate_topic_id();
+            if is_injected(Mutant::TopicIdReused) {
+                topic.id = TopicId(topic.name.bytes().fold(1, |id, byte| id << 8 | u128::from(byte)));
+            }
+        }
+        let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
+        let outcomes = if validate_only {
+            self.dry_run_creation(topics, deadline_ms).await
+        } else {
+            self.submit_creation(topics, deadline_ms).await
+        };
+        match outcomes {
+            Ok(outcomes) => outcomes,
+            Err(error) => names.into_iter().map(|name| (name, Err(error.clone()))).collect(),
+        }
+    }
+
+    /// Deletes each of `topics` independently, and waits until every live node has applied the deletion.
+    ///
+    /// A topic gets REQUEST_TIMED_OUT if it was deleted but some live node has not applied the deletion by
+    /// `deadline_ms`.
+    pub(crate) async fn delete(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
+        let rejections = self.deletion_rejections(&topics);
+        let valid: Vec<TopicRef> = topics
+            .iter()
+            .zip(&rejections)
+            .filter(|(_, rejection)| rejection.is_none())
+            .map(|(topic, _)| topic.clone())
+            .collect();
+        let mut outcomes = self.submit_deletion(valid, deadline_ms).await.into_iter();
+        let outcome = |rejection: Option<ItemError>| match rejection {
+            Some(error) => Err(error),
+            None => outcomes.next().map_or_else(|| Err(missing_result_error()), |(_, outcome)| outcome),
+        };
+        let outcomes: Vec<_> = rejections.into_iter().map(outcome).collect();
+        topics.into_iter().zip(outcomes).collect()
+    }
+
+    /// Returns a random topic id that is not one of the reserved ids.
+    fn generate_topic_id(&self) -> TopicId {
+        loop {
+            let id = TopicId(random_u128(&*self.runtime));
+            if id != TopicId::ZERO && id != TopicId::META {
+                return id;
+            }
+        }
+    }
+
+    /// Builds the action that creates `topics` with this node's defaults, with leaders among the nodes that
+    /// it considers live.
+    fn build_create_topics_action(&self, topics: Vec<NewTopic>) -> Action {
+        let settings = self.config.settings(&self.metadata.image());
+        Action::CreateTopics(CreateTopics {
+            topics,
+            live: self.view.with(|view| view.live_nodes()),
+            defaults: TopicDefaults {
+                partitions: settings.num_partitions,
+                replication_factor: settings.default_replication_factor,
+            },
+        })
+    }
+
+    /// Returns the reply that the controller would give, computed from this node's metadata after passing the
+    /// read gate.
+    async fn dry_run_creation(
+        &self,
+        topics: Vec<NewTopic>,
+        deadline_ms: u64,
+    ) -> Result<CreateTopicResults, ItemError> {
+        let checked = self.controller.dry_run(self.build_create_topics_action(topics), deadline_ms).await;
+        match checked.map_err(|error| errors::to_item_error(&error))?.body {
+            ReplyBody::TopicsCreated(outcomes) => Ok(outcomes),
+            other => Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&other))),
+        }
+    }
+
+    async fn submit_creation(
+        &self,
+        topics: Vec<NewTopic>,
+        deadline_ms: u64,
+    ) -> Result<CreateTopicResults, ItemError> {
+        let reply = self
+            .controller
+            .call(self.build_create_topics_action(topics), deadline_ms)
+            .await
+            .map_err(|error| errors::to_item_error(&error))?;
+        let ReplyBody::TopicsCreated(mut outcomes) = reply.body else {
+            return Err(errors::to_item_error(&ControllerError::from_unexpected_reply(&reply.body)));
+        };
+        let ids: Vec<TopicId> =
+            outcomes.iter().filter_map(|(_, outcome)| Some(outcome.as_ref().ok()?.id)).collect();
+        if !self.controller.await_topics_on_live_nodes(reply.offset, &ids, deadline_ms).await {
+            for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
+                *outcome = Err(timeout_error(
+                    "The request timed out. The topic was created, but not every broker knows its leaders yet.",
+                ));
+            }
+        }
+        Ok(outcomes)
+    }
+
+    /// Returns, for each topic, the error that rejects it before it is sent to the controller: deletion is
+    /// disabled, or the request lists the topic more than once.
+    fn deletion_rejections(&self, topics: &[TopicRef]) -> Vec<Option<ItemError>> {
+        let allowed = self.config.settings(&self.metadata.image()).delete_topics;
+        let mut occurrences: HashMap<&TopicRef, usize> = HashMap::new();
+        for topic in topics {
+            *occurrences.entry(topic).or_default() += 1;
+        }
+        let check_topic = |topic: &TopicRef| {
+            if !allowed {
+                let message =
+                    "Topic deletion is disabled. Set delete.topic.enable=true to allow it.".to_owned();
+                return Some(ItemError { code: ErrorCode::TOPIC_DELETION_DISABLED, message });
+            }
+            let is_duplicate = occurrences.get(topic).is_some_and(|occurrences| *occurrences > 1);
+            let field = if matches!(topic, TopicRef::Name(_)) { "name" } else { "id" };
+            let message = || format!("Duplicate topic {field}.");
+            is_duplicate.then(|| ItemError { code: ErrorCode::INVALID_REQUEST, message: message() })
+        };
+        topics.iter().map(check_topic).collect()
+    }
+
+    async fn submit_deletion(&self, topics: Vec<TopicRef>, deadline_ms: u64) -> DeleteTopicResults {
+        if topics.is_empty() {
+            return DeleteTopicResults::new();
+        }
+        let action = Action::DeleteTopics(DeleteTopics { topics: topics.clone() });
+        let error = match self.controller.call(action, deadline_ms).await {
+            Ok(reply) => match reply.body {
+                ReplyBody::TopicsDeleted(mut outcomes) => {
+                    if !self.controller.await_topics_on_live_nodes(reply.offset, &[], deadline_ms).await {
+                        for (_, outcome) in outcomes.iter_mut().filter(|(_, outcome)| outcome.is_ok()) {
+                            *outcome = Err(timeout_error(
+                                "The request timed out. The topic was deleted, but not every broker has applied the deletion yet.",
+                            ));
+                        }
+                    }
+                    return outcomes;
+                }
+                other => ControllerError::from_unexpected_reply(&other),
+            },
+            Err(error) => error,
+        };
+        topics.into_iter().map(|topic| (topic, Err(errors::to_item_error(&error)))).collect()
+    }
+}
+
+fn timeout_error(message: impl Into<String>) -> ItemError {
+    ItemError { code: ErrorCode::REQUEST_TIMED_OUT, message: message.into() }
+}
+
+fn missing_result_error() -> ItemError {
+    let message = "The controller returned no result for this topic.".to_owned();
+    ItemError { code: ErrorCode::UNKNOWN_SERVER_ERROR, message }
+}
+
+/// Returns a topic with the default partition count, replication factor and configs.
+pub(crate) fn topic_with_defaults(name: String) -> NewTopic {
+    NewTopic {
+        name,
+        id: TopicId::ZERO,
+        partitions: -1,
+        replication_factor: -1,
+        assignments: Vec::new(),
+        configs: Vec::new(),
+    }
+}

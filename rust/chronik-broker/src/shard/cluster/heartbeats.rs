@@ -1,0 +1,144 @@
+//! Sends and handles the node heartbeats and leadership announcements that keep the cluster view up to date.
+//! `view` describes the protocol.
+
+use chronik_replica::LeaderChange;
+use chronik_wire::types::NodeId;
+
+use super::Cluster;
+use crate::limits;
+use crate::state::internal_rpc::message::NodeMessage;
+
+impl Cluster {
+    /// Marks unresponsive peers as down, sends heartbeats and does the other periodic cluster work. Runs on
+    /// shard 0 every heartbeat interval.
+    pub(crate) fn on_heartbeat_interval(&self, now_ms: u64) {
+        let timeout_ms = self.config.peer_timeout_ms;
+        let expired = self.view.with(|view| view.expire_peers(now_ms, timeout_ms));
+        for node in expired {
+            self.on_peer_down(node, false);
+        }
+        self.replied_unknown_peers.borrow_mut().clear();
+        self.audit.renew_line_budget(now_ms);
+        self.drive_level_change();
+        self.send_heartbeats();
+        self.request_voter_status();
+    }
+
+    /// Records that a message of any kind was received from `node`.
+    pub(crate) fn record_contact(&self, node: NodeId) {
+        let now_ms = self.runtime.now_ms();
+        self.view.with(|view| view.record_contact(node, now_ms));
+    }
+
+    /// Marks a node as down without waiting for the timeout, because it is known to have crashed or stopped.
+    pub(crate) fn on_peer_stopped(&self, node: NodeId) {
+        let now_ms = self.runtime.now_ms();
+        if self.view.with(|view| view.set_alive(node, false, now_ms)) {
+            self.on_peer_down(node, true);
+        }
+    }
+
+    /// Handles a heartbeat from another node. `version` is the version of that node's leadership
+    /// announcements.
+    pub(crate) fn on_heartbeat(&self, from: NodeId, incarnation: u64, version: u64) {
+        let now_ms = self.runtime.now_ms();
+        let outcome = self.view.with(|view| view.on_heartbeat(from, incarnation, version, now_ms));
+        // Reply immediately to a peer that has just come up, so that it need not wait for the next interval.
+        //
+        // Also reply to a node that is not in this node's metadata yet. It gets no periodic heartbeats, so
+        // without these replies it would mark all peers as down and not find the controller. It gets at most
+        // one such reply per interval, so that two nodes unknown to each other do not reply to each other
+        // endlessly.
+        let is_unknown_peer = !self.peers().any(|other| other == from);
+        if outcome.came_up || (is_unknown_peer && self.replied_unknown_peers.borrow_mut().insert(from)) {
+            self.send_heartbeat(from);
+        }
+        if outcome.came_up {
+            self.membership.with_disk_history(|tracker| tracker.on_peer_up(from));
+            self.request_voter_status();
+            self.hosts.run_on_all_shards(move |host| host.on_peer_up(from));
+            self.view.notify();
+        }
+        self.announce_disk_history(from);
+        if outcome.stale {
+            self.rpc.send(from, NodeMessage::LeadershipRequest);
+        }
+    }
+
+    /// Applies leadership changes of local replicas to the view, and announces them to all peers.
+    pub(crate) fn announce_leader_changes(&self, changes: &[LeaderChange]) {
+        let (from_version, to_version) = self.view.with(|view| {
+            let before = view.own_announcement_version();
+            for change in changes {
+                view.on_local_leader_change(change);
+            }
+            (before + 1, view.own_announcement_version())
+        });
+        self.view.notify();
+        for peer in self.peers() {
+            if changes.len() <= limits::LEADERSHIP_PER_MESSAGE_MAX {
+                let changes = changes.to_vec();
+                self.rpc.send(peer, NodeMessage::Leadership { from_version, to_version, changes });
+            } else {
+                self.send_leaderships(peer);
+            }
+        }
+    }
+
+    /// Applies a peer's leadership announcement to the view.
+    pub(crate) fn on_leadership_announcement(
+        &self,
+        from: NodeId,
+        from_version: u64,
+        to_version: u64,
+        changes: &[LeaderChange],
+    ) {
+        if self.view.with(|view| view.on_leadership_announcement(from, from_version, to_version, changes)) {
+            self.view.notify();
+        }
+    }
+
+    /// Sends the complete list of partitions that this node leads to a peer, in chunks if necessary.
+    pub(crate) fn send_leaderships(&self, to: NodeId) {
+        let (version, changes) = self.view.with(|view| view.own_leaderships());
+        let mut chunks = changes.chunks(limits::LEADERSHIP_PER_MESSAGE_MAX).peekable();
+        if chunks.peek().is_none() {
+            let message =
+                NodeMessage::Leadership { from_version: 0, to_version: version, changes: Vec::new() };
+            self.rpc.send(to, message);
+        }
+        while let Some(chunk) = chunks.next() {
+            // Only the last chunk carries the version, so the peer is not up to date until it has received
+            // that chunk. This relies on the connection being FIFO: if one chunk is lost, the later ones are
+            // lost too.
+            let to_version = if chunks.peek().is_none() { version } else { 0 };
+            let message = NodeMessage::Leadership { from_version: 0, to_version, changes: chunk.to_vec() };
+            self.rpc.send(to, message);
+        }
+    }
+
+    pub(crate) fn send_heartbeats(&self) {
+        for peer in self.peers() {
+            self.send_heartbeat(peer);
+        }
+    }
+
+    fn send_heartbeat(&self, to: NodeId) {
+        let leadership_version = self.view.with(|view| view.own_announcement_version());
+        let incarnation = self.config.incarnation;
+        self.rpc.send(
+            to,
+            NodeMessage::Heartbeat {
+                incarnation,
+                leadership_version,
+                levels: self.membership.level_report(),
+            },
+        );
+    }
+
+    fn on_peer_down(&self, node: NodeId, certain: bool) {
+        tracing::info!(node = self.config.node.0, peer = node.0, certain, "peer is down");
+        self.hosts.run_on_all_shards(move |host| host.on_peer_down(node, certain));
+        self.view.notify();
+    }
+}

@@ -1,0 +1,51 @@
+//! Reads partition logs for clients without blocking the shard on disk I/O.
+//!
+//! A read first runs in non-blocking mode. If it needs data that is not in the page cache (a cold read), that
+//! data is prefetched on another thread while the shard serves other requests, and the read is then retried.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chronik_log::disk::read_non_blocking;
+use chronik_replica::Host;
+use chronik_wire::types::PartitionKey;
+
+use crate::limits;
+use crate::state::counters::{BrokerCounters, increment};
+use crate::state::hosts::{Hosts, ShardGone};
+use crate::state::runtime::Runtime;
+
+/// Reads the logs of this node's replicas, and prefetches uncached data outside the shard.
+pub(crate) struct LogReader {
+    counters: Arc<BrokerCounters>,
+    hosts: Hosts,
+    runtime: Rc<dyn Runtime>,
+}
+
+impl LogReader {
+    pub(crate) fn new(counters: Arc<BrokerCounters>, hosts: Hosts, runtime: Rc<dyn Runtime>) -> LogReader {
+        LogReader { counters, hosts, runtime }
+    }
+
+    /// Runs `read` on the host of `key`. If it needs uncached data, prefetches that data and retries,
+    /// doubling the read-ahead each time. After `COLD_READ_TRIES_MAX` attempts, the read blocks the shard.
+    /// `read` must have no side effects, because it can run several times.
+    pub(crate) async fn read<R, F>(&self, key: PartitionKey, read: F) -> Result<R, ShardGone>
+    where
+        R: Send + 'static,
+        F: FnOnce(&mut Host) -> R + Clone + Send + 'static,
+    {
+        for attempt in 0..limits::COLD_READ_TRIES_MAX {
+            let task = read.clone();
+            let (result, miss) =
+                self.hosts.run_on_host(key, move |host| read_non_blocking(|| task(host))).await?;
+            let Some(cold_range) = miss else { return Ok(result) };
+            increment(&self.counters.cold_reads);
+            let read_ahead_bytes = limits::COLD_READ_BYTES << attempt;
+            self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
+        }
+        // Every attempt missed the cache, for example because the prefetched pages were evicted. Fall back to
+        // a blocking read, so that the request completes.
+        self.hosts.run_on_host(key, read).await
+    }
+}

@@ -1,0 +1,300 @@
+//! Checks a node's data directory at startup, so that a node never mistakes missing files for a new disk.
+//!
+//! The disk identity, the replica registry and the metadata log are checked against each other. On a new disk
+//! the registry is written first, then the identity, then the metadata log. A missing registry is rebuilt
+//! from the metadata log; this is also how a directory of release 0.1 gets one. Release 0.1 does not update
+//! the registry, so it is completed in the same way after a rollback to that release. If the identity or the
+//! metadata log is missing from a used disk, the node does not start.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use chronik_log::journal::{self, ReplayMode};
+use chronik_log::{
+    Disk, DiskHistory, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage,
+    is_marked_diverged, lacks_last_segment_record, read_identity,
+};
+use chronik_replica::{ReplicaError, SyncMode};
+use chronik_wire::level::Level;
+use chronik_wire::types::{NodeId, Offset, PartitionKey};
+
+use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
+use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
+use crate::shard::partitions::reconcile::{directory_name, parse_directory_name};
+use crate::shard::stored::read_metadata;
+use crate::state::cluster::node_membership::NodeMembership;
+
+/// The directory and name of the file that an operator creates to make the next start discard corrupt data.
+const ACCEPT_DATA_LOSS: (&str, &str) = ("node", "accept-data-loss");
+const ACCEPT_ALL: &str = "all";
+
+/// The data loss that the operator has accepted, according to the content of `node/accept-data-loss`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AcceptedLoss {
+    /// The file is empty: accept loss only in partitions that have too few replicas to be repaired from
+    /// peers.
+    Irreplaceable,
+    /// The file contains `all`: accept loss in every partition, and accept disk rollbacks.
+    All,
+}
+
+const METADATA: ReplicaId = (PartitionKey::META, 0);
+
+/// Replays the journal that an unclean stop has left, and returns the number of appends that it restored. Must run
+/// before any log is read.
+///
+/// # Errors
+/// The disk fails, or the journal is corrupt and the operator has not accepted the loss.
+pub fn replay_journal(disk: &dyn Disk) -> Result<usize, LogError> {
+    let accepts_loss = read_accept_data_loss_file(disk)?.is_some_and(|content| content == ACCEPT_ALL);
+    if accepts_loss && let Err(LogError::CorruptJournal { problem }) = journal::is_replay_needed(disk) {
+        tracing::warn!("accepting data loss: {problem}");
+    }
+    journal::replay(disk, if accepts_loss { ReplayMode::Salvage } else { ReplayMode::Strict })
+}
+
+/// Returns the trimmed content of `node/accept-data-loss`, or `None` if the file does not exist.
+fn read_accept_data_loss_file(disk: &dyn Disk) -> Result<Option<String>, LogError> {
+    let (dir, name) = ACCEPT_DATA_LOSS;
+    if !disk.list(dir)?.iter().any(|found| found == name) {
+        return Ok(None);
+    }
+    let file = disk.open(dir, name)?;
+    if file.is_empty() {
+        return Ok(Some(String::new()));
+    }
+    let length = usize::try_from(file.len()).unwrap_or(usize::MAX).min(ACCEPT_DATA_LOSS_BYTES_MAX);
+    Ok(Some(String::from_utf8_lossy(&file.read_at(0, length, length)?).trim().to_owned()))
+}
+
+/// Rejects a used disk that has lost its identity, and prepares a new disk. Must run before the identity is
+/// opened, because opening creates a missing identity.
+///
+/// # Errors
+/// The identity is missing or corrupt, a recovery of the disk was interrupted, or the disk fails.
+pub fn check_identity_or_prepare_new_disk(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
+    if chronik_log::recovery_marker::read(&**disk)?.is_some() {
+        return Err(LogError::UnfinishedRecovery);
+    }
+    if read_identity(&**disk)?.is_some() {
+        return Ok(());
+    }
+    let mut replicas = replicas_with_directory(&**disk)?;
+    match ReplicaRegistry::open(Arc::clone(disk)) {
+        Ok(registry) => replicas.extend(registry.replicas()),
+        Err(error) if error.corrupt_file().is_some() => {}
+        Err(error) => return Err(error),
+    }
+    if !replicas.is_empty() {
+        return Err(missing_file_error(
+            "node/identity",
+            "the file is missing, but a node has used this data directory",
+        ));
+    }
+    ReplicaRegistry::new(Arc::clone(disk), replicas).store()
+}
+
+/// Opens the registry and registers the metadata replica. Runs after the identity is opened and before any log is.
+pub(crate) fn open_replica_registry(
+    node: NodeId,
+    membership: &NodeMembership,
+    disk: &Arc<dyn Disk>,
+    sync: SyncMode,
+) -> Result<ReplicaRegistry, ReplicaError> {
+    let registry = DataDirectory { node, membership, disk, sync }.open_registry();
+    registry.map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })
+}
+
+struct DataDirectory<'a> {
+    node: NodeId,
+    membership: &'a NodeMembership,
+    disk: &'a Arc<dyn Disk>,
+    sync: SyncMode,
+}
+
+impl DataDirectory<'_> {
+    fn open_registry(&self) -> Result<ReplicaRegistry, LogError> {
+        let is_registry_stale = self.was_last_used_by_release_0_1()?;
+        let accepted = self.read_accepted_loss()?;
+        if let Some(accepted) = accepted
+            && (accepted == AcceptedLoss::All || self.count_cluster_nodes()? < REPLICAS_MIN)
+        {
+            self.salvage_replica_log(METADATA)?;
+        }
+        let registry = match ReplicaRegistry::open(Arc::clone(self.disk)) {
+            Err(error) if error.corrupt_file().is_some() => {
+                self.rebuild_registry(BTreeSet::new(), &error.to_string())?
+            }
+            Ok(stale) if is_registry_stale => {
+                self.rebuild_registry(stale.replicas(), "release 0.1 has used this data directory")?
+            }
+            opened => opened?,
+        };
+        if registry.contains(METADATA) {
+            self.require_metadata_log()?;
+        } else {
+            registry.add(&[(METADATA, directory_name(PartitionKey::META, 0))])?;
+        }
+        if let Some(accepted) = accepted {
+            self.salvage_partitions(&registry, accepted)?;
+            if accepted == AcceptedLoss::All {
+                DiskHistory::accept_rollbacks(&**self.disk)?;
+            }
+            let (dir, name) = ACCEPT_DATA_LOSS;
+            self.disk.remove(dir, name)?;
+            self.disk.sync_dir(dir)?;
+        }
+        Ok(registry)
+    }
+
+    fn read_accepted_loss(&self) -> Result<Option<AcceptedLoss>, LogError> {
+        let Some(content) = read_accept_data_loss_file(&**self.disk)? else { return Ok(None) };
+        if content == ACCEPT_ALL {
+            return Ok(Some(AcceptedLoss::All));
+        }
+        if !content.is_empty() {
+            tracing::warn!(
+                node = self.node.0,
+                content,
+                "node/accept-data-loss must be empty or contain \"all\"; treating it as empty"
+            );
+        }
+        Ok(Some(AcceptedLoss::Irreplaceable))
+    }
+
+    /// Returns the number of nodes in the cluster, according to the identity and the readable part of the
+    /// metadata log.
+    fn count_cluster_nodes(&self) -> Result<usize, LogError> {
+        let mut nodes: BTreeSet<_> = self.membership.initial_members().into_keys().collect();
+        match read_metadata(self.disk) {
+            Ok(image) => {
+                nodes.extend(image.brokers.keys().copied());
+                nodes.retain(|node| !image.is_removed_from_cluster(*node));
+            }
+            Err(error) if error.corrupt_file().is_some() => {}
+            Err(error) => return Err(error),
+        }
+        Ok(nodes.len())
+    }
+
+    fn is_at_level_1(&self) -> bool {
+        self.membership.with_bootstrap(|bootstrap| bootstrap.stored_levels().active) == Level::V1
+    }
+
+    /// Whether release 0.1 was the last to use this directory. That release drops the record of a log's last
+    /// segment, so the metadata log then lacks it. A node that never syncs cannot detect this, because it
+    /// does not write that record either.
+    ///
+    /// Being at cluster level 1 (the formats of release 0.1) is not a sufficient reason to rebuild the
+    /// registry: a replica that was assigned just before a crash would be reported as lost.
+    fn was_last_used_by_release_0_1(&self) -> Result<bool, LogError> {
+        if !self.is_at_level_1() || self.sync == SyncMode::Never {
+            return Ok(false);
+        }
+        match lacks_last_segment_record(&**self.disk, &directory_name(PartitionKey::META, 0)) {
+            // Opening the metadata log reports the corruption.
+            Err(error) if error.corrupt_file().is_some() => Ok(false),
+            result => result,
+        }
+    }
+
+    fn require_metadata_log(&self) -> Result<(), LogError> {
+        let dir = directory_name(PartitionKey::META, 0);
+        if self.disk.list(&dir)?.is_empty() {
+            return Err(missing_file_error(&dir, "the directory of the metadata log is missing or empty"));
+        }
+        Ok(())
+    }
+
+    /// Builds a registry from `replicas` and the replicas that the local metadata log assigns to this node,
+    /// because any of those may have voted.
+    fn rebuild_registry(
+        &self,
+        mut replicas: BTreeSet<ReplicaId>,
+        cause: &str,
+    ) -> Result<ReplicaRegistry, LogError> {
+        let local_node = self.node;
+        // A disk that has not learned the members of its cluster has never voted.
+        if !self.membership.with_bootstrap(|bootstrap| bootstrap.initial_members().is_empty()) {
+            self.require_metadata_log()?;
+            let image = read_metadata(self.disk)?;
+            let is_at_level_1 = self.is_at_level_1();
+            for (key, _, assignment) in image.partitions_on_node(local_node) {
+                let Some(member) = assignment.member(local_node) else { continue };
+                // Release 0.1 creates a directory only at the first write, so a missing one proves no loss. Assume a
+                // loss only where the cluster can replace the replica.
+                if !is_at_level_1
+                    || assignment.target_members().count() >= REPLICAS_MIN
+                    || !self.disk.list(&directory_name(key, member.generation))?.is_empty()
+                {
+                    replicas.insert((key, member.generation));
+                }
+            }
+            replicas.insert(METADATA);
+        }
+        tracing::info!(node = local_node.0, %cause, "rebuilding the list of this node's replicas from its metadata log");
+        let registry = ReplicaRegistry::new(Arc::clone(self.disk), replicas);
+        match registry.store() {
+            // A node must be able to start on a full disk. The next change stores the registry.
+            Ok(()) | Err(LogError::DiskFull { .. }) => Ok(registry),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn salvage_partitions(&self, registry: &ReplicaRegistry, accepted: AcceptedLoss) -> Result<(), LogError> {
+        let mut replicas = &replicas_with_directory(&**self.disk)? | &registry.replicas();
+        replicas.remove(&METADATA);
+        if accepted == AcceptedLoss::Irreplaceable {
+            // A salvaged replica votes as the same Raft member despite its lost entries. Salvage only where
+            // the cluster cannot replace the replica.
+            let image = read_metadata(self.disk)?;
+            replicas.retain(|(key, _)| {
+                image.assignment(*key).is_some_and(|known| known.target_members().count() < REPLICAS_MIN)
+            });
+        }
+        let mut lost = Vec::new();
+        for (key, generation) in replicas {
+            let dir = directory_name(key, generation);
+            if !self.disk.list(&dir)?.is_empty() {
+                self.salvage_replica_log((key, generation))?;
+            } else if registry.contains((key, generation)) {
+                tracing::warn!(node = self.node.0, dir, "accepting data loss: the replica restarts empty");
+                lost.push((key, generation));
+            }
+        }
+        registry.remove(lost)
+    }
+
+    /// Discards the corrupt part of a replica's log.
+    fn salvage_replica_log(&self, (key, generation): ReplicaId) -> Result<(), LogError> {
+        let dir = directory_name(key, generation);
+        // A log that is marked as diverged from the other replicas needs no salvage: it is intact, and its
+        // partition has a majority without it.
+        if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
+            return Ok(());
+        }
+        let cause =
+            match PartitionLog::open_existing(Arc::clone(self.disk), &dir, Arc::new(LogConfig::default())) {
+                Err(error) if error.corrupt_file().is_some() => error,
+                opened => return opened.map(drop),
+            };
+        let salvage = Salvage::plan(self.disk, &dir)?;
+        let kept = salvage.kept_offsets();
+        // Fail if nothing of the metadata log would remain, because the node would then delete all its
+        // partitions as those of deleted topics.
+        if key == PartitionKey::META && kept.end == Offset::ZERO {
+            return Err(cause);
+        }
+        tracing::warn!(node = self.node.0, dir, start = kept.start.0, end = kept.end.0, %cause,
+            "accepting data loss: the replica keeps only the offsets from start to end");
+        salvage.apply()
+    }
+}
+
+fn replicas_with_directory(disk: &dyn Disk) -> Result<BTreeSet<ReplicaId>, LogError> {
+    Ok(disk.list_dirs()?.iter().filter_map(|dir| parse_directory_name(dir)).collect())
+}
+
+fn missing_file_error(file: &str, reason: &str) -> LogError {
+    LogError::Corrupt { file: file.to_owned(), position: 0, reason: reason.to_owned() }
+}

@@ -1,0 +1,160 @@
+//! Waits for metadata: until the local image is up to date, until it satisfies a condition, or until all live
+//! nodes can serve a new topic.
+
+use std::sync::Arc;
+
+use chronik_mutants::{Mutant, is_injected};
+use chronik_replica::GateError;
+use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
+use tokio::sync::watch;
+
+use super::controller::ControllerClient;
+use crate::limits;
+use crate::state::hosts::ShardGone;
+use crate::state::internal_rpc::message::NodeMessage;
+use crate::state::runtime::timeout_at;
+
+impl ControllerClient {
+    /// Passes the read gate of the metadata group. Afterwards, the image contains every command that was
+    /// acknowledged before this call.
+    pub(crate) async fn pass_metadata_gate(&self, deadline_ms: u64) -> Result<(), MetadataGateError> {
+        if is_injected(Mutant::MetadataUngated) {
+            return Ok(());
+        }
+        let gate = self
+            .hosts
+            .run_on_host(PartitionKey::META, move |host| host.enter_gate(PartitionKey::META, deadline_ms))
+            .await?;
+        gate.await.map_err(|_| MetadataGateError::ShuttingDown)??;
+        Ok(())
+    }
+
+    /// Waits until every live node has applied the metadata up to `applied`, has reconciled its replicas with
+    /// it, and knows a leader for every partition of `topics`. Returns false if any node is not ready by the
+    /// deadline.
+    pub(crate) async fn await_topics_on_live_nodes(
+        &self,
+        applied: Offset,
+        topics: &[TopicId],
+        deadline_ms: u64,
+    ) -> bool {
+        let mut view_changes = self.view.subscribe();
+        let mut pending = Vec::new();
+        for node in self.view.with(|view| view.live_peers()) {
+            let Some((call_id, response)) = self.rpc.calls.register() else { return false };
+            self.send_await_topics(node, call_id, applied, topics);
+            pending.push((node, call_id, response));
+        }
+        let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
+        let mut are_all_ready = self.await_topics_locally(applied, topics, deadline_ms).await;
+        for (node, call_id, mut response) in pending {
+            let is_ready = loop {
+                let received = async {
+                    tokio::select! {
+                        biased;
+                        received = &mut response => Some(received.is_ok()),
+                        _ = view_changes.changed() => None,
+                    }
+                };
+                match timeout_at(&*self.runtime, deadline_ms.min(resend_ms), received).await {
+                    Some(Some(is_ready)) => break is_ready,
+                    // Stop waiting for a node that has gone down. It catches up when it returns.
+                    Some(None) if !self.view.with(|view| view.is_alive(node)) => break true,
+                    Some(None) => {}
+                    None if self.runtime.now_ms() >= deadline_ms => break false,
+                    // The request or its response was lost, or the wait timed out on the other node.
+                    None => {
+                        resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
+                        self.send_await_topics(node, call_id, applied, topics);
+                    }
+                }
+            };
+            self.rpc.calls.remove(call_id);
+            are_all_ready &= is_ready;
+        }
+        are_all_ready
+    }
+
+    fn send_await_topics(&self, node: NodeId, call_id: u64, applied: Offset, topics: &[TopicId]) {
+        self.rpc.send(node, NodeMessage::AwaitTopics { call_id, applied, topics: topics.to_vec() });
+    }
+
+    /// Waits until this node meets the condition of [`ControllerClient::await_topics_on_live_nodes`].
+    pub(crate) async fn await_topics_locally(
+        &self,
+        applied: Offset,
+        topics: &[TopicId],
+        deadline_ms: u64,
+    ) -> bool {
+        let mut images = self.metadata.subscribe();
+        let mut view_changes = self.view.subscribe();
+        loop {
+            images.borrow_and_update();
+            view_changes.borrow_and_update();
+            if self.are_topics_ready(applied, topics) {
+                return true;
+            }
+            let changed = async {
+                tokio::select! {
+                    changed = images.changed() => changed.is_ok(),
+                    changed = view_changes.changed() => changed.is_ok(),
+                }
+            };
+            match timeout_at(&*self.runtime, deadline_ms, changed).await {
+                Some(true) => {}
+                Some(false) | None => return false,
+            }
+        }
+    }
+
+    /// Waits until the applied image satisfies `condition`. Returns false if `deadline_ms` passes first.
+    pub(crate) async fn await_image(
+        &self,
+        deadline_ms: u64,
+        mut condition: impl FnMut(&chronik_metadata::MetaImage) -> bool,
+    ) -> bool {
+        let mut images: watch::Receiver<Arc<_>> = self.metadata.subscribe();
+        let reached =
+            timeout_at(&*self.runtime, deadline_ms, images.wait_for(|image| condition(image))).await;
+        matches!(reached, Some(Ok(_)))
+    }
+
+    fn are_topics_ready(&self, applied: Offset, topics: &[TopicId]) -> bool {
+        let image = self.metadata.image();
+        if image.offset < applied || !self.replicas.has_reconciled(applied) {
+            return false;
+        }
+        self.view.with(|view| {
+            topics.iter().all(|id| {
+                image.topic_by_id(*id).is_none_or(|topic| {
+                    (0..topic.partitions.len()).all(|partition| {
+                        view.live_leader(PartitionKey::new(*id, PartitionIndex(partition as i32))).is_some()
+                    })
+                })
+            })
+        })
+    }
+}
+
+/// Why the read gate of the metadata group could not be passed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum MetadataGateError {
+    /// The local metadata replica failed the read.
+    #[error("the metadata of the cluster cannot be confirmed: {:?}", .0.kind)]
+    Rejected(GateError),
+    /// The node is stopping.
+    #[error("the node is stopping")]
+    ShuttingDown,
+}
+
+impl From<GateError> for MetadataGateError {
+    fn from(error: GateError) -> Self {
+        MetadataGateError::Rejected(error)
+    }
+}
+
+impl From<ShardGone> for MetadataGateError {
+    fn from(_: ShardGone) -> Self {
+        MetadataGateError::ShuttingDown
+    }
+}

@@ -1,0 +1,6 @@
+//! Calls to other nodes: controller commands, forwarded Kafka requests, waits for metadata, and replica surveys.
+
+pub(crate) mod controller;
+pub(crate) mod metadata_waits;
+pub(crate) mod peer_requests;
+mod replica_survey;

@@ -1,0 +1,4 @@
+//! Finds the topics and partitions that requests name.
+
+pub(crate) mod lookup;
+pub(crate) mod topics;

@@ -1,0 +1,21 @@
+//! The middle layer: the components that run on one shard thread, and their background tasks. Each is
+//! constructed from a [`context::ShardContext`] or from some of its handles. It imports nothing from `api`.
+
+pub(crate) mod admin;
+pub(crate) mod balancing;
+mod blocking;
+pub(crate) mod cluster;
+pub(crate) mod cold_reads;
+pub(crate) mod context;
+pub(crate) mod coordinators;
+pub(crate) mod data_directory;
+pub(crate) mod errors;
+pub(crate) mod internal_rpc;
+pub(crate) mod metadata;
+pub(crate) mod partitions;
+pub(crate) mod produce;
+pub(crate) mod schemas;
+pub(crate) mod scrub;
+pub(crate) mod share_groups;
+mod single_task;
+pub mod stored;

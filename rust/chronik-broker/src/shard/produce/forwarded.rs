@@ -1,0 +1,106 @@
+//! Forwards batches that arrive on the pinned address to the partition's leader.
+//!
+//! On that address this node presents itself as the only broker, so the client knows no other. Its reads are
+//! served locally, but only the leader can append its writes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use chronik_replica::Acks;
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::messages::produce::{
+    PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData,
+};
+use chronik_wire::types::{NodeId, PartitionKey};
+
+use crate::shard::internal_rpc::peer_requests::{self, PeerRequest, PeerRequests};
+use crate::shard::produce::verification::ProduceTransaction;
+use crate::state::internal_rpc::calls::CallResponse;
+
+/// The Produce version that is used for forwarding. It identifies topics by id.
+const FORWARD_VERSION: i16 = 13;
+/// The Produce version that is used to forward a transactional batch whose client adds partitions with
+/// AddPartitionsToTxn. It is the last version in which the leader only verifies the partition, and it
+/// identifies topics by name.
+const VERIFY_ONLY_FORWARD_VERSION: i16 = 11;
+
+/// A batch that must be forwarded to its partition's leader.
+pub(crate) struct BatchToForward {
+    pub(crate) key: PartitionKey,
+    pub(crate) topic: Arc<str>,
+    /// `None` if the client's request has no transactional id.
+    pub(crate) transaction: Option<ProduceTransaction>,
+    pub(crate) batch: Bytes,
+    pub(crate) acks: Acks,
+}
+
+/// A forwarded Produce request that is in flight to the leader.
+pub(crate) struct ForwardedProduce {
+    version: i16,
+    sent: PeerRequest<ProduceRequest>,
+    expects_response: bool,
+    deadline_ms: u64,
+}
+
+impl BatchToForward {
+    /// Sends the batch to the leader, preserving the order of earlier batches. Returns `None` if nothing was
+    /// sent.
+    pub(crate) fn send(
+        self,
+        peers: &PeerRequests,
+        leader: NodeId,
+        now_ms: u64,
+        deadline_ms: u64,
+    ) -> Option<ForwardedProduce> {
+        let BatchToForward { key, topic, transaction, batch, acks } = self;
+        let is_verify_only = transaction.as_ref().is_some_and(|transaction| !transaction.adds_partitions);
+        let version = if is_verify_only { VERIFY_ONLY_FORWARD_VERSION } else { FORWARD_VERSION };
+        let request = ProduceRequest {
+            transactional_id: transaction.map(|transaction| transaction.id),
+            acks: match acks {
+                Acks::All => -1,
+                Acks::Leader => 1,
+                Acks::None => 0,
+            },
+            timeout_ms: i32::try_from(deadline_ms.saturating_sub(now_ms)).unwrap_or(i32::MAX),
+            topic_data: vec![TopicProduceData {
+                name: topic.to_string(),
+                topic_id: key.topic,
+                partition_data: vec![PartitionProduceData { index: key.partition.0, records: Some(batch) }],
+            }],
+        };
+        let sent = peers.send(leader, version, &request)?;
+        Some(ForwardedProduce { version, sent, expects_response: acks != Acks::None, deadline_ms })
+    }
+}
+
+impl ForwardedProduce {
+    /// Waits for the leader's result. If none arrives in time, the error is REQUEST_TIMED_OUT, because the
+    /// batch may or may not have been appended. With `acks=0`, the leader replies without a response frame,
+    /// which counts as success.
+    pub(crate) async fn wait_for_result(
+        self,
+        peers: &PeerRequests,
+        key: PartitionKey,
+    ) -> PartitionProduceResponse {
+        let ForwardedProduce { version, sent, expects_response, deadline_ms } = self;
+        let result = match peers.await_call_response(sent, deadline_ms).await {
+            Some(CallResponse::Rejected) if !expects_response => Some(PartitionProduceResponse::default()),
+            Some(reply) => first_partition_result(reply, version),
+            None => None,
+        };
+        PartitionProduceResponse {
+            index: key.partition.0,
+            ..result.unwrap_or_else(|| PartitionProduceResponse {
+                error_code: ErrorCode::REQUEST_TIMED_OUT,
+                base_offset: -1,
+                ..PartitionProduceResponse::default()
+            })
+        }
+    }
+}
+
+fn first_partition_result(reply: CallResponse, version: i16) -> Option<PartitionProduceResponse> {
+    let response = peer_requests::decode_call_response::<ProduceRequest>(reply, version)?;
+    response.responses.into_iter().next()?.partition_responses.into_iter().next()
+}

@@ -1,0 +1,144 @@
+//! Validates produced batches against the Schema Registry, for the topics that enable it.
+//!
+//! A batch is *accepted* on a view of the registry that passed the read gate within the last second. It is *rejected*
+//! only on a view that passed the gate after the request arrived, so a schema that was registered at any node before
+//! the request is never reported as unknown.
+//!
+//! The cached view belongs to one run of the node. Restoring a snapshot restarts the nodes, and so discards it.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chronik_coordinator::registry::RegistryError;
+use chronik_metadata::SchemaValidation;
+use chronik_wire::batch::BatchView;
+use chronik_wire::error_code::ErrorCode;
+use tokio::sync::{Mutex, MutexGuard, oneshot};
+
+use crate::limits::SCHEMA_VIEW_AGE_MS_MAX;
+use crate::shard::produce::record_rules::BatchRejection;
+use crate::shard::produce::schema_rules::SchemaRules;
+use crate::shard::schemas::client::RegistryClient;
+use crate::shard::schemas::view::RegistryView;
+use crate::state::runtime::{Runtime, timeout_at};
+use crate::state::schemas::node::NodeSchemas;
+
+/// A shard's validator.
+pub(crate) struct SchemaValidator {
+    client: Rc<RegistryClient>,
+    schemas: Arc<NodeSchemas>,
+    runtime: Rc<dyn Runtime>,
+    /// The last view that was read, and the time at which it expires.
+    cached: RefCell<Option<(RegistryView, u64)>>,
+    forwarded_order: Mutex<()>,
+}
+
+/// The validation of one request. Its batches share at most one read of the registry.
+pub(crate) struct RequestValidation<'a> {
+    validator: &'a SchemaValidator,
+    deadline_ms: u64,
+    read: Option<Result<RegistryView, RegistryError>>,
+}
+
+impl SchemaValidator {
+    pub(crate) fn new(
+        client: Rc<RegistryClient>,
+        schemas: Arc<NodeSchemas>,
+        runtime: Rc<dyn Runtime>,
+    ) -> SchemaValidator {
+        SchemaValidator {
+            client,
+            schemas,
+            runtime,
+            cached: RefCell::new(None),
+            forwarded_order: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn begin_request(&self, deadline_ms: u64) -> RequestValidation<'_> {
+        RequestValidation { validator: self, deadline_ms, read: None }
+    }
+
+    /// Waits until the earlier forwarded requests have submitted their batches. Each forwarded request has a connection
+    /// of its own, whose produce lock does not order it after the client's earlier requests.
+    pub(crate) async fn lock_forwarded_order(&self) -> MutexGuard<'_, ()> {
+        self.forwarded_order.lock().await
+    }
+
+    fn cached_view(&self) -> Option<RegistryView> {
+        self.cached
+            .borrow()
+            .clone()
+            .filter(|(_, end_ms)| self.runtime.now_ms() < *end_ms)
+            .map(|(view, _)| view)
+    }
+
+    async fn read_view(&self, deadline_ms: u64) -> Result<RegistryView, RegistryError> {
+        let end_ms = self.runtime.now_ms() + SCHEMA_VIEW_AGE_MS_MAX;
+        let view = self.client.read(deadline_ms).await?;
+        self.cached.replace(Some((view.clone(), end_ms)));
+        Ok(view)
+    }
+}
+
+impl RequestValidation<'_> {
+    /// Validates one batch. The error is INVALID_RECORD for invalid records, and retriable if the registry cannot be
+    /// read or the deadline passes.
+    pub(crate) async fn validate(
+        &mut self,
+        topic: &Arc<str>,
+        settings: SchemaValidation,
+        batch: &BatchView,
+    ) -> Result<(), BatchRejection> {
+        let validator = self.validator;
+        let rules = |registry| SchemaRules {
+            topic: Arc::clone(topic),
+            settings,
+            registry,
+            schemas: Arc::clone(&validator.schemas),
+        };
+        if self.read.is_none()
+            && let Some(view) = validator.cached_view()
+        {
+            match self.check_off_shard(rules(view), batch).await {
+                Err(rejection) if rejection.code == ErrorCode::INVALID_RECORD => {}
+                outcome => return outcome,
+            }
+        }
+        let read = match self.read.take() {
+            Some(read) => read,
+            None => validator.read_view(self.deadline_ms).await,
+        };
+        let view = self.read.insert(read).as_ref().map_err(registry_unavailable)?.clone();
+        self.check_off_shard(rules(view), batch).await
+    }
+
+    /// Decompresses and decodes on another thread, so that an expensive batch does not delay the shard's replicas. The
+    /// work stops at the next record once the deadline has passed or the request is dropped.
+    async fn check_off_shard(&self, rules: SchemaRules, batch: &BatchView) -> Result<(), BatchRejection> {
+        let (runtime, batch) = (&*self.validator.runtime, batch.clone());
+        let (sender, mut receiver) = oneshot::channel();
+        let work = runtime.run_blocking(Box::new(move || {
+            let outcome = rules.check(&batch, || sender.is_closed());
+            // The receiver is gone if the request has stopped waiting.
+            let _ = sender.send(outcome);
+        }));
+        if timeout_at(runtime, self.deadline_ms, work).await.is_none() {
+            let message =
+                "Schema validation did not finish within the request's timeout. Send smaller batches.";
+            return Err(BatchRejection {
+                message: Some(message.to_owned()),
+                ..ErrorCode::REQUEST_TIMED_OUT.into()
+            });
+        }
+        receiver.try_recv().unwrap_or_else(|_| Err(ErrorCode::UNKNOWN_SERVER_ERROR.into()))
+    }
+}
+
+/// Every client retries NOT_ENOUGH_REPLICAS, and knows that the batch was not appended. Kafka uses it in the same way
+/// when it cannot verify a transaction.
+fn registry_unavailable(error: &RegistryError) -> BatchRejection {
+    let message = format!("Unable to read the Schema Registry to validate the records. {}", error.message);
+    BatchRejection { message: Some(message), ..ErrorCode::NOT_ENOUGH_REPLICAS.into() }
+}

@@ -1,0 +1,86 @@
+//! A node's authorizer: its settings, and a cached index of the cluster's ACLs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use chronik_metadata::Acl;
+use chronik_security::{ANONYMOUS, AclDecision, AclIndex};
+use parking_lot::Mutex;
+
+use crate::state::config::BrokerConfig;
+
+/// The authorizer that all shards of a node share.
+pub(crate) struct Authorizer {
+    is_enabled: bool,
+    super_users: BTreeSet<String>,
+    /// `allow.everyone.if.no.acl.found`: whether access to a resource without any ACL is allowed.
+    allow_if_no_acl_found: bool,
+    cached: Mutex<CachedAclIndex>,
+}
+
+/// An ACL index, with the set of ACLs from the metadata image that it was built from.
+#[derive(Default)]
+struct CachedAclIndex {
+    source: Arc<BTreeSet<Acl>>,
+    index: Arc<AclIndex>,
+}
+
+impl Authorizer {
+    pub(crate) fn new(config: &BrokerConfig) -> Authorizer {
+        let setting = |name: &str| config.broker_config.get(name).map_or("", |value| value.trim());
+        let super_users = setting("super.users").split(';').map(str::trim).filter(|user| !user.is_empty());
+        let mut super_users: BTreeSet<String> = super_users.map(str::to_owned).collect();
+        if config.anonymous_is_super_user {
+            super_users.insert(ANONYMOUS.to_owned());
+        }
+        Authorizer {
+            is_enabled: !setting("authorizer.class.name").is_empty(),
+            super_users,
+            allow_if_no_acl_found: setting("allow.everyone.if.no.acl.found").eq_ignore_ascii_case("true"),
+            cached: Mutex::default(),
+        }
+    }
+
+    /// Whether a principal bypasses ACLs, because authorization is disabled or the principal is a super user.
+    pub(crate) fn is_unrestricted(&self, principal: &str) -> bool {
+        !self.is_enabled || self.super_users.contains(principal)
+    }
+
+    /// Whether an ACL decision grants access, taking `allow.everyone.if.no.acl.found` into account.
+    pub(crate) fn allows(&self, decision: AclDecision<'_>) -> bool {
+        matches!(decision, AclDecision::Allowed(_))
+            || (decision == AclDecision::NoAclFound && self.allow_if_no_acl_found)
+    }
+
+    /// Returns the index of an image's ACLs. The index is cached, and rebuilt when the ACLs change.
+    pub(crate) fn acl_index(&self, entries: &Arc<BTreeSet<Acl>>) -> Arc<AclIndex> {
+        let mut cached = self.cached.lock();
+        if !Arc::ptr_eq(&cached.source, entries) {
+            *cached = CachedAclIndex {
+                source: Arc::clone(entries),
+                index: Arc::new(AclIndex::new(entries.iter())),
+            };
+        }
+        Arc::clone(&cached.index)
+    }
+
+    /// Describes which clients the ACLs restrict, for the startup log; `None` if authorization is disabled or
+    /// there are no ACLs.
+    pub(crate) fn acl_scope_summary(&self, entries: &BTreeSet<Acl>) -> Option<String> {
+        if !self.is_enabled || entries.is_empty() {
+            return None;
+        }
+        let count = entries.len();
+        Some(if self.super_users.contains(ANONYMOUS) {
+            format!(
+                "ACLs ({count} defined) apply to authenticated clients; unauthenticated clients are \
+                 unrestricted"
+            )
+        } else {
+            format!(
+                "ACLs ({count} defined) apply to every client; add {ANONYMOUS} to super.users to exempt \
+                 unauthenticated clients"
+            )
+        })
+    }
+}

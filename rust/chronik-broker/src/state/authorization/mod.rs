@@ -1,0 +1,6 @@
+//! The authorizer and the audit log. The header of `api::authorization` explains how requests are authorized.
+
+pub(crate) mod access_control;
+pub(crate) mod audit;
+mod authorizer;
+mod legacy_names;

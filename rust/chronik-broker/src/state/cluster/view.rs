@@ -1,0 +1,374 @@
+//! One node's view of the cluster: which nodes are alive, and which node leads each partition.
+//!
+//! A peer is alive from its first heartbeat until nothing has been received from it for the peer timeout.
+//!
+//! Each node announces changes in the leadership and ISR of the partitions that it leads, and the
+//! announcement with the highest leader epoch wins. A node numbers its changes with a version, which its
+//! heartbeats carry too. For example, if a peer has received versions 1 to 3 and then sees version 5 in a
+//! heartbeat, it sends a `LeadershipRequest` and gets the complete list.
+//!
+//! Leadership in the view is only a routing hint. The Raft group alone decides which replica may accept
+//! writes, and the read gate alone makes reads linearizable.
+
+use std::collections::{BTreeMap, HashMap};
+
+use chronik_mutants::{Mutant, is_injected};
+use chronik_replica::LeaderChange;
+use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
+
+use crate::limits;
+use crate::state::internal_rpc::level_report::LevelReport;
+
+/// The leadership of a partition, as announced by its leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leadership {
+    /// The leader, or `None` if the last known leader has stepped down or restarted.
+    pub leader: Option<NodeId>,
+    /// The leader epoch, which is the term of the last entry that the announcing replica has applied.
+    pub epoch: LeaderEpoch,
+    /// The in-sync replicas, including the leader.
+    pub isr: Vec<NodeId>,
+}
+
+/// The incarnation of a peer from which no heartbeat has been received.
+const UNKNOWN_INCARNATION: u64 = 0;
+
+#[derive(Debug, Default)]
+struct PeerState {
+    incarnation: u64,
+    last_contact_ms: u64,
+    alive: bool,
+    /// The version up to which the peer's announcements have been received without a gap.
+    version: u64,
+    /// The levels in the peer's last heartbeat.
+    levels: Option<LevelReport>,
+    level_report_count: u64,
+}
+
+/// What a heartbeat revealed about its sender.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct HeartbeatOutcome {
+    /// Whether the peer was considered down until now, or has restarted.
+    pub came_up: bool,
+    /// Whether the peer's announcement version differs from the one received. The caller must then request
+    /// the peer's complete list of leaderships.
+    pub stale: bool,
+}
+
+/// The liveness of the other nodes and the leaders of all partitions, as known to one node.
+#[derive(Debug)]
+pub struct ClusterView {
+    node: NodeId,
+    peers: BTreeMap<NodeId, PeerState>,
+    leaders: HashMap<PartitionKey, Leadership>,
+    /// The partitions that this node leads. `own_version` counts the changes to this map.
+    led_locally: BTreeMap<PartitionKey, Leadership>,
+    own_version: u64,
+}
+
+impl ClusterView {
+    /// Creates a view in which all `others` are down and no leader is known.
+    pub fn new(node: NodeId, others: impl IntoIterator<Item = NodeId>) -> ClusterView {
+        let peers = others
+            .into_iter()
+            .filter(|peer| *peer != node)
+            .map(|peer| (peer, PeerState::default()))
+            .collect();
+        ClusterView { node, peers, leaders: HashMap::new(), led_locally: BTreeMap::new(), own_version: 0 }
+    }
+
+    /// Marks `peer` as alive, and compares the announcement `version` in its heartbeat with the version
+    /// received so far.
+    pub fn on_heartbeat(
+        &mut self,
+        peer: NodeId,
+        incarnation: u64,
+        version: u64,
+        now_ms: u64,
+    ) -> HeartbeatOutcome {
+        let entry = self.peers.entry(peer).or_default();
+        let restarted = entry.incarnation != incarnation;
+        let came_up = !entry.alive || restarted;
+        if restarted {
+            entry.version = 0;
+        }
+        if restarted && entry.incarnation != UNKNOWN_INCARNATION {
+            // A restarted peer has lost its leaderships. It announces any that it wins again.
+            let led = self.leaders.values_mut().filter(|known| known.leader == Some(peer));
+            led.for_each(|known| known.leader = None);
+        }
+        entry.incarnation = incarnation;
+        entry.last_contact_ms = now_ms;
+        entry.alive = true;
+        HeartbeatOutcome { came_up, stale: entry.version != version }
+    }
+
+    /// Records the levels in a heartbeat from `peer`.
+    pub(crate) fn on_level_report(&mut self, peer: NodeId, levels: LevelReport) {
+        let entry = self.peers.entry(peer).or_default();
+        entry.levels = Some(levels);
+        entry.level_report_count += 1;
+    }
+
+    /// Returns the cluster levels that `peer` last reported, or `None` if it has sent no heartbeat since this
+    /// node started.
+    pub(crate) fn level_report(&self, peer: NodeId) -> Option<LevelReport> {
+        self.peers.get(&peer)?.levels
+    }
+
+    /// Returns how many level reports have been received from `peer`.
+    pub(crate) fn level_report_count(&self, peer: NodeId) -> u64 {
+        self.peers.get(&peer).map_or(0, |peer| peer.level_report_count)
+    }
+
+    /// Restarts the timeout of a live peer. Any message counts, because a busy peer may send its heartbeats
+    /// late.
+    pub fn record_contact(&mut self, peer: NodeId, now_ms: u64) {
+        if let Some(entry) = self.peers.get_mut(&peer).filter(|entry| entry.alive) {
+            entry.last_contact_ms = now_ms;
+        }
+    }
+
+    /// Marks `peer` as alive or down. Returns true if its state has changed.
+    pub fn set_alive(&mut self, peer: NodeId, alive: bool, now_ms: u64) -> bool {
+        let entry = self.peers.entry(peer).or_default();
+        let changed = entry.alive != alive;
+        entry.alive = alive;
+        entry.last_contact_ms = now_ms;
+        changed
+    }
+
+    /// Marks live peers as down if nothing has been received from them for more than `timeout_ms`, and
+    /// returns them.
+    pub fn expire_peers(&mut self, now_ms: u64, timeout_ms: u64) -> Vec<NodeId> {
+        let mut expired = Vec::new();
+        if is_injected(Mutant::UnresponsivePeerAlive) {
+            return expired;
+        }
+        for (id, peer) in &mut self.peers {
+            if peer.alive && now_ms.saturating_sub(peer.last_contact_ms) > timeout_ms {
+                peer.alive = false;
+                expired.push(*id);
+            }
+        }
+        expired
+    }
+
+    /// Restarts the timeouts of all live peers. Call this after this node itself was paused, because it could
+    /// not receive their messages during the pause.
+    pub fn reset_contact_times(&mut self, now_ms: u64) {
+        for peer in self.peers.values_mut().filter(|peer| peer.alive) {
+            peer.last_contact_ms = now_ms;
+        }
+    }
+
+    /// Whether `node` is considered alive. This node always is.
+    pub fn is_alive(&self, node: NodeId) -> bool {
+        node == self.node || self.peers.get(&node).is_some_and(|peer| peer.alive)
+    }
+
+    /// Returns all live nodes, including this one, sorted by id.
+    pub fn live_nodes(&self) -> Vec<NodeId> {
+        let mut live: Vec<_> = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(id, _)| *id).collect();
+        live.push(self.node);
+        live.sort_unstable();
+        live
+    }
+
+    /// Returns the live nodes other than this one.
+    pub fn live_peers(&self) -> Vec<NodeId> {
+        self.live_nodes().into_iter().filter(|node| *node != self.node).collect()
+    }
+
+    /// Returns the newest known leadership of a partition, even if that leader is down.
+    pub fn leadership(&self, key: PartitionKey) -> Option<&Leadership> {
+        self.leaders.get(&key)
+    }
+
+    /// Returns the announced leader of a partition and its epoch, if that node is alive.
+    pub fn live_leader(&self, key: PartitionKey) -> Option<(NodeId, LeaderEpoch)> {
+        let known = self.leaders.get(&key)?;
+        let leader = known.leader.filter(|leader| self.is_alive(*leader))?;
+        Some((leader, known.epoch))
+    }
+
+    /// Whether `node` is in the last ISR that was announced for a partition.
+    pub(crate) fn is_in_isr(&self, key: PartitionKey, node: NodeId) -> bool {
+        self.leaders.get(&key).is_some_and(|known| known.isr.contains(&node))
+    }
+
+    /// Whether this node has learned of any leader of the partition since it started.
+    pub(crate) fn has_had_leader(&self, key: PartitionKey) -> bool {
+        self.leaders.contains_key(&key)
+    }
+
+    /// Applies a leadership change of a local replica, and returns the version under which to announce it.
+    pub fn on_local_leader_change(&mut self, change: &LeaderChange) -> u64 {
+        self.merge_leader_change(change);
+        if change.leader == Some(self.node) {
+            let leadership =
+                Leadership { leader: change.leader, epoch: change.epoch, isr: change.isr.clone() };
+            self.led_locally.insert(change.key, leadership);
+        } else {
+            self.led_locally.remove(&change.key);
+        }
+        self.own_version += 1;
+        self.own_version
+    }
+
+    /// Applies a peer's announcement, which covers the versions `from_version..=to_version`. The next
+    /// heartbeat reveals any gap before it. Returns true if the view has changed.
+    pub fn on_leadership_announcement(
+        &mut self,
+        peer: NodeId,
+        from_version: u64,
+        to_version: u64,
+        changes: &[LeaderChange],
+    ) -> bool {
+        let mut changed = false;
+        for change in changes {
+            changed |= self.merge_leader_change(change);
+        }
+        let entry = self.peers.entry(peer).or_default();
+        if from_version <= entry.version + 1 && to_version > entry.version {
+            entry.version = to_version;
+        } else if changed {
+            // A late announcement may have overwritten a newer ISR. Lower the version, so that the next
+            // heartbeat triggers a request for the current state.
+            entry.version = entry.version.min(to_version);
+        }
+        changed
+    }
+
+    /// Returns the current announcement version and all partitions that this node leads, for a peer that has
+    /// missed announcements.
+    pub fn own_leaderships(&self) -> (u64, Vec<LeaderChange>) {
+        let all = self.led_locally.iter().map(|(key, leadership)| LeaderChange {
+            key: *key,
+            leader: leadership.leader,
+            epoch: leadership.epoch,
+            isr: leadership.isr.clone(),
+        });
+        (self.own_version, all.collect())
+    }
+
+    /// Returns the version of this node's own announcements.
+    pub fn own_announcement_version(&self) -> u64 {
+        self.own_version
+    }
+
+    /// Removes a deleted partition from the view.
+    pub fn remove_partition(&mut self, key: PartitionKey) {
+        self.leaders.remove(&key);
+        self.led_locally.remove(&key);
+    }
+
+    fn merge_leader_change(&mut self, change: &LeaderChange) -> bool {
+        if !self.leaders.contains_key(&change.key) && self.leaders.len() >= limits::LEADER_TABLE_MAX {
+            return false;
+        }
+        let incoming = Leadership { leader: change.leader, epoch: change.epoch, isr: change.isr.clone() };
+        match self.leaders.get_mut(&change.key) {
+            // The leader epoch of a partition never decreases while its topic id stays the same. Each epoch
+            // has one leader, so a later announcement in the same epoch (a new ISR, or a step-down) replaces
+            // the earlier one.
+            Some(known) if incoming.epoch < known.epoch || *known == incoming => false,
+            Some(known) => {
+                *known = incoming;
+                true
+            }
+            None => {
+                self.leaders.insert(change.key, incoming);
+                true
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use chronik_wire::types::{PartitionIndex, TopicId};
+
+    fn leader_change(leader: Option<i32>, epoch: i32) -> LeaderChange {
+        LeaderChange {
+            key: PartitionKey::new(TopicId(7), PartitionIndex(0)),
+            leader: leader.map(NodeId),
+            epoch: LeaderEpoch(epoch),
+            isr: leader.into_iter().map(NodeId).collect(),
+        }
+    }
+
+    #[test]
+    fn an_older_epoch_never_replaces_a_newer_one() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2), NodeId(3)]);
+        let key = leader_change(None, 0).key;
+        view.on_heartbeat(NodeId(2), 1, 0, 0);
+        view.on_heartbeat(NodeId(3), 1, 0, 0);
+        assert!(view.on_leadership_announcement(NodeId(3), 1, 1, &[leader_change(Some(3), 5)]));
+        assert!(!view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 4)]));
+        assert_eq!(view.live_leader(key), Some((NodeId(3), LeaderEpoch(5))));
+    }
+
+    #[test]
+    fn a_late_announcement_that_changes_the_isr_makes_the_view_stale() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
+        let shrunk = leader_change(Some(2), 1);
+        let complete = LeaderChange { isr: vec![NodeId(1), NodeId(2)], ..shrunk.clone() };
+        view.on_heartbeat(NodeId(2), 1, 0, 0);
+        view.on_leadership_announcement(NodeId(2), 0, 2, &[complete]);
+        assert!(!view.on_heartbeat(NodeId(2), 1, 2, 1).stale);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[shrunk]);
+        assert!(view.on_heartbeat(NodeId(2), 1, 2, 2).stale);
+    }
+
+    #[test]
+    fn expired_peer_is_not_a_leader_until_its_next_heartbeat() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
+        let key = leader_change(None, 0).key;
+        view.on_heartbeat(NodeId(2), 1, 1, 100);
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        assert_eq!(view.expire_peers(400, 300), vec![]);
+        view.record_contact(NodeId(2), 200);
+        assert_eq!(view.expire_peers(500, 300), vec![], "any message restarts the timeout");
+        assert_eq!(view.expire_peers(501, 300), vec![NodeId(2)]);
+        view.record_contact(NodeId(2), 501);
+        assert_eq!(view.live_leader(key), None, "only a heartbeat marks an expired peer as alive");
+        assert_eq!(view.live_nodes(), vec![NodeId(1)]);
+        assert!(view.on_heartbeat(NodeId(2), 1, 1, 600).came_up);
+        assert_eq!(view.live_leader(key), Some((NodeId(2), LeaderEpoch(1))));
+    }
+
+    #[test]
+    fn restarted_peer_is_not_a_leader_until_it_announces_leadership() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
+        let key = leader_change(None, 0).key;
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 1)]);
+        view.on_heartbeat(NodeId(2), 7, 1, 0);
+        assert_eq!(
+            view.live_leader(key),
+            Some((NodeId(2), LeaderEpoch(1))),
+            "an announcement may arrive before the first heartbeat"
+        );
+        view.on_heartbeat(NodeId(2), 8, 0, 10);
+        assert_eq!(view.live_leader(key), None);
+        assert_eq!(
+            view.leadership(key).map(|known| known.epoch),
+            Some(LeaderEpoch(1)),
+            "the leader epoch never decreases"
+        );
+        view.on_leadership_announcement(NodeId(2), 1, 1, &[leader_change(Some(2), 2)]);
+        assert_eq!(view.live_leader(key), Some((NodeId(2), LeaderEpoch(2))));
+    }
+
+    #[test]
+    fn next_heartbeat_reveals_missed_announcement() {
+        let mut view = ClusterView::new(NodeId(1), [NodeId(2)]);
+        assert!(!view.on_heartbeat(NodeId(2), 1, 0, 0).stale);
+        view.on_leadership_announcement(NodeId(2), 2, 2, &[leader_change(Some(2), 1)]);
+        assert!(view.on_heartbeat(NodeId(2), 1, 2, 0).stale, "version 1 never arrived");
+        view.on_leadership_announcement(NodeId(2), 0, 2, &[leader_change(Some(2), 1)]);
+        assert!(!view.on_heartbeat(NodeId(2), 1, 2, 0).stale);
+        assert!(view.on_heartbeat(NodeId(2), 9, 2, 0).stale, "a restart resets the received version");
+    }
+}

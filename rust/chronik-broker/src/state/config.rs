@@ -1,0 +1,100 @@
+//! The configuration that a node receives at startup. Everything that can change at run time is in the
+//! metadata image.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use chronik_metadata::{BrokerSettings, Endpoint, MetaImage};
+use chronik_security::SecurityProtocol;
+use chronik_wire::level::Level;
+use chronik_wire::types::NodeId;
+
+use crate::state::interception::registry::Interceptions;
+use crate::state::producer_id_base::ProducerIdBase;
+use crate::state::timeline::Timeline;
+
+/// The static configuration of a node.
+#[derive(Debug, Clone)]
+pub struct BrokerConfig {
+    /// The id of this node.
+    pub node: NodeId,
+    /// A random number that identifies this start of the node.
+    pub incarnation: u64,
+    /// The nodes that the cluster is bootstrapped with, all of which vote in the metadata group. Includes
+    /// this node, unless it joined later.
+    pub voters: Vec<NodeId>,
+    /// The voter that creates the list of initial members (see `cluster::bootstrap`), and campaigns
+    /// immediately when the metadata group starts for the first time.
+    pub designated: NodeId,
+    /// The address that Metadata responses advertise to clients.
+    pub advertised: Endpoint,
+    /// Whether the principal `ANONYMOUS` of unauthenticated clients is a super user, so that ACLs do not
+    /// apply to it.
+    pub anonymous_is_super_user: bool,
+    /// The security protocol of the default listener.
+    pub protocol: SecurityProtocol,
+    /// The advertised addresses of the named listeners, by listener name.
+    pub listeners: BTreeMap<String, Endpoint>,
+    /// The pinned address, if the node has a pinned listener.
+    pub pinned: Option<Endpoint>,
+    /// The address at which nodes in other processes connect to this node; `None` if no such address is
+    /// needed.
+    pub peer: Option<Endpoint>,
+    /// Seed nodes that this node contacts, in addition to `voters`, until it is registered.
+    pub contacts: Vec<NodeId>,
+    /// Whether this node requests that the cluster admit its disk in place of a different disk that is
+    /// registered under the same node id.
+    pub requests_admission: bool,
+    /// The highest cluster level (version of the formats that nodes write) that this node supports:
+    /// [`Level::LATEST`], except in tests. With [`Level::V1`] the node emulates release 0.1, which neither
+    /// reports its level nor adopts that of its peers.
+    pub max_level: Level,
+    /// The rack of this node, by which clients are directed to a nearby replica (KIP-392).
+    pub rack: Option<String>,
+    /// A random 22-character id that this node proposes as the cluster id if the cluster has none yet.
+    pub cluster_id_proposal: String,
+    /// The static broker configuration by Kafka's key names, already validated against the configuration
+    /// catalogue.
+    pub broker_config: BTreeMap<String, String>,
+    /// Whether followers serve fetches (`CHRONIK_FETCH_FROM_FOLLOWERS`).
+    pub fetch_from_followers: bool,
+    /// The maximum time that a request waits at the read gate (`CHRONIK_FETCH_FOLLOWER_MAX_WAIT_MS`).
+    pub gate_cap_ms: u64,
+    /// A peer from which nothing was received for longer than this is no longer considered live.
+    pub peer_timeout_ms: u64,
+    /// The number of shards of this node.
+    pub shards: usize,
+    /// The rules by which a test counts, delays or fails requests. Shared by all nodes of the cluster.
+    pub interceptions: Arc<Interceptions>,
+    /// The base from which this cluster's producer ids are allocated.
+    pub producer_id_base: Arc<ProducerIdBase>,
+    /// The broker clock time at which the cluster was opened from a snapshot file, if it was. For retention
+    /// and expiry, no data is treated as older than this.
+    pub ages_from_ms: Option<i64>,
+    /// The timeline that records events, if the cluster has one. Shared by all nodes of the cluster.
+    pub timeline: Option<Arc<Timeline>>,
+}
+
+/// The log directory that a node without a disk reports to clients.
+const IN_MEMORY_LOG_DIR: &str = "memory";
+
+impl BrokerConfig {
+    /// Returns the broker settings that result from this configuration and the dynamic configuration in
+    /// `image`.
+    pub(crate) fn settings(&self, image: &MetaImage) -> BrokerSettings {
+        image.broker_settings(self.node, &self.broker_config)
+    }
+
+    /// Whether the node stores its data in files. The I/O layer sets `log.dirs` only in that case.
+    pub(crate) fn has_data_directory(&self) -> bool {
+        self.broker_config.contains_key("log.dirs")
+    }
+
+    /// Returns the log directory that is reported to clients: the first entry of `log.dirs` or `log.dir`. The
+    /// I/O layer sets `log.dirs` for a node with a disk.
+    pub(crate) fn log_dir(&self) -> String {
+        let configured = ["log.dirs", "log.dir"].iter().find_map(|name| self.broker_config.get(*name));
+        let first = configured.and_then(|dirs| dirs.split(',').map(str::trim).find(|dir| !dir.is_empty()));
+        first.unwrap_or(IN_MEMORY_LOG_DIR).to_owned()
+    }
+}

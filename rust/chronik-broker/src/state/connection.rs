@@ -1,0 +1,198 @@
+//! The broker's state for one client connection, and the reasons for closing a connection.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use chronik_security::SaslSettings;
+use chronik_wire::api::ApiKey;
+use tokio::sync::{Mutex, MutexGuard};
+
+use crate::state::authentication::state::AuthenticationState;
+use crate::state::internal_rpc::message::ForwardedClient;
+use crate::state::runtime::Runtime;
+use crate::state::share_groups::connection_sessions::ConnectionShareSessions;
+
+/// A connection that the I/O layer has accepted. Clones share the same state.
+#[derive(Debug, Clone)]
+pub struct Connection {
+    /// Identifies the connection in logs; unique per node.
+    pub id: u64,
+    /// The client's address; the port is 0 for a forwarded request.
+    pub peer: SocketAddr,
+    /// Whether the connection was accepted on the node's pinned address, a second address that keeps a client
+    /// on this node. Metadata responses then advertise only this node.
+    pub pinned: bool,
+    /// The named listener that accepted the connection. Metadata responses advertise every node's address for
+    /// the same listener.
+    pub listener: Option<Arc<str>>,
+    /// Whether this is a placeholder for a request forwarded by a node, rather than a real client connection.
+    pub(crate) is_forwarded: bool,
+    /// Whether authorization is skipped, because the request comes from the process that runs the node, or
+    /// from a node that has already authorized it.
+    pub(crate) is_trusted: bool,
+    /// Held by the Produce request that is about to append. The lock is fair, so requests append in arrival
+    /// order.
+    produce_order: Arc<Mutex<()>>,
+    mute: Arc<MuteState>,
+    /// The authentication state, including the client's principal.
+    pub(crate) auth: Arc<AuthenticationState>,
+    /// The share sessions opened on this connection.
+    pub(crate) share_sessions: Arc<ConnectionShareSessions>,
+}
+
+/// Delays a connection's requests, for quota throttling or for an interception (a rule by which a test delays
+/// or fails requests).
+#[derive(Debug, Default)]
+struct MuteState {
+    until_ms: AtomicU64,
+    /// Held by the first waiting request. The lock is fair, so requests resume in arrival order.
+    wait_order: Mutex<()>,
+}
+
+impl Connection {
+    /// Creates the state of a newly accepted connection that requires no authentication.
+    pub fn new(id: u64, peer: SocketAddr, pinned: bool) -> Connection {
+        Connection {
+            id,
+            peer,
+            pinned,
+            listener: None,
+            is_forwarded: false,
+            is_trusted: false,
+            produce_order: Arc::default(),
+            mute: Arc::default(),
+            auth: Arc::default(),
+            share_sessions: Arc::default(),
+        }
+    }
+
+    /// Requires the client to authenticate with SASL before it sends other requests.
+    pub fn with_sasl(self, settings: Arc<SaslSettings>) -> Connection {
+        Connection { auth: Arc::new(AuthenticationState::requiring_sasl(settings)), ..self }
+    }
+
+    /// Marks the client as authenticated as `principal` by its TLS certificate.
+    pub fn with_certificate_principal(self, principal: &str) -> Connection {
+        Connection { auth: Arc::new(AuthenticationState::authenticated(principal, true)), ..self }
+    }
+
+    /// Whether the client has completed authentication, or needs none.
+    pub fn is_authenticated(&self) -> bool {
+        self.auth.is_complete()
+    }
+
+    /// Whether this is an application's connection, rather than that of another node or of the process that
+    /// runs this node.
+    pub fn is_client(&self) -> bool {
+        !self.is_forwarded && !self.is_trusted
+    }
+
+    /// Creates the connection for requests from the process that runs the node. They have all permissions.
+    pub fn in_process() -> Connection {
+        let unspecified_address = SocketAddr::from(([0, 0, 0, 0], 0));
+        Connection { is_trusted: true, ..Connection::new(0, unspecified_address, false) }
+    }
+
+    /// Creates the placeholder connection for a forwarded request. The request is authorized as `client`;
+    /// without one it has all permissions.
+    pub(crate) fn for_forwarded_request(client: Option<ForwardedClient>) -> Connection {
+        let connection = client.map_or_else(Connection::in_process, |client| {
+            let auth = Arc::new(AuthenticationState::authenticated(&client.principal, false));
+            Connection { auth, ..Connection::new(0, SocketAddr::new(client.address, 0), false) }
+        });
+        Connection { is_forwarded: true, ..connection }
+    }
+
+    /// Delays this connection's requests until `until_ms`, because the client exceeded a quota or an
+    /// interception delays it.
+    pub(crate) fn mute_until(&self, until_ms: u64) {
+        self.mute.until_ms.fetch_max(until_ms, Ordering::Relaxed);
+    }
+
+    /// Waits until the connection is no longer muted. Does not yield if it is not muted and no earlier
+    /// request is waiting.
+    pub(crate) async fn wait_until_unmuted(&self, runtime: &dyn Runtime) {
+        if self.mute.until_ms.load(Ordering::Relaxed) == 0 {
+            // The connection was never muted, so there is no waiting request that this one could overtake.
+            return;
+        }
+        let _guard = self.mute.wait_order.lock().await;
+        let until_ms = self.mute.until_ms.load(Ordering::Relaxed);
+        if runtime.now_ms() < until_ms {
+            runtime.sleep_until(until_ms).await;
+        }
+    }
+
+    /// Waits until every earlier Produce request on this connection has appended. Does not yield if they all
+    /// have.
+    pub(crate) async fn lock_produce_order(&self) -> MutexGuard<'_, ()> {
+        self.produce_order.lock().await
+    }
+}
+
+/// The reason why the broker closes a connection, usually without sending a response.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum CloseReason {
+    /// The frame is not a valid Kafka request.
+    #[error("malformed request: {0}")]
+    Malformed(String),
+    /// The broker does not support the API key or version. Only ApiVersions can report this in a response.
+    #[error("unsupported request: API key {api_key}, version {version}; send ApiVersions first")]
+    Unsupported {
+        /// The API key as received.
+        api_key: i16,
+        /// The API version as received.
+        version: i16,
+    },
+    /// A request that the Kafka release selected by `chronik.kafka.version` does not support.
+    #[error("Kafka {release} does not support {api} version {version}; use a version that ApiVersions lists")]
+    NotInRelease {
+        /// The API of the request.
+        api: ApiKey,
+        /// The version of the request.
+        version: i16,
+        /// The release, such as `2.8`.
+        release: String,
+    },
+    /// A Produce request with `acks=0` failed. As in Kafka, closing the connection makes the client refresh
+    /// its metadata.
+    #[error("a Produce request with acks=0 failed with {}", chronik_wire::error_code::ErrorCode(*.0))]
+    UnacknowledgedProduceFailed(i16),
+    /// Authentication failed. The connection closes after a response that reports the error.
+    #[error("authentication failed")]
+    AuthenticationFailed {
+        /// The response frame to send before closing, without its length prefix.
+        response: Vec<Bytes>,
+    },
+    /// The request requires authentication, but the client has not authenticated or its SASL session has
+    /// expired.
+    #[error("{0} request without a valid SASL session; authenticate first")]
+    NotAuthenticated(ApiKey),
+    /// The node cannot yet authenticate or authorize the client, because users and ACLs may have changed
+    /// while it was down.
+    #[error(
+        "this node has not caught up with the cluster's users and ACLs since it started; use another node"
+    )]
+    NotCaughtUp,
+    /// An interception drops the response of a request that was served.
+    #[error("the test dropped the response")]
+    ResponseDropped,
+    /// A test has made the cluster unreachable for the client.
+    #[error("the test made the cluster unreachable for this client")]
+    Unreachable,
+    /// The request failed in a way that its response has no error code for.
+    #[error("{0}")]
+    CannotRespond(&'static str),
+}
+
+/// How a request is ordered relative to the other requests of its connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RequestClass {
+    /// May start while earlier Produce requests of the connection are still in flight. They append in the
+    /// order in which they started.
+    Produce,
+    /// Starts only after the responses to all earlier requests of the connection.
+    Ordered,
+}

@@ -1,0 +1,85 @@
+//! The registry of a node's active coordinators, and the channel through which each of them receives
+//! requests.
+
+use std::collections::BTreeMap;
+
+use chronik_coordinator::coordinator::Coordinator;
+use chronik_coordinator::groups::Groups;
+use chronik_coordinator::registry::RegistryCoordinator;
+use chronik_coordinator::share::ShareCoordinator;
+use chronik_coordinator::transactions::TransactionCoordinator;
+use chronik_replica::VerificationGuard;
+use chronik_wire::types::PartitionKey;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+
+/// A request in a coordinator's inbox.
+pub(crate) struct QueuedRequest<K: Coordinator> {
+    pub(crate) request: K::Request,
+    /// The result of transaction verification, for a request that writes as part of a transaction.
+    pub(crate) verified: Option<VerifiedTransaction>,
+    /// Dropped without a reply if the coordinator stops first or drops the request.
+    pub(crate) reply: oneshot::Sender<K::Reply>,
+}
+
+/// A transaction that is known to include the coordinator's partition.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct VerifiedTransaction {
+    pub(crate) producer: i64,
+    pub(crate) epoch: i16,
+    /// The token that was obtained from the partition before the transaction coordinator was queried. A
+    /// marker of the producer that is appended in the meantime invalidates it. `None` if the transaction was
+    /// already open in the partition.
+    pub(crate) guard: Option<VerificationGuard>,
+}
+
+/// The active coordinators of one kind on all shards of a node.
+pub(crate) struct ActiveCoordinators<K: Coordinator>(
+    Mutex<BTreeMap<PartitionKey, mpsc::Sender<QueuedRequest<K>>>>,
+);
+
+impl<K: Coordinator> Default for ActiveCoordinators<K> {
+    fn default() -> Self {
+        ActiveCoordinators(Mutex::default())
+    }
+}
+
+impl<K: Coordinator> ActiveCoordinators<K> {
+    pub(crate) fn register(&self, key: PartitionKey, sender: mpsc::Sender<QueuedRequest<K>>) {
+        self.0.lock().insert(key, sender);
+    }
+
+    /// Stops a coordinator by dropping its sender. The coordinator exits when it finds its inbox closed.
+    pub(crate) fn unregister(&self, key: PartitionKey) {
+        self.0.lock().remove(&key);
+    }
+
+    pub(crate) fn sender(&self, key: PartitionKey) -> Option<mpsc::Sender<QueuedRequest<K>>> {
+        self.0.lock().get(&key).cloned()
+    }
+
+    /// Sends a request to the coordinator of a partition and waits for the reply. Returns `None` if the
+    /// coordinator is not active, is overloaded, drops the request, or stops before it replies.
+    pub(crate) async fn call(
+        &self,
+        key: PartitionKey,
+        request: K::Request,
+        verified: Option<VerifiedTransaction>,
+    ) -> Option<K::Reply> {
+        let sender = self.sender(key)?;
+        let (reply, reply_receiver) = oneshot::channel();
+        sender.try_send(QueuedRequest { request, verified, reply }).ok()?;
+        // The coordinator stops when its last sender is dropped, so do not hold one while waiting.
+        drop(sender);
+        reply_receiver.await.ok()
+    }
+}
+
+/// The active coordinators of all kinds on all shards of a node.
+#[derive(Default)]
+pub(crate) struct NodeCoordinators {
+    pub(crate) groups: ActiveCoordinators<Groups>,
+    pub(crate) transactions: ActiveCoordinators<TransactionCoordinator>,
+    pub(crate) share_states: ActiveCoordinators<ShareCoordinator>,
+    pub(crate) registry: ActiveCoordinators<RegistryCoordinator>,
+}

@@ -1,0 +1,55 @@
+//! Applies the rules to a request to the Schema Registry. The HTTP server injects the resulting faults.
+
+use chronik_wire::types::NodeId;
+
+use super::registry::Interceptions;
+use super::rule::Envelope;
+use super::subject::Subject;
+use crate::state::client_api::ClientApi;
+
+/// The version of Confluent's REST API, as in its media type.
+const API_VERSION: i16 = 1;
+
+/// The faults to inject into one request to the Schema Registry. The default is none.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct RegistryFaults {
+    /// How long the request waits first, in milliseconds.
+    pub delay_ms: u64,
+    /// Whether the request must not be served.
+    pub is_rejected: bool,
+    /// The error code that replaces the response.
+    pub error_code: Option<u32>,
+    /// Whether the connection is closed instead of sending a response.
+    pub closes_connection: bool,
+}
+
+impl Interceptions {
+    /// Applies the rules to a request to the Schema Registry that arrived at `node`. `topic` returns the topic
+    /// that the request's subject belongs to.
+    pub fn intercept_registry_request(
+        &self,
+        node: NodeId,
+        wall_ms: i64,
+        topic: &dyn Fn() -> Option<String>,
+    ) -> RegistryFaults {
+        if self.is_empty() {
+            return RegistryFaults::default();
+        }
+        let envelope =
+            Envelope { api: ClientApi::SchemaRegistry, version: API_VERSION, client_id: None, node, wall_ms };
+        if self.should_close(&envelope) {
+            return RegistryFaults {
+                is_rejected: true,
+                closes_connection: true,
+                ..RegistryFaults::default()
+            };
+        }
+        let faults = self.apply_rules(&envelope, &Subject::for_topic(topic()));
+        RegistryFaults {
+            delay_ms: faults.delay_ms,
+            is_rejected: faults.registry_rejection.is_some(),
+            error_code: faults.registry_rejection.or(faults.registry_error_after_serving),
+            closes_connection: faults.closes_connection,
+        }
+    }
+}

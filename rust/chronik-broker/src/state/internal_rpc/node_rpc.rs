@@ -1,0 +1,79 @@
+//! A node's RPC endpoint, shared by all its shards. It holds the outgoing messages and the pending calls, and
+//! allocates command ids.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use chronik_log::StoredLevels;
+use chronik_metadata::CommandId;
+use chronik_wire::types::NodeId;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use super::calls::PendingCalls;
+use super::message::NodeMessage;
+use crate::limits;
+use crate::state::config::BrokerConfig;
+
+/// Queues messages for other nodes until the I/O layer takes them, and matches responses to calls.
+pub struct NodeRpc {
+    node: NodeId,
+    incarnation: u64,
+    levels: watch::Receiver<StoredLevels>,
+    outbox: Mutex<Vec<(NodeId, NodeMessage)>>,
+    wake: Arc<dyn Fn() + Send + Sync>,
+    pub(crate) calls: PendingCalls,
+    next_command: AtomicU64,
+}
+
+impl NodeRpc {
+    /// Creates the endpoint. Only messages that the active cluster level in `levels` allows are sent. `wake`
+    /// notifies the I/O layer that the outbox is not empty.
+    pub(crate) fn new(
+        config: &BrokerConfig,
+        levels: watch::Receiver<StoredLevels>,
+        wake: Arc<dyn Fn() + Send + Sync>,
+    ) -> NodeRpc {
+        NodeRpc {
+            node: config.node,
+            incarnation: config.incarnation,
+            levels,
+            outbox: Mutex::default(),
+            wake,
+            calls: PendingCalls::new(config.incarnation),
+            next_command: AtomicU64::new(1),
+        }
+    }
+
+    /// Queues a message for another node.
+    ///
+    /// The message is dropped if the outbox is full, which is safe because every sender retries or recovers.
+    /// A message that requires a higher cluster level than this node has activated is dropped too; it can
+    /// only be a response to a peer that activated the level earlier.
+    pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
+        if message.required_level() > self.levels.borrow().active {
+            tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
+            return;
+        }
+        let mut outbox = self.outbox.lock();
+        if outbox.len() < limits::NODE_OUTBOX_MAX {
+            outbox.push((to, message));
+        }
+        drop(outbox);
+        (self.wake)();
+    }
+
+    /// Removes and returns all messages that are queued for other nodes.
+    pub fn take_outgoing_messages(&self) -> Vec<(NodeId, NodeMessage)> {
+        std::mem::take(&mut self.outbox.lock())
+    }
+
+    /// Returns a new command id that is unique across nodes and restarts.
+    pub(crate) fn next_command_id(&self) -> CommandId {
+        CommandId {
+            node: self.node,
+            incarnation: self.incarnation,
+            sequence: self.next_command.fetch_add(1, Ordering::Relaxed),
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! The progress and the results of scrubbing on one node.
+
+use parking_lot::Mutex;
+
+/// What scrubbing has done since the node started.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub struct ScrubStatus {
+    /// Completed passes.
+    pub passes: u64,
+    /// The broker clock time at which the last pass ended or, before that, at which the node started.
+    pub last_pass_ms: i64,
+    /// The verified and the total bytes of the logs in the current pass; both are zero between passes.
+    pub pass_bytes: (u64, u64),
+    /// Bytes read from the disk.
+    pub read_bytes: u64,
+    /// Times that a file was found corrupt or missing.
+    pub corrupt_files: u64,
+    /// Corrupt files that were repaired without another replica.
+    pub repaired_files: u64,
+    /// Times that a file could not be verified for another reason, such as its permissions.
+    pub errors: u64,
+    /// Running replicas that are known to be corrupt.
+    pub corrupt_replicas: usize,
+}
+
+/// A node's [`ScrubStatus`], which any thread may read.
+#[derive(Debug, Default)]
+pub struct SharedScrubStatus(Mutex<Option<ScrubStatus>>);
+
+impl SharedScrubStatus {
+    /// Returns the status, or `None` if the node does not scrub.
+    pub fn get(&self) -> Option<ScrubStatus> {
+        *self.0.lock()
+    }
+
+    pub(crate) fn update(&self, change: impl FnOnce(&mut ScrubStatus)) {
+        change(self.0.lock().get_or_insert_default());
+    }
+}
