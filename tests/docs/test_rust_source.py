@@ -96,3 +96,10 @@ def test_only_children_that_continue_an_impl_may_import_their_parent(tmp_path):
     assert Crate(tmp_path).import_cycles(["Whole"]) == cycle
     (part / "left.rs").write_text("use super::Whole;\nfn take(whole: &Whole) {}\n")
     assert Crate(tmp_path).import_cycles(["Whole"]) == cycle
+
+
+def test_product_crates_depend_on_no_development_crate():
+    manifests = [ROOT / "Cargo.toml", *ROOT.glob("rust/chronik-*/Cargo.toml")]
+    paths = [path for manifest in manifests for path in re.findall(r'path = "(.*?)"', manifest.read_text())]
+    assert "rust/chronik-mutants" in paths
+    assert not [path for path in paths if "/dev/" in path]

@@ -32,12 +32,13 @@ fn mutants_listed_in_kill_test(text: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn every_mutant_that_needs_a_directed_test_has_one() {
     let mut files = Vec::new();
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     for entry in std::fs::read_dir(crates).unwrap() {
         let entry = entry.unwrap();
-        // Search only the shipped crates: they contain all mutants, and this file itself contains the
+        // Search only the other shipped crates: they contain all mutants, and this file itself contains the
         // signature.
-        if entry.file_name().to_string_lossy().starts_with("chronik-") {
+        let name = entry.file_name();
+        if name.to_string_lossy().starts_with("chronik-") && name != env!("CARGO_PKG_NAME") {
             collect_rust_files(&entry.path(), &mut files);
         }
     }
