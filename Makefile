@@ -135,7 +135,7 @@ parity: install ## compare the responses of Apache Kafka and chronik to the same
 .PHONY: avro-reference
 avro-reference: venv ## record the results of Java's Avro library and fastavro again, and compare; AVRO_ARGS="--seed 7"
 	$(BIN)/python -m tests.tools.avro_reference $(AVRO_ARGS)
-	$(CARGO) test --locked --quiet -p chronik-schema --test avro_recorded
+	$(CARGO) test --locked --quiet -p chronik-schema --test integration avro_recorded
 
 DOCS_VENV := target/docs-venv
 

@@ -70,5 +70,5 @@ jobs:
       - run: python -m venv .venv
       - run: .venv/Scripts/python -m pip install --requirement tests/requirements.txt .
       - run: .venv/Scripts/python -m chronik demo
-      - run: cargo test --locked -p chronik-log --test open_files
+      - run: cargo test --locked -p chronik-log --test integration open_files::
       - run: .venv/Scripts/python -m pytest -n 3 -m "not extended or extended(slow=True)" examples tests/api tests/cli tests/plugin tests/server tests/windows

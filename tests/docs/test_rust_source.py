@@ -1,4 +1,4 @@
-"""Checks that Rust file headers refer to existing test files, and that the listed crates have no import cycles."""
+"""Checks the structure of the Rust sources: references in file headers, imports, dependencies and test binaries."""
 
 import re
 import subprocess
@@ -103,3 +103,13 @@ def test_product_crates_depend_on_no_development_crate():
     paths = [path for manifest in manifests for path in re.findall(r'path = "(.*?)"', manifest.read_text())]
     assert "rust/chronik-mutants" in paths
     assert not [path for path in paths if "/dev/" in path]
+
+
+def test_every_integration_test_file_is_compiled():
+    roots = list(ROOT.glob("rust/*/tests/integration.rs"))
+    assert roots
+    for root in roots:
+        modules = re.findall(r"^mod (\w+);", root.read_text(), re.MULTILINE)
+        binaries = re.findall(r'\[\[test]]\nname = "(\w+)"', (root.parents[1] / "Cargo.toml").read_text())
+        unlisted = {file.stem for file in root.parent.glob("*.rs")} - {*modules, *binaries}
+        assert not unlisted, f"add these modules to {root}"

@@ -1,8 +1,5 @@
 //! Tests with files that a backup hard-links or reads, and with files that are deleted while the log is open.
 #![cfg(unix)]
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
-
-mod common;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -23,7 +20,7 @@ fn open(root: &Path, dir: &str) -> PartitionLog {
 }
 
 fn append_and_sync(log: &mut PartitionLog, index: u64, term: u64) -> Result<(), LogError> {
-    let data = common::batch(Offset(index as i64 - 1), 1, 5, b"value");
+    let data = crate::common::batch(Offset(index as i64 - 1), 1, 5, b"value");
     log.append(&[Entry::new(Index(index), Term(term), EntryKind::Batch, data)])?;
     log.set_hard_state(HardState { term: Term(term), vote: 1, commit: Index::ZERO }, true)?;
     log.sync_now()

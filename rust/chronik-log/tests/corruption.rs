@@ -1,8 +1,5 @@
 //! Tests with arbitrary corruption of a log's files. Opening the log either recovers all synced entries or
 //! fails, and never panics.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
-
-mod common;
 
 use std::sync::Arc;
 
@@ -47,7 +44,8 @@ fn config() -> Arc<LogConfig> {
 fn write_log(disk: &MemDisk) -> Vec<Entry> {
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
     for index in 1..=WRITTEN {
-        let data = common::batch(log.log_end(), 2, 5, &vec![3; 40 + 5 * usize::try_from(index).unwrap()]);
+        let data =
+            crate::common::batch(log.log_end(), 2, 5, &vec![3; 40 + 5 * usize::try_from(index).unwrap()]);
         log.append(&[Entry::new(Index(index), Term(1), EntryKind::Batch, data)]).unwrap();
         log.set_hard_state(HardState { term: Term(1), vote: 1, commit: Index(index) }, true).unwrap();
         if index <= SYNCED {
@@ -164,7 +162,7 @@ fn torn_payload_containing_segment_data_is_not_mistaken_for_corruption() {
         let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", Arc::clone(&config)).unwrap();
         let append = |log: &mut PartitionLog, index: u64, term: u64, payload: &[u8]| {
             let end = log.offset_after_index(Index(index - 1)).unwrap();
-            let data = common::batch(end, 1, 5, payload);
+            let data = crate::common::batch(end, 1, 5, payload);
             log.append(&[Entry::new(Index(index), Term(term), EntryKind::Batch, data)]).unwrap();
         };
         // Each entry's header records that the entries before it are synced.
@@ -261,7 +259,7 @@ fn bit_flip_in_the_last_synced_entry_is_not_mistaken_for_a_torn_tail() {
     let disk = MemDisk::new();
     let mut log = PartitionLog::open(Arc::new(disk.clone()), "topic-0", config()).unwrap();
     for index in 1..=3 {
-        let data = common::batch(log.log_end(), 2, 5, &[3; 700]);
+        let data = crate::common::batch(log.log_end(), 2, 5, &[3; 700]);
         log.append(&[Entry::new(Index(index), Term(1), EntryKind::Batch, data)]).unwrap();
         log.sync_now().unwrap();
     }

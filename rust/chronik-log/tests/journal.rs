@@ -1,7 +1,4 @@
 //! Tests of the journal: shared syncs, power cuts, disk faults and corruption.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
-
-mod common;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,7 +58,7 @@ impl Node {
         if log.hard_state().term.0 < term {
             log.set_hard_state(HardState { term: Term(term), ..log.hard_state() }, true)?;
         }
-        let data = common::batch(log.log_end(), 1, 5, &vec![term as u8; bytes]);
+        let data = crate::common::batch(log.log_end(), 1, 5, &vec![term as u8; bytes]);
         log.append(&[Entry::new(log.last_index().next(), Term(term), EntryKind::Batch, data)])
     }
 

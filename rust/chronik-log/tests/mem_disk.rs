@@ -1,6 +1,5 @@
 //! Tests of fault injection in `MemDisk`: each fault fires when planned, affects only the planned files, and
 //! then stops.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::sync::Arc;
 

@@ -1,5 +1,4 @@
 //! Tests that `FileDisk` removes, replaces and copies open files in the same way on every operating system.
-#![allow(clippy::unwrap_used)]
 
 use std::fs;
 use std::sync::Arc;

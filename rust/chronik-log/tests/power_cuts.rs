@@ -1,7 +1,4 @@
 //! Cuts the power between every two disk operations of a scenario, and checks that all synced state survives.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
-
-mod common;
 
 use std::sync::Arc;
 
@@ -45,7 +42,7 @@ impl Scenario {
         let mut end = self.log.offset_after_index(last)?;
         let mut entries = Vec::new();
         for index in from..from + count {
-            let data = common::batch(end, 2, 5, &vec![7; 30 + usize::try_from(index).unwrap() * 3]);
+            let data = crate::common::batch(end, 2, 5, &vec![7; 30 + usize::try_from(index).unwrap() * 3]);
             entries.push(Entry::new(Index(index), Term(term), EntryKind::Batch, data));
             end = Offset(end.0 + 2);
         }
@@ -205,7 +202,7 @@ fn power_cut_at_any_point_loses_no_synced_state() {
             // either.
             let term = Term(log.hard_state().term.0 + 1);
             log.set_hard_state(HardState { term, vote: 2, ..log.hard_state() }, true).unwrap();
-            let data = common::batch(log.log_end(), 1, 9, b"after the cut");
+            let data = crate::common::batch(log.log_end(), 1, 9, b"after the cut");
             log.append(&[Entry::new(log.last_index().next(), term, EntryKind::Batch, data)]).unwrap();
             log.sync_now().unwrap();
             let last = log.last_index();

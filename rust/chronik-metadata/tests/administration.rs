@@ -1,8 +1,6 @@
 //! Tests which changes to partition counts, quotas, ACLs, SCRAM credentials and delegation tokens the
 //! controller accepts, and that snapshots preserve them.
 
-mod common;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_metadata::{
@@ -12,7 +10,8 @@ use chronik_metadata::{
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
-use common::{TestController, broker_registration, default_new_topic};
+
+use crate::common::{TestController, broker_registration, default_new_topic};
 
 fn create_partitions(fixture: &mut TestController, requests: Vec<MorePartitions>) -> Vec<Option<ErrorCode>> {
     let action = Action::CreatePartitions(CreatePartitions { topics: requests, live: vec![] });

@@ -1,5 +1,4 @@
 //! Property tests of the replica planner. On small clusters, its plans are compared with an exhaustive search.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::collections::{BTreeMap, BTreeSet};
 

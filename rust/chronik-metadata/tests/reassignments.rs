@@ -1,8 +1,5 @@
 //! Tests partition reassignments, the removal of brokers, the readmission of replaced disks and the
 //! replacement of corrupt replicas.
-#![allow(clippy::unwrap_used, reason = "tests")]
-
-mod common;
 
 use chronik_metadata::{
     Action, AlterReassignment, AlterReassignments, ArrivedPartition, Assignment, BrokerRegistration,
@@ -10,7 +7,8 @@ use chronik_metadata::{
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionIndex, TopicId};
-use common::{TestController, broker_registration, default_new_topic};
+
+use crate::common::{TestController, broker_registration, default_new_topic};
 
 const TOPIC_ID: TopicId = TopicId(7);
 const PARTITION: PartitionIndex = PartitionIndex(0);

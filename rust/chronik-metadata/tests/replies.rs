@@ -1,8 +1,6 @@
 //! Tests the controller's replies to topic, configuration and broker commands: the Kafka error code of each
 //! rejection, and the state after each success.
 
-mod common;
-
 use std::collections::BTreeSet;
 
 use chronik_metadata::{
@@ -13,7 +11,8 @@ use chronik_metadata::{
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
-use common::{TestController, broker_registration, create_topics_action, default_new_topic};
+
+use crate::common::{TestController, broker_registration, create_topics_action, default_new_topic};
 
 fn error_code(error: Option<ItemError>) -> ErrorCode {
     error.map_or(ErrorCode::NONE, |error| {

@@ -1,8 +1,6 @@
 //! Tests the controller state machine as a whole: determinism, snapshots, retried commands and malformed
 //! input.
 
-mod common;
-
 use bytes::Bytes;
 use chronik_metadata::{
     Acl, AclFilter, Action, AlterConfigs, AlterQuotas, AlterScramCredentials, BrokerListeners, Command,
@@ -14,10 +12,13 @@ use chronik_metadata::{
 use chronik_wire::codec::{DecodeErrorKind, EncodeError};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
-use common::{TestController, broker_registration, command_id, create_topics_action, default_new_topic};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
+
+use crate::common::{
+    TestController, broker_registration, command_id, create_topics_action, default_new_topic,
+};
 
 fn any_topic_name() -> impl Strategy<Value = String> {
     prop_oneof![

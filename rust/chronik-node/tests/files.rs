@@ -1,8 +1,5 @@
 //! Tests of clusters and servers with data directories, chiefly that acknowledged records survive a restart
 //! of all nodes.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,7 +11,8 @@ use chronik_node::{
     Transport,
 };
 use chronik_wire::error_code::ErrorCode;
-use support::{
+
+use crate::support::{
     Client, PRODUCE_VERSION, TIMEOUT, assert_no_warnings, eventually, produce_acked, produce_request,
     start_cluster,
 };
@@ -163,7 +161,7 @@ fn three_servers_form_a_cluster_and_keep_records_after_restart() {
     }
     let mut client = Client::connect(servers[0].kafka_address().port);
     eventually("every broker is listed", || client.metadata(&[]).unwrap().brokers.len() == 3);
-    support::create_topic(&mut client, "t", 3);
+    crate::support::create_topic(&mut client, "t", 3);
     assert_eq!(produce_to_any_server(&servers, b"one"), 0);
 
     // The other two servers keep working after one has shut down cleanly.
@@ -197,7 +195,7 @@ fn single_server_works_without_peers() {
     let server = NodeServer::start(NodeOptions::new(NodeId(0))).unwrap();
     assert!(server.wait_ready(TIMEOUT).unwrap());
     let mut client = Client::connect(server.kafka_address().port);
-    support::create_topic(&mut client, "t", 1);
+    crate::support::create_topic(&mut client, "t", 1);
     assert_eq!(client.produce("t", b"x").unwrap(), Ok(0));
     assert_eq!(client.latest_offset("t").unwrap(), Ok(1));
     server.stop().unwrap();

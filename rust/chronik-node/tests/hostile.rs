@@ -1,8 +1,5 @@
 //! Tests that malformed, idle and stalled clients are disconnected or tolerated without affecting other
 //! clients.
-#![allow(clippy::unwrap_used)]
-
-mod support;
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -10,7 +7,8 @@ use std::time::Duration;
 
 use chronik_node::{Cluster, NodeId};
 use chronik_wire::error_code::ErrorCode;
-use support::{
+
+use crate::support::{
     Client, FETCH_VERSION, assert_no_warnings, eventually, fetch_request, produce_acked,
     start_cluster_with_topic,
 };

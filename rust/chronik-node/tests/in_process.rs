@@ -1,14 +1,11 @@
 //! Runs the scenarios with the in-process transport on one shard, and tests that need only this transport.
-#![allow(clippy::unwrap_used)]
-
-mod scenarios;
-mod support;
 
 use chronik_node::{Profile, Transport};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::unregister_broker::UnregisterBrokerRequest;
-use scenarios::{ScenarioSetup, scenarios};
-use support::Client;
+
+use crate::scenarios::{ScenarioSetup, scenarios};
+use crate::support::Client;
 
 const SETUP: ScenarioSetup = ScenarioSetup { transport: Transport::InProcess, shards: 1 };
 
@@ -19,13 +16,13 @@ scenarios!(SETUP, records: 1_000, disks: 200);
 #[test]
 fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
     let stale_reads = |read_gate: bool| {
-        let cluster = support::start_cluster_with_topic(|options| options.read_gate = read_gate);
+        let cluster = crate::support::start_cluster_with_topic(|options| options.read_gate = read_gate);
         let leader = cluster.leader("t", 0).unwrap();
         let follower = cluster.followers("t", 0).unwrap()[0];
         cluster.delay_link(leader, follower, 40).unwrap();
-        let mut reader = support::Client::connect_to_node(&cluster, follower);
+        let mut reader = crate::support::Client::connect_to_node(&cluster, follower);
         let stale_reads = (0..10).filter(|_| {
-            let offset = support::produce_acked(&cluster, "t", b"x");
+            let offset = crate::support::produce_acked(&cluster, "t", b"x");
             let response = reader.fetch("t", offset, 0).unwrap();
             response.error_code == chronik_wire::error_code::ErrorCode::NONE
                 && response.high_watermark <= offset
@@ -43,11 +40,11 @@ fn lagging_follower_serves_stale_reads_only_without_the_read_gate() {
 /// not starve the followers.
 #[test]
 fn no_follower_falls_behind_under_load() {
-    let cluster = support::start_cluster_with_topic(|_| {});
+    let cluster = crate::support::start_cluster_with_topic(|_| {});
     let leader = cluster.leader("t", 0).unwrap();
     let applied = |node| cluster.node_stats(node).unwrap()["entries_applied"];
     let load = || {
-        let mut client = support::Client::connect_to_node(&cluster, leader);
+        let mut client = crate::support::Client::connect_to_node(&cluster, leader);
         (0..500).for_each(|_| assert!(client.produce("t", b"x").unwrap().is_ok()));
     };
     let max_lag = std::thread::scope(|scope| {
@@ -70,25 +67,25 @@ fn no_follower_falls_behind_under_load() {
 /// writes.
 #[test]
 fn advancing_the_clock_expires_old_records() {
-    let cluster = support::start_cluster(|_| {});
+    let cluster = crate::support::start_cluster(|_| {});
     let hour = [("retention.ms".to_owned(), "3600000".to_owned())].into_iter().collect();
     cluster.create_topic("t", Some(1), Some(3), &hour).unwrap();
-    let end = support::produce_acked(&cluster, "t", b"x") + 1;
+    let end = crate::support::produce_acked(&cluster, "t", b"x") + 1;
     let follower = cluster.followers("t", 0).unwrap()[0];
-    let mut reader = support::Client::connect_to_node(&cluster, follower);
+    let mut reader = crate::support::Client::connect_to_node(&cluster, follower);
     cluster.advance_clock(1_800_000).unwrap();
     assert_eq!(reader.fetch("t", 0, 0).unwrap().log_start_offset, 0);
     cluster.advance_clock(3_600_000).unwrap();
-    support::eventually("the record has expired", || {
+    crate::support::eventually("the record has expired", || {
         reader.fetch("t", end, 0).unwrap().log_start_offset == end
     });
-    assert_eq!(support::produce_acked(&cluster, "t", b"x"), end);
+    assert_eq!(crate::support::produce_acked(&cluster, "t", b"x"), end);
 }
 
 /// Calls that cannot succeed fail immediately, with a message that names the cause and the remedy.
 #[test]
 fn invalid_calls_fail_with_descriptive_errors() {
-    let cluster = support::start_cluster_with_topic(|_| {});
+    let cluster = crate::support::start_cluster_with_topic(|_| {});
     let error_message = |result: Result<(), chronik_node::ClusterError>| result.unwrap_err().to_string();
     let (unknown_node, node) = (chronik_node::NodeId(9), cluster.followers("t", 0).unwrap()[0]);
     assert!(
@@ -123,9 +120,9 @@ fn invalid_calls_fail_with_descriptive_errors() {
 /// cluster handle still lists it.
 #[test]
 fn already_unregistered_node_can_still_be_removed() {
-    let cluster = support::start_cluster_with_topic(|_| {});
+    let cluster = crate::support::start_cluster_with_topic(|_| {});
     let joined = cluster.add_node(&chronik_node::NewNode::default()).unwrap();
-    let mut admin = support::Client::connect_to_node(&cluster, cluster.leader("t", 0).unwrap());
+    let mut admin = crate::support::Client::connect_to_node(&cluster, cluster.leader("t", 0).unwrap());
     let unregister = UnregisterBrokerRequest { broker_id: joined.0 };
     assert_eq!(admin.call(&unregister, 0).unwrap().error_code, ErrorCode::NONE);
     cluster.remove_node(joined).unwrap();
@@ -144,7 +141,7 @@ fn clients_are_served_when_ticks_overrun_their_interval() {
         hibernate_after_ticks: 0,
         ..Profile::TEST
     };
-    let cluster = support::start_cluster(|options| options.profile = profile);
+    let cluster = crate::support::start_cluster(|options| options.profile = profile);
     cluster.create_topic("t", Some(400), Some(3), &Default::default()).unwrap();
     let node = cluster.node_ids()[0];
     let mut client = Client::connect_to_node(&cluster, node);

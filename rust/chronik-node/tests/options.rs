@@ -1,5 +1,4 @@
 //! Tests that `Cluster::start` rejects invalid options with a descriptive error.
-#![allow(clippy::unwrap_used)]
 
 use chronik_node::{Cluster, ClusterError, ClusterOptions};
 

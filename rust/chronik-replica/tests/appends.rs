@@ -1,13 +1,13 @@
 //! Tests the results of appends: acks levels, `min.insync.replicas`, deadlines, loss of leadership,
 //! idempotence across a failover, and full disks.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
-use crate::harness::*;
 use bytes::Bytes;
 use chronik_log::Index;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey};
 use raft::eraftpb::MessageType;
+
+use crate::harness::*;
 
 fn is_append(envelope: &Envelope) -> bool {
     matches!(&envelope.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgAppend)

@@ -1,14 +1,14 @@
 //! Tests the flow control of follower catch-up: only a few lagging followers catch up at a time, each is sent
 //! entries no faster than it responds, and all of them eventually receive the whole log.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use crate::harness::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use raft::eraftpb::{Entry, MessageType};
+
+use crate::harness::*;
 
 const PARTITIONS: i32 = 5 * limits::CATCH_UP_FOLLOWERS_MAX as i32;
 

@@ -9,14 +9,14 @@
 //! - a read that passes the read gate never sees a lower high watermark than a read that completed before it
 //!   began;
 //! - once the faults end, the group recovers without intervention and all replicas have the same records.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::LogConfig;
 use chronik_replica::*;
+
+use crate::harness::*;
 
 const PRODUCER: i64 = 4;
 const IN_FLIGHT_MAX: usize = 5;

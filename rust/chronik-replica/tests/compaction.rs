@@ -1,16 +1,16 @@
 //! Tests compacted partitions. The group commits a compaction plan and each replica executes it on its own. A
 //! follower that is far behind downloads the compacted log from the leader.
-#![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::harness::*;
 use bytes::BytesMut;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::{CompactionRules, ReplicaMessage, TopicSettings};
 use chronik_wire::batch::{BatchBuilder, BatchView};
 use chronik_wire::types::{NodeId, Offset};
+
+use crate::harness::*;
 
 const HOUR_MS: i64 = 3_600_000;
 

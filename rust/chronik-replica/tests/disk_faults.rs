@@ -1,14 +1,14 @@
 //! Injects random disk faults into one node at a time, and checks that no acknowledged record is lost and
 //! that no read returns stale or wrong data.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{BitFlip, DiskFault, FaultPlan, FileScope, LogConfig, LogError, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
+
+use crate::harness::*;
 
 const FAULTS: [DiskFault; 6] = [
     DiskFault::Open,

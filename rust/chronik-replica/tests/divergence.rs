@@ -1,15 +1,14 @@
 //! Tests the detection of replicas whose committed logs differ. This can happen when a disk is restored from
 //! a copy and no peer notices the rollback.
 
-#![allow(clippy::unwrap_used, reason = "test code")]
-
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{LogConfig, PartitionLog, UnsyncedPolicy, is_marked_diverged};
 use chronik_replica::*;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
+
+use crate::harness::*;
 
 fn replica(world: &World, node: i32) -> &Replica {
     world.nodes[&NodeId(node)].host.as_ref().unwrap().replica(KEY).unwrap()

@@ -1,5 +1,4 @@
 //! Tests that replication sends no redundant messages and keeps no unused entries in memory.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use chronik_replica::limits::TAIL_RELEASE_INTERVAL_MS;
 use chronik_replica::*;

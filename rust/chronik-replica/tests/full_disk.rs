@@ -1,13 +1,13 @@
 //! Tests that leadership moves away from a node with a full disk while a majority has free space, and does
 //! not return until that node has space again.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
-use crate::harness::*;
 use bytes::Bytes;
 use chronik_log::{Index, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
+
+use crate::harness::*;
 
 const RESERVE_BYTES: u64 = 64 * 1024;
 

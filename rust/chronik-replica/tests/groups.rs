@@ -1,11 +1,10 @@
 //! Tests the basics of Raft groups: elections, replication, leadership transfer, restarts and failover time.
 
-mod harness;
-
 use chronik_log::{MemDisk, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
-use harness::*;
+
+use crate::harness::*;
 
 #[test]
 fn the_designated_voter_leads_without_waiting() {
@@ -236,9 +235,7 @@ fn a_panic_stops_only_the_affected_replica() {
         invalid_append.log_term,
     ) = (3, 2, 1, 2, 1);
     invalid_append.set_entries(vec![raft::eraftpb::Entry { index: 9, term: 1, ..Default::default() }].into());
-    std::panic::set_hook(Box::new(|_| {}));
     world.host(2).on_message(NodeId(1), KEY, ReplicaMessage::Raft(invalid_append));
-    let _ = std::panic::take_hook();
     assert!(world.view(2).stopped);
     assert!(world.host(2).replica(KEY).unwrap().stop_reason().unwrap().contains("broken invariant"));
     assert_eq!(world.counters(2).replicas_stopped.get(), 1);

@@ -1,11 +1,11 @@
 //! Tests hibernation: an idle group needs no ticks and sends no messages, and it wakes for appends, reads and
 //! node failures.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
-use crate::harness::*;
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
+
+use crate::harness::*;
 
 fn are_all_hibernating(world: &World) -> bool {
     let running = world.nodes.values().filter_map(|node| node.host.as_ref());

@@ -1,14 +1,14 @@
 //! Tests that no state change depends on a tick, which a hibernating group never gets, and that failed steps
 //! are retried.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{DiskFault, FaultPlan, FileScope, LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
+
+use crate::harness::*;
 
 fn is_hibernating(world: &World, node: i32) -> bool {
     !world.nodes[&NodeId(node)].host.as_ref().unwrap().needs_ticks()

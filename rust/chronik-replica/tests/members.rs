@@ -1,14 +1,14 @@
 //! Tests membership changes: adding, removing and replacing members (including the leader), crashes at every
 //! step of a change, and the readmission of a node that lost its disk.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
+
+use crate::harness::*;
 
 /// Returns a cluster of `nodes` nodes, of which the first three are members of the group. Node 1 is the
 /// leader.

@@ -1,8 +1,5 @@
 //! Tests that a sync job that panics, or that no thread ever runs, is reported as failed. Otherwise its
 //! replicas would wait for the report indefinitely.
-#![allow(clippy::unwrap_used, reason = "test code")]
-
-mod harness;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +8,8 @@ use bytes::Bytes;
 use chronik_log::{Disk, DiskError, DiskFile, MemDisk};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
-use harness::{KEY, World};
+
+use crate::harness::{KEY, World};
 
 #[test]
 fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {

@@ -5,8 +5,6 @@
 //! are checked before they are sent. If a test fails after an upgrade of raft-rs, its pitfall is gone and the
 //! workaround can be reconsidered.
 
-#![allow(clippy::unwrap_used, reason = "test code")]
-
 use raft::eraftpb::{Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, ReadState, StateRole};

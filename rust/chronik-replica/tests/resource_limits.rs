@@ -1,16 +1,16 @@
 //! Tests replicas under resource pressure: full disks, retention by size, followers that are far behind, and
 //! replicas that are removed while a sync is in flight.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
+
+use crate::harness::*;
 
 fn with_retention_bytes(bytes: u64) -> TopicSettings {
     TopicSettings { retention_ms: None, retention_bytes: Some(bytes), ..TopicSettings::default() }

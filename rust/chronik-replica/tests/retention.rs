@@ -1,13 +1,13 @@
 //! Tests that closing and deleting segments does not block a turn: the work that waits for the disk runs in
 //! background tasks.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{Disk, LogConfig};
 use chronik_replica::*;
 use chronik_wire::types::Offset;
+
+use crate::harness::*;
 
 /// Returns a single node with several closed segments. Its background tasks are paused.
 fn world_with_closed_segments(sync: SyncMode) -> World {

@@ -1,13 +1,10 @@
 //! Runs the scripts in `tests/scripts` and compares the output of their commands with the golden traces.
-#![allow(clippy::unwrap_used, reason = "test code")]
-
-mod harness;
-mod script;
 
 use std::path::{Path, PathBuf};
 
 use chronik_replica::GateMode;
-use script::{RunOptions, Script};
+
+use crate::script::{RunOptions, Script};
 
 /// The scripts that test the read gate. Their traces must change when the gate is switched off.
 const READ_GATE_SCRIPTS: [&str; 7] = [
@@ -73,8 +70,8 @@ fn read_gate_scripts_produce_different_traces_without_the_gate() {
 #[cfg(feature = "mutants")]
 #[test]
 fn scenarios_kill_their_mutants() {
+    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
-    use harness::assert_mutant_killed;
 
     for mutant in [
         Mutant::FollowerUngated,

@@ -1,17 +1,17 @@
 //! Tests durability and storage: votes and acknowledgements are sent only after the sync, and crashes lose no
 //! acknowledged record. Also covers snapshots, retention, restarts and read errors.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::harness::*;
 use bytes::Bytes;
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, LogConfig, LogError, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 use raft::eraftpb::MessageType;
+
+use crate::harness::*;
 
 fn world_with_deferred_sync() -> World {
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });

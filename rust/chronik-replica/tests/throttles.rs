@@ -1,13 +1,13 @@
 //! Tests the replication throttles in virtual time: lagging followers are paced, and commits never wait.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::LogConfig;
 use chronik_replica::*;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::types::{NodeId, Offset};
+
+use crate::harness::*;
 
 const RECORDS: i64 = 200;
 const RECORD_BYTES: usize = 2_000;

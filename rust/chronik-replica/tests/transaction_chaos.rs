@@ -10,16 +10,16 @@
 //!   the log start and the last stable offset;
 //! - the last stable offset that readers see never decreases;
 //! - at the end no transaction is open, and every replica shows exactly the committed records.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::LogConfig;
 use chronik_replica::*;
 use chronik_wire::types::Offset;
 use tokio::sync::oneshot::error::TryRecvError;
+
+use crate::harness::*;
 
 /// How long a client waits for a response.
 const TIMEOUT_MS: u64 = 400;

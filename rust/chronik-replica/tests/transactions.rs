@@ -1,13 +1,13 @@
 //! Tests transactions within one partition: what `read_committed` consumers see at every replica across
 //! failovers, snapshots and restarts, and how fencing, duplicate markers and verification work.
-#![allow(clippy::unwrap_used, reason = "test code")]
 
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
+
+use crate::harness::*;
 
 /// Returns a cluster with small segments, led by node 1.
 fn world_with_small_segments() -> World {

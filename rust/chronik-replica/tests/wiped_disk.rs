@@ -4,15 +4,14 @@
 //! Each safety hazard is tested twice. If the wiped node counts as a voter, it causes data loss or a stale
 //! read; as a learner, it cannot. The first case proves that the scenario really triggers the hazard.
 
-#![allow(clippy::unwrap_used, reason = "test code")]
-
 use std::sync::Arc;
 
-use crate::harness::*;
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
+
+use crate::harness::*;
 
 fn raft_type(envelope: &Envelope) -> Option<MessageType> {
     match &envelope.message {

@@ -1,5 +1,4 @@
 //! Avro as users see it: messages, references, the choices of the encoder, and the limits.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use chronik_schema::{Dependency, Format, Schema, Value};
 use proptest::prelude::*;

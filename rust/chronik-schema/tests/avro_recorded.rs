@@ -1,6 +1,5 @@
 //! Compares Avro with the recorded results of Java's Avro library and of fastavro. `make avro-reference` records them
 //! again.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};

@@ -1,5 +1,4 @@
 //! The bytes with which a record names its schema.
-#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use chronik_schema::Format;
 use chronik_schema::framing::{Frame, SchemaId};

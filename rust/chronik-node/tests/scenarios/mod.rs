@@ -50,24 +50,24 @@ macro_rules! scenarios {
 
         #[test]
         fn every_replica_serves_acknowledged_records() {
-            scenarios::every_replica_serves_acknowledged_records($setup, $records);
+            $crate::scenarios::every_replica_serves_acknowledged_records($setup, $records);
         }
 
         #[test]
         fn wiped_node_recovers() {
-            scenarios::wiped_node_recovers_repeatedly($setup, 20);
+            $crate::scenarios::wiped_node_recovers_repeatedly($setup, 20);
         }
 
         #[test]
         #[ignore = "long; `make test-all` runs it"]
         fn wiped_node_recovers_repeatedly() {
-            scenarios::wiped_node_recovers_repeatedly($setup, $disks);
+            $crate::scenarios::wiped_node_recovers_repeatedly($setup, $disks);
         }
     };
     (@each $setup:expr, $($name:ident,)*) => {
         $(#[test]
         fn $name() {
-            scenarios::$name($setup);
+            $crate::scenarios::$name($setup);
         })*
     };
 }

@@ -1,7 +1,9 @@
-//! Combines most integration tests into one binary, because each additional test binary takes about as long
-//! to build as the crate itself. Tests that change or measure process-wide state have their own binaries.
+//! The crate's integration tests. They share one binary, because each binary is compiled and linked separately.
+//! Only `memory` has its own, because it measures the whole process.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod harness;
+mod script;
 
 mod appends;
 mod catch_up;
@@ -12,12 +14,16 @@ mod divergence;
 mod efficiency;
 mod full_disk;
 mod gate;
+mod groups;
 mod hibernation;
 mod idle_groups;
 mod liveness;
 mod members;
+mod panicking_disk;
+mod raft_traps;
 mod resource_limits;
 mod retention;
+mod scripts;
 mod snapshot_chunks;
 mod storage;
 mod throttles;

@@ -1,0 +1,8 @@
+//! The crate's integration tests. They share one binary, because each binary is compiled and linked separately.
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+mod corpus;
+mod json;
+mod model;
+mod report;
+mod timeline;
