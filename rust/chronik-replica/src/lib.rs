@@ -42,6 +42,8 @@ mod snapshot;
 mod snapshot_transfer;
 mod storage;
 mod tally;
+#[cfg(feature = "testing")]
+pub mod testing;
 mod throttle;
 mod waiter;
 

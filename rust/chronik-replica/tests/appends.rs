@@ -3,11 +3,10 @@
 
 use bytes::Bytes;
 use chronik_log::Index;
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey};
 use raft::eraftpb::MessageType;
-
-use crate::harness::*;
 
 fn is_append(envelope: &Envelope) -> bool {
     matches!(&envelope.message, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgAppend)

@@ -4,11 +4,10 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use raft::eraftpb::{Entry, MessageType};
-
-use crate::harness::*;
 
 const PARTITIONS: i32 = 5 * limits::CATCH_UP_FOLLOWERS_MAX as i32;
 

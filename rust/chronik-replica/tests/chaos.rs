@@ -14,9 +14,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use chronik_log::LogConfig;
+use chronik_replica::testing::*;
 use chronik_replica::*;
-
-use crate::harness::*;
 
 const PRODUCER: i64 = 4;
 const IN_FLIGHT_MAX: usize = 5;
@@ -136,7 +135,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
     client.target = 1;
     for step in 0..800 {
         if step % 40 == 39 {
-            faults::inject_random(&mut world);
+            crate::random_faults::inject_random(&mut world);
         }
         if sync == SyncMode::Deferred {
             for node in 1..=3 {
@@ -157,7 +156,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
 }
 
 fn heal_and_drain(world: &mut World, client: &mut Client, seed: u64) {
-    faults::heal(world);
+    crate::random_faults::heal(world);
     for _ in 0..500 {
         client.step(world, false);
         if client.unacked.is_empty() {

@@ -6,11 +6,10 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use chronik_log::{LogConfig, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::{CompactionRules, ReplicaMessage, TopicSettings};
 use chronik_wire::batch::{BatchBuilder, BatchView};
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 const HOUR_MS: i64 = 3_600_000;
 

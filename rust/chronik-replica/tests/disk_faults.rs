@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_log::{BitFlip, DiskFault, FaultPlan, FileScope, LogConfig, LogError, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 const FAULTS: [DiskFault; 6] = [
     DiskFault::Open,

@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use chronik_log::{LogConfig, PartitionLog, UnsyncedPolicy, is_marked_diverged};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 fn replica(world: &World, node: i32) -> &Replica {
     world.nodes[&NodeId(node)].host.as_ref().unwrap().replica(KEY).unwrap()

@@ -1,10 +1,9 @@
 //! Tests that replication sends no redundant messages and keeps no unused entries in memory.
 
 use chronik_replica::limits::TAIL_RELEASE_INTERVAL_MS;
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::NodeId;
-
-use crate::harness::*;
 
 fn world_without_hibernation(settings: TopicSettings) -> World {
     let mut world = World::with_config(3, |config| HostConfig { hibernate_after_ticks: 0, ..config });

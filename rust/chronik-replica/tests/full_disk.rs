@@ -3,11 +3,10 @@
 
 use bytes::Bytes;
 use chronik_log::{Index, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 const RESERVE_BYTES: u64 = 64 * 1024;
 

@@ -1,11 +1,10 @@
 //! Tests the read gate in complete Raft groups: every replica serves all acknowledged writes, no stale read
 //! passes, and every read ends with a result or an error.
 
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
-
-use crate::harness::*;
 
 fn world_with_gate_mode(gate: GateMode) -> World {
     let mut world = World::with_config(3, |config| HostConfig { faults: Faults { gate }, ..config });

@@ -1,10 +1,9 @@
 //! Tests the basics of Raft groups: elections, replication, leadership transfer, restarts and failover time.
 
 use chronik_log::{MemDisk, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
-
-use crate::harness::*;
 
 #[test]
 fn the_designated_voter_leads_without_waiting() {

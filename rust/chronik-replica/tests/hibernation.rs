@@ -2,10 +2,9 @@
 //! node failures.
 
 use chronik_log::UnsyncedPolicy;
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 fn are_all_hibernating(world: &World) -> bool {
     let running = world.nodes.values().filter_map(|node| node.host.as_ref());

@@ -2,10 +2,9 @@
 //! share of each sync job, so that they do not slow down active groups.
 
 use chronik_log::UnsyncedPolicy;
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::NodeId;
-
-use crate::harness::*;
 
 const GROUPS: i32 = 4 * limits::IDLE_REPLICAS_PER_TICK_MAX as i32;
 /// The election timeout of [`HostConfig::for_test`].

@@ -2,7 +2,7 @@
 //! Only `memory` has its own, because it measures the whole process.
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
-mod harness;
+mod random_faults;
 mod script;
 
 mod appends;

@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use chronik_log::{DiskFault, FaultPlan, FileScope, LogConfig, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
-
-use crate::harness::*;
 
 fn is_hibernating(world: &World, node: i32) -> bool {
     !world.nodes[&NodeId(node)].host.as_ref().unwrap().needs_ticks()

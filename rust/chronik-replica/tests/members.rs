@@ -4,11 +4,10 @@
 use std::sync::Arc;
 
 use chronik_log::{LogConfig, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
-
-use crate::harness::*;
 
 /// Returns a cluster of `nodes` nodes, of which the first three are members of the group. Node 1 is the
 /// leader.

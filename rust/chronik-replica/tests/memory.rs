@@ -5,10 +5,8 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, reason = "test code")]
 
-mod harness;
-
+use chronik_replica::testing::*;
 use chronik_replica::*;
-use harness::*;
 
 /// Returns the anonymous resident memory of this process in bytes, which excludes the mapped executable.
 fn resident_bytes() -> i64 {

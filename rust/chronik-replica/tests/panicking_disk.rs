@@ -6,10 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use chronik_log::{Disk, DiskError, DiskFile, MemDisk};
+use chronik_replica::testing::{KEY, World};
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey};
-
-use crate::harness::{KEY, World};
 
 #[test]
 fn a_sync_that_panics_or_never_runs_is_a_failed_sync() {

@@ -6,11 +6,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::{LogConfig, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
-
-use crate::harness::*;
 
 fn with_retention_bytes(bytes: u64) -> TopicSettings {
     TopicSettings { retention_ms: None, retention_bytes: Some(bytes), ..TopicSettings::default() }

@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use chronik_log::{Disk, LogConfig};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::Offset;
-
-use crate::harness::*;
 
 /// Returns a single node with several closed segments. Its background tasks are paused.
 fn world_with_closed_segments(sync: SyncMode) -> World {

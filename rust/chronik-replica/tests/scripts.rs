@@ -70,8 +70,8 @@ fn read_gate_scripts_produce_different_traces_without_the_gate() {
 #[cfg(feature = "mutants")]
 #[test]
 fn scenarios_kill_their_mutants() {
-    use crate::harness::assert_mutant_killed;
     use chronik_mutants::Mutant;
+    use chronik_replica::testing::assert_mutant_killed;
 
     for mutant in [
         Mutant::FollowerUngated,

@@ -5,11 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_log::{LogConfig, UnsyncedPolicy};
 use chronik_replica::limits::SNAPSHOT_CHUNKS_IN_FLIGHT_MAX;
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 const CHUNK_BYTES: usize = 16;
 const END: Offset = Offset(40);

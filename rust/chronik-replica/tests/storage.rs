@@ -7,11 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, LogConfig, LogError, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset};
 use raft::eraftpb::MessageType;
-
-use crate::harness::*;
 
 fn world_with_deferred_sync() -> World {
     let mut world = World::with_config(3, |config| HostConfig { sync: SyncMode::Deferred, ..config });

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use chronik_log::LogConfig;
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 const RECORDS: i64 = 200;
 const RECORD_BYTES: usize = 2_000;

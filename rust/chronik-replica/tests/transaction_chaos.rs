@@ -15,11 +15,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_log::LogConfig;
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::Offset;
 use tokio::sync::oneshot::error::TryRecvError;
-
-use crate::harness::*;
 
 /// How long a client waits for a response.
 const TIMEOUT_MS: u64 = 400;
@@ -349,7 +348,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
     let mut producers: Vec<Producer> = (0..4).map(|id| Producer::new(id, &mut workload)).collect();
     for step in 0..600 {
         if step % 40 == 39 {
-            faults::inject_random(&mut world);
+            crate::random_faults::inject_random(&mut world);
         }
         for producer in &mut producers {
             producer.step(&mut world, &mut workload, seed);
@@ -363,7 +362,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, u64) {
 }
 
 fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [Producer], seed: u64) {
-    faults::heal(world);
+    crate::random_faults::heal(world);
     workload.is_draining = true;
     let is_idle = |producer: &Producer, workload: &Workload| {
         producer.write.is_none()

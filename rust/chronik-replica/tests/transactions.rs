@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use chronik_log::{LogConfig, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
-
-use crate::harness::*;
 
 /// Returns a cluster with small segments, led by node 1.
 fn world_with_small_segments() -> World {
@@ -391,7 +390,7 @@ fn a_batch_rejected_twice_must_still_be_retried_before_later_batches() {
 mod mutants {
     use chronik_mutants::Mutant;
 
-    use crate::harness::assert_mutant_killed;
+    use chronik_replica::testing::assert_mutant_killed;
 
     #[test]
     fn scenarios_kill_their_mutants() {

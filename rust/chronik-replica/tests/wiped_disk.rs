@@ -7,11 +7,10 @@
 use std::sync::Arc;
 
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
+use chronik_replica::testing::*;
 use chronik_replica::*;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
-
-use crate::harness::*;
 
 fn raft_type(envelope: &Envelope) -> Option<MessageType> {
     match &envelope.message {

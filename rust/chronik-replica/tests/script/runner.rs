@@ -10,7 +10,7 @@ use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
 use super::trace::{MessageFormatter, NodeState, collapse_duplicates};
-use crate::harness::{
+use chronik_replica::testing::{
     Envelope, GateReceiver, KEY, NO_DEADLINE, World, batch, end_marker, transactional_batch, values_of,
 };
 

@@ -4,11 +4,10 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
+use chronik_replica::testing::{Delivery, Envelope, KEY, World};
 use chronik_replica::*;
 use chronik_wire::types::NodeId;
 use raft::eraftpb::{Message, MessageType};
-
-use crate::harness::{Delivery, Envelope, KEY, World};
 
 /// Formats messages. ReadIndex request ids and contexts are opaque, so it numbers them in the order of their
 /// first appearance. Traces call a ReadIndex request a "barrier".

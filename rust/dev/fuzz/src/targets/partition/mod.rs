@@ -23,7 +23,7 @@ use crate::input::Input;
 
 /// The maximum number of operations per input.
 const OPERATIONS_MAX: usize = 80;
-const NODES: usize = 3;
+const NODES: i32 = 3;
 const PRODUCERS: usize = 3;
 /// An operation byte with both of these bits set is a transactional operation.
 const TRANSACTIONAL: u8 = 0x30;
@@ -53,7 +53,7 @@ fn run_with_faults(faults: Faults, data: &[u8]) -> FuzzOutcome {
 
 fn run_operation(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model) {
     let operation = input.byte();
-    let node = usize::from(operation >> 6) % NODES;
+    let node = 1 + i32::from(operation >> 6) % NODES;
     if operation & TRANSACTIONAL == TRANSACTIONAL {
         return run_transactional_operation(operation, input, cluster, model);
     }
@@ -87,14 +87,14 @@ fn run_operation(input: &mut Input<'_>, cluster: &mut Cluster, model: &mut Model
             cluster.crash(node, policy);
         }
         9 => cluster.start_if_down(node),
-        10 => cluster.isolate(node),
-        11 => cluster.reconnect_all(),
-        12 => cluster.drop_messages(),
-        13 => cluster.duplicate_messages(),
+        10 => cluster.world.isolate(node),
+        11 => cluster.world.heal_network(),
+        12 => cluster.world.queue.clear(),
+        13 => cluster.world.queue.extend(cluster.world.queue.clone()),
         14 => match input.below(3) {
             0 => cluster.toggle_sync_stall(node),
             1 => cluster.move_log_start(node, input.byte()),
-            _ => cluster.transfer_leader(node, input.below(NODES)),
+            _ => cluster.transfer_leader(node, 1 + input.below(NODES as usize) as i32),
         },
         _ => cluster.read(node, model.observed_offsets()),
     }
@@ -108,7 +108,7 @@ fn run_transactional_operation(
     cluster: &mut Cluster,
     model: &mut Model,
 ) {
-    let (operands, any_node) = (input.byte(), usize::from(operation >> 6) % NODES);
+    let (operands, any_node) = (input.byte(), 1 + i32::from(operation >> 6) % NODES);
     let producer = usize::from(operands) % PRODUCERS;
     let node = cluster.leader().filter(|_| operands < 200).unwrap_or(any_node);
     match operation % 4 {
@@ -143,19 +143,23 @@ fn collect_results(cluster: &mut Cluster, model: &mut Model) {
 /// which matches the model.
 fn heal_and_check(cluster: &mut Cluster, model: &mut Model) {
     cluster.heal();
-    let deadline_ms = cluster.now_ms() + RECOVERY_TIMEOUT_MS;
+    let deadline_ms = cluster.world.now_ms + RECOVERY_TIMEOUT_MS;
     while !cluster.has_converged() {
-        assert!(cluster.now_ms() < deadline_ms, "no convergence after healing: {}", cluster.format_state());
+        assert!(
+            cluster.world.now_ms < deadline_ms,
+            "no convergence after healing: {}",
+            cluster.format_state()
+        );
         cluster.advance_ticks(1);
         collect_results(cluster, model);
     }
     produce_until_acknowledged(cluster, model, deadline_ms);
     end_all_transactions(cluster, model, deadline_ms);
     cluster.advance_ticks(40);
-    let contents: Vec<_> = (0..NODES).map(|node| cluster.visible_records(node)).collect();
+    let contents: Vec<_> = (1..=NODES).map(|node| cluster.visible_records(node)).collect();
     assert!(contents.iter().all(|content| *content == contents[0]), "replicas differ: {contents:?}");
     model.check_final_content(&contents[0]);
-    for node in 0..NODES {
+    for node in 1..=NODES {
         let read = cluster.read_local(node, model.observed_offsets());
         assert_eq!(read.stable, read.end, "a transaction stays open at node {node}");
         model.check_and_record_read(&read);
@@ -174,7 +178,7 @@ fn end_all_transactions(cluster: &mut Cluster, model: &mut Model, deadline_ms: u
             cluster.advance_ticks(1);
             collect_results(cluster, model);
             assert!(
-                cluster.now_ms() < deadline_ms,
+                cluster.world.now_ms < deadline_ms,
                 "no marker is written after healing: {}",
                 cluster.format_state()
             );
@@ -197,7 +201,7 @@ fn produce_until_acknowledged(cluster: &mut Cluster, model: &mut Model, deadline
             }
         }
         assert!(
-            cluster.now_ms() < deadline_ms,
+            cluster.world.now_ms < deadline_ms,
             "no batch is accepted after healing: {}",
             cluster.format_state()
         );
@@ -262,7 +266,7 @@ mod tests {
             cluster.run_until_idle();
             collect_results(&mut cluster, &mut model);
             assert_eq!(
-                cluster.read_local(1, model.observed_offsets()).committed.len(),
+                cluster.read_local(2, model.observed_offsets()).committed.len(),
                 records,
                 "the records of an open transaction are hidden"
             );
@@ -272,7 +276,7 @@ mod tests {
             collect_results(&mut cluster, &mut model);
             assert!(model.transactions.has_ended(end));
             records += if commit { 2 } else { 0 };
-            assert_eq!(cluster.read_local(1, model.observed_offsets()).committed.len(), records);
+            assert_eq!(cluster.read_local(2, model.observed_offsets()).committed.len(), records);
         }
         heal_and_check(&mut cluster, &mut model);
     }

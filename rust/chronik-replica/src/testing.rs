@@ -6,23 +6,17 @@
 //! see exactly what the wire format carries. A simulated power failure can discard a disk's unsynced bytes.
 //!
 //! Nodes are numbered from 1. Methods without a partition argument work on the partition [`KEY`].
-#![allow(
-    clippy::unwrap_used,
-    dead_code,
-    unreachable_pub,
-    reason = "each test binary includes this module and uses its own part"
-)]
-
-pub mod faults;
+#![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
-use chronik_replica::*;
 use chronik_wire::batch::{BatchBuilder, BatchHeader, EndTransaction};
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
+
+use crate::*;
 
 pub const KEY: PartitionKey = PartitionKey::new(TopicId(77), PartitionIndex(0));
 /// A deadline that no test reaches.
@@ -104,7 +98,8 @@ pub struct World {
     /// Random drops are not recorded.
     pub journal: Option<Vec<(Delivery, Envelope)>>,
     random_state: u64,
-    queue: VecDeque<Envelope>,
+    /// The messages in transit.
+    pub queue: VecDeque<Envelope>,
 }
 
 impl World {
@@ -473,14 +468,16 @@ impl World {
     /// Runs turns, syncs and log tasks, and delivers messages, until no work is left. The clock does not
     /// advance.
     pub fn settle(&mut self) {
+        self.settle_with(&mut |_, _| {});
+    }
+
+    /// Like [`World::settle`], but calls `observe` each time that a node has run, before it receives more messages.
+    pub fn settle_with(&mut self, observe: &mut dyn FnMut(&mut World, NodeId)) {
         for _ in 0..TURNS_MAX {
             let mut made_progress = false;
             for id in self.node_ids() {
-                made_progress |= self.turn(id);
-                made_progress |= self.run_sync(id);
-                for kind in LogTaskKind::ALL {
-                    made_progress |= self.run_log_task(id, kind);
-                }
+                made_progress |= self.run_node(id);
+                observe(self, id);
             }
             while let Some(envelope) = self.queue.pop_front() {
                 self.deliver(envelope);
@@ -491,6 +488,16 @@ impl World {
             }
         }
         panic!("the cluster did not settle within the turn limit");
+    }
+
+    /// Runs a node's turn, its sync job and one step of its log tasks. Returns whether there was any work.
+    pub fn run_node(&mut self, id: NodeId) -> bool {
+        let mut made_progress = self.turn(id);
+        made_progress |= self.run_sync(id);
+        for kind in LogTaskKind::ALL {
+            made_progress |= self.run_log_task(id, kind);
+        }
+        made_progress
     }
 
     /// Runs one step of the node's log task of this kind. Returns whether there was a step to run.
@@ -539,7 +546,8 @@ impl World {
         }
     }
 
-    fn advance_clock(&mut self) {
+    /// Advances the clock by one tick without running any turn.
+    pub fn advance_clock(&mut self) {
         let tick_ms = self.nodes.values().next().unwrap().config.tick_ms;
         self.now_ms += tick_ms;
         let now_ms = self.now_ms;
@@ -636,16 +644,21 @@ impl World {
         self.wait_for_response(&mut response)
     }
 
-    /// Returns the values that a `read_committed` consumer reads at `node`. They end at the last stable
-    /// offset, and the records of aborted transactions are filtered out as Kafka clients do it.
+    /// Returns the values that a `read_committed` consumer reads at `node`.
     pub fn committed_values(&mut self, node: i32) -> Vec<String> {
+        self.committed_batches(node).iter().flat_map(values_of).collect()
+    }
+
+    /// Returns the data batches below the last stable offset at `node`. Those of aborted transactions are filtered
+    /// out as Kafka clients do it.
+    pub fn committed_batches(&mut self, node: i32) -> Vec<Bytes> {
         let view = self.view(node);
         let (from, end) = (view.log_start, view.last_stable_offset);
         let mut aborted = self.host(node).aborted_transactions(KEY, from, end).unwrap();
         aborted.sort_by_key(|transaction| transaction.first_offset);
         let mut aborted = aborted.into_iter().peekable();
         let mut ignored = BTreeSet::new();
-        let mut values = Vec::new();
+        let mut batches = Vec::new();
         for batch in self.host(node).read(KEY, from, end, usize::MAX, true).unwrap() {
             let header = BatchHeader::parse(&batch).unwrap();
             while let Some(next) = aborted.next_if(|next| next.first_offset <= header.last_offset()) {
@@ -654,10 +667,10 @@ impl World {
             if header.attributes.is_control() {
                 ignored.remove(&header.producer_id);
             } else if !header.attributes.is_transactional() || !ignored.contains(&header.producer_id) {
-                values.extend(values_of(&batch));
+                batches.push(batch);
             }
         }
-        values
+        batches
     }
 
     /// Returns the values of all data records at `node` from the log start to the high watermark, in order.

@@ -1,13 +1,12 @@
 //! Random network, clock and crash faults for one partition on three nodes, drawn from the world's seed.
 
 use chronik_log::UnsyncedPolicy;
+use chronik_replica::testing::{KEY, World};
 use chronik_wire::types::{NodeId, Offset};
-
-use super::{KEY, World};
 
 /// Ends the previous fault and draws new rates of message loss, delay and duplication. Then usually injects
 /// another fault, a leadership transfer or a move of the log start.
-pub fn inject_random(world: &mut World) {
+pub(crate) fn inject_random(world: &mut World) {
     world.drop_percent = [0, 0, 5, 30][world.random_below(4) as usize];
     world.delay_percent = [0, 0, 10, 40][world.random_below(4) as usize];
     world.duplicate_percent = [0, 20][world.random_below(2) as usize];
@@ -61,7 +60,7 @@ pub fn inject_random(world: &mut World) {
 }
 
 /// Ends all faults, restarts the nodes that are down, and notifies every node that its peers are up.
-pub fn heal(world: &mut World) {
+pub(crate) fn heal(world: &mut World) {
     (world.drop_percent, world.delay_percent, world.duplicate_percent) = (0, 0, 0);
     world.heal_network();
     world.no_ticks.clear();
