@@ -22,6 +22,7 @@ mod metadata;
 mod missing_files;
 mod multi_partition;
 mod offset_queries;
+mod peer_messages;
 mod produce;
 mod producer_ids;
 mod read_your_writes;

@@ -326,6 +326,32 @@ mod tests {
     }
 
     #[test]
+    fn every_other_kind_has_its_recorded_bytes() {
+        for (request, body) in [
+            (AdminRequest::Join, &b"\0"[..]),
+            (AdminRequest::StartRemoval(NodeId(9)), b"\x02\0\0\0\x09"),
+            (AdminRequest::FinishRemoval(NodeId(9)), b"\x03\0\0\0\x09"),
+            (AdminRequest::CancelRemoval(NodeId(9)), b"\x04\0\0\0\x09"),
+            (AdminRequest::RaiseLevel(Level::V2), b"\x08\0\x02"),
+        ] {
+            let mut bytes = Vec::new();
+            run(request.send(&mut bytes)).unwrap();
+            assert_eq!(&bytes[4..], body, "{request:?}");
+        }
+        for (response, body) in [
+            (AdminResponse::Removed, &b"\x01"[..]),
+            (AdminResponse::Rejected("no".to_owned()), b"\x02\0\x02no"),
+            (AdminResponse::Accepted(vec!["ok".to_owned()]), b"\x03\0\0\0\x01\0\x02ok"),
+            (AdminResponse::Pending("wait".to_owned()), b"\x04\0\x04wait"),
+            (AdminResponse::LevelRaised, b"\x08"),
+        ] {
+            let mut bytes = Vec::new();
+            run(response.send(&mut bytes)).unwrap();
+            assert_eq!(&bytes[4..], body, "{response:?}");
+        }
+    }
+
+    #[test]
     fn oversized_frame_is_rejected() {
         let result = run(AdminResponse::receive(&mut &u32::MAX.to_be_bytes()[..]));
         assert!(matches!(result, Err(HandshakeError::NotAPeer)), "{result:?}");
