@@ -36,7 +36,7 @@ ROWS = {
     "Groups in a request": "broker REQUEST_GROUPS_MAX",
     "Items in an admin request": "metadata ITEMS_PER_COMMAND_MAX",
     "Changes in an admin request together": "metadata COMMAND_BYTES_MAX",
-    "String in an admin request": "metadata STRING_BYTES_MAX",
+    "String in an admin request": "wire STRING_BYTES_MAX",
     "Records in a fetch response": "broker FETCH_RESPONSE_BYTES_MAX",
     "Fetch sessions of a shard": "broker FETCH_SESSIONS_MAX",
     "Wait of a fetch": "broker FETCH_WAIT_MS_MAX",

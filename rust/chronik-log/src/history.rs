@@ -8,8 +8,9 @@
 //! The file `node/history` holds two copies of the record. It is replaced by a rename, so a hard-link backup
 //! keeps its own version.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use chronik_wire::codec::{DecodeError, Reader, put_unsigned_varlong};
+use chronik_wire::coded::{Coded, coded_struct};
 use chronik_wire::crc::crc32c;
 use chronik_wire::types::DirectoryId;
 
@@ -41,31 +42,7 @@ pub struct DiskEpoch {
     pub step: u64,
 }
 
-impl DiskEpoch {
-    const BYTES: usize = 4 + 3 * 8;
-
-    /// Appends the encoded epoch to `out`.
-    pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_u32(self.rollbacks);
-        out.put_u64(self.start);
-        out.put_u64(self.token);
-        out.put_u64(self.step);
-    }
-
-    /// Reads one epoch.
-    ///
-    /// # Errors
-    /// The input ends early.
-    pub fn decode(reader: &mut Reader) -> Result<DiskEpoch, DecodeError> {
-        reader.set_context("disk epoch");
-        Ok(DiskEpoch {
-            rollbacks: reader.read_u32()?,
-            start: reader.read_u64()?,
-            token: reader.read_u64()?,
-            step: reader.read_u64()?,
-        })
-    }
-}
+coded_struct!(DiskEpoch { rollbacks: u32, start: u64, token: u64, step: u64 });
 
 /// The last epoch of each recent start, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -111,21 +88,20 @@ impl Lineage {
             lost.rollbacks.max(self.current_epoch().unwrap_or_default().rollbacks).saturating_add(1);
         self.0 = vec![DiskEpoch { rollbacks, start: 1, token, step: 0 }];
     }
+}
 
-    /// Appends the encoded lineage to `out`.
-    pub fn encode(&self, out: &mut impl BufMut) {
+impl Coded for Lineage {
+    const BYTES_MIN: usize = 1;
+
+    fn put(&self, out: &mut Vec<u8>) {
         put_unsigned_varlong(out, self.0.len() as u64);
-        self.0.iter().for_each(|epoch| epoch.encode(out));
+        self.0.iter().for_each(|epoch| epoch.put(out));
     }
 
-    /// Reads one lineage.
-    ///
-    /// # Errors
-    /// The input ends early or lists too many starts.
-    pub fn decode(reader: &mut Reader) -> Result<Lineage, DecodeError> {
+    fn get(reader: &mut Reader) -> Result<Lineage, DecodeError> {
         reader.set_context("disk lineage");
-        let count = reader.read_count(HISTORY_STARTS_MAX, DiskEpoch::BYTES)?;
-        (0..count).map(|_| DiskEpoch::decode(reader)).collect::<Result<_, _>>().map(Lineage)
+        let count = reader.read_count(HISTORY_STARTS_MAX, DiskEpoch::BYTES_MIN)?;
+        (0..count).map(|_| DiskEpoch::get(reader)).collect::<Result<_, _>>().map(Lineage)
     }
 }
 
@@ -202,18 +178,18 @@ impl DiskHistory {
     }
 
     fn encode(&self) -> Bytes {
-        let mut out = BytesMut::from(&MAGIC[..]);
+        let mut out = MAGIC.to_vec();
         out.put_u8(u8::from(self.is_recovering));
-        self.lineage.encode(&mut out);
+        self.lineage.put(&mut out);
         put_unsigned_varlong(&mut out, self.peers.len() as u64);
         for (directory, epoch) in &self.peers {
             out.put_u128(directory.0);
-            epoch.encode(&mut out);
+            epoch.put(&mut out);
         }
         let crc = crc32c(&out);
         out.put_u32(crc);
         out.resize(out.len().next_multiple_of(SECTOR_BYTES), 0);
-        out.freeze()
+        out.into()
     }
 
     /// Reads one copy and ignores the bytes after it.
@@ -224,9 +200,9 @@ impl DiskHistory {
             return Err(DecodeError::inconsistent("history file has an invalid magic number"));
         }
         let is_recovering = reader.read_u8()? != 0;
-        let lineage = Lineage::decode(&mut reader)?;
-        let count = reader.read_count(HISTORY_PEERS_MAX, 16 + DiskEpoch::BYTES)?;
-        let peer = |_| Ok((DirectoryId(reader.read_u128()?), DiskEpoch::decode(&mut reader)?));
+        let lineage = Lineage::get(&mut reader)?;
+        let count = reader.read_count(HISTORY_PEERS_MAX, 16 + DiskEpoch::BYTES_MIN)?;
+        let peer = |_| Ok((DirectoryId(reader.read_u128()?), DiskEpoch::get(&mut reader)?));
         let peers = (0..count).map(peer).collect::<Result<_, DecodeError>>()?;
         let crc = crc32c(&bytes[..bytes.len() - reader.remaining()]);
         if reader.read_u32()? != crc {

@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::coded::coded_struct;
 use chronik_wire::crc::{crc32c, crc32c_append};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId};
@@ -61,6 +62,8 @@ pub struct StoredLevels {
     /// The level whose formats the node writes. It is raised only after all nodes require the new level.
     pub active: Level,
 }
+
+coded_struct!(StoredLevels { required: Level, active: Level });
 
 impl StoredLevels {
     /// Returns levels with both `required` and `active` set to `level`, as when no upgrade is in progress.

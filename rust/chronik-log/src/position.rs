@@ -5,6 +5,10 @@
 
 use std::fmt;
 
+use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::coded::Format;
+use chronik_wire::coded::formats::Varint;
+
 macro_rules! position {
     ($(#[$meta:meta])* $name:ident) => {
         $(#[$meta])*
@@ -14,6 +18,18 @@ macro_rules! position {
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, concat!(stringify!($name), "({})"), self.0)
+            }
+        }
+
+        impl Format<$name> for Varint {
+            const BYTES_MIN: usize = 1;
+
+            fn put(value: &$name, out: &mut Vec<u8>) {
+                Varint::put(&value.0, out);
+            }
+
+            fn get(from: &mut Reader) -> Result<$name, DecodeError> {
+                Varint::get(from).map($name)
             }
         }
 

@@ -20,9 +20,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::coded::{Coded, coded_struct};
 use chronik_wire::types::{DirectoryId, NodeId};
 
-use crate::codec::{Coded, coded_struct};
 use crate::command::{BrokerRegistration, UncleanElection};
 
 /// One member of a Raft group.

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
+use chronik_wire::coded::{self, Coded, coded_enum, coded_struct};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, PartitionIndex, TopicId};
 
-use crate::codec::{self, Coded, coded_struct};
 use crate::limits;
 
 pub mod acls;
@@ -65,7 +65,7 @@ impl Command {
     /// [`EncodeError::TooLong`] if the command exceeds [`limits::COMMAND_BYTES_MAX`] or one of its strings
     /// exceeds [`limits::STRING_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
-        let bytes = codec::encode_versioned(self, COMMAND_VERSION, limits::COMMAND_BYTES_MAX)?;
+        let bytes = coded::encode_versioned(self, COMMAND_VERSION, limits::COMMAND_BYTES_MAX)?;
         // Only the decoder checks string lengths, so decode the result to avoid proposing a command that no
         // node could apply.
         if let Err(DecodeError { kind: DecodeErrorKind::TooLarge { value, max }, .. }) =
@@ -82,7 +82,7 @@ impl Command {
     /// # Errors
     /// The bytes are not a valid command.
     pub fn decode(bytes: &Bytes) -> Result<Command, DecodeError> {
-        codec::decode_versioned(bytes, COMMAND_VERSION, "command", limits::COMMAND_BYTES_MAX)
+        coded::decode_versioned(bytes, COMMAND_VERSION, "command", limits::COMMAND_BYTES_MAX)
     }
 
     /// Whether [`decode`](Self::decode) failed because a string exceeds its limit. Release 0.1 appended such commands
@@ -457,30 +457,10 @@ pub enum TopicRef {
     Id(TopicId),
 }
 
-impl Coded for TopicRef {
-    const BYTES_MIN: usize = 5;
-
-    fn put(&self, out: &mut Vec<u8>) {
-        match self {
-            TopicRef::Name(name) => {
-                out.push(0);
-                name.put(out);
-            }
-            TopicRef::Id(id) => {
-                out.push(1);
-                id.put(out);
-            }
-        }
-    }
-
-    fn get(from: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(match u8::get(from)? {
-            0 => TopicRef::Name(Coded::get(from)?),
-            1 => TopicRef::Id(Coded::get(from)?),
-            value => return Err(DecodeError::unknown("topic reference", value)),
-        })
-    }
-}
+coded_enum!(TopicRef, "topic reference" {
+    0 => Name(name),
+    1 => Id(id),
+});
 
 /// Configurations to change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -534,35 +514,11 @@ pub enum ConfigResource {
     Group(String),
 }
 
-impl Coded for ConfigResource {
-    const BYTES_MIN: usize = 2;
-
-    fn put(&self, out: &mut Vec<u8>) {
-        match self {
-            ConfigResource::Topic(name) => {
-                out.push(0);
-                name.put(out);
-            }
-            ConfigResource::Broker(node) => {
-                out.push(1);
-                node.put(out);
-            }
-            ConfigResource::Group(name) => {
-                out.push(2);
-                name.put(out);
-            }
-        }
-    }
-
-    fn get(from: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(match u8::get(from)? {
-            0 => ConfigResource::Topic(Coded::get(from)?),
-            1 => ConfigResource::Broker(Coded::get(from)?),
-            2 => ConfigResource::Group(Coded::get(from)?),
-            value => return Err(DecodeError::unknown("configuration resource", value)),
-        })
-    }
-}
+coded_enum!(ConfigResource, "configuration resource" {
+    0 => Topic(name),
+    1 => Broker(node),
+    2 => Group(name),
+});
 
 /// Either a full replacement of a resource's overrides or a list of incremental operations.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -584,30 +540,10 @@ impl ConfigUpdate {
     }
 }
 
-impl Coded for ConfigUpdate {
-    const BYTES_MIN: usize = 5;
-
-    fn put(&self, out: &mut Vec<u8>) {
-        match self {
-            ConfigUpdate::Replace(configs) => {
-                out.push(0);
-                configs.put(out);
-            }
-            ConfigUpdate::Incremental(ops) => {
-                out.push(1);
-                ops.put(out);
-            }
-        }
-    }
-
-    fn get(from: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(match u8::get(from)? {
-            0 => ConfigUpdate::Replace(Coded::get(from)?),
-            1 => ConfigUpdate::Incremental(Coded::get(from)?),
-            value => return Err(DecodeError::unknown("configuration change", value)),
-        })
-    }
-}
+coded_enum!(ConfigUpdate, "configuration change" {
+    0 => Replace(configs),
+    1 => Incremental(ops),
+});
 
 /// One operation of an incremental change.
 #[derive(Debug, Clone, PartialEq, Eq)]

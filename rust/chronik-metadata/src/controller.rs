@@ -13,11 +13,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_wire::codec::DecodeError;
+use chronik_wire::coded::encoded_bytes;
 use chronik_wire::level::Level;
 use chronik_wire::types::Offset;
 
 use crate::apply;
-use crate::codec::encoded_bytes;
 use crate::command::{Action, Command, CommandId};
 use crate::image::MetaImage;
 use crate::limits;

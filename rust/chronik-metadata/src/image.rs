@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use chronik_wire::coded::{Coded, coded_struct};
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::assignment::{Assignment, Member};
-use crate::codec::{Coded, coded_struct};
 use crate::command::{
     Acl, BrokerRegistration, DelegationToken, Endpoint, QuotaEntity, QuotaValue, ScramCredential,
     ScramMechanism,

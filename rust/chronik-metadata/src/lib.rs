@@ -15,7 +15,6 @@
 mod apply;
 mod assignment;
 mod broker_settings;
-pub mod codec;
 pub mod command;
 pub mod config_catalogue;
 mod controller;

@@ -14,8 +14,8 @@ pub const SNAPSHOT_BYTES_MAX: usize = MAX_STORED_STATE_BYTES;
 /// tokens. The rest of the state consists of topics and brokers, which are limited by number, and the reply
 /// cache.
 pub const SETTINGS_BYTES_MAX: usize = MAX_STATE_BYTES / 2;
-/// The maximum length of a string that the codec decodes. Longer error messages are truncated to this length.
-pub const STRING_BYTES_MAX: usize = 32 * 1024;
+/// Longer error messages are truncated to this length.
+pub use chronik_wire::limits::STRING_BYTES_MAX;
 /// The maximum number of items, such as topics, partitions, config resources or ACLs, in one command.
 pub const ITEMS_PER_COMMAND_MAX: usize = 10_000;
 

@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use crate::assignment::Member;
-use crate::codec::coded_struct;
 use crate::limits;
 
 /// One broker's entry in the membership of the metadata group.

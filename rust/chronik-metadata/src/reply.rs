@@ -4,10 +4,10 @@
 
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, EncodeError, Reader};
+use chronik_wire::coded::{self, Coded, coded_enum, coded_struct};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{Offset, TopicId};
 
-use crate::codec::{self, Coded, coded_struct};
 use crate::command::{Acl, ConfigResource, TopicRef};
 use crate::limits;
 
@@ -67,7 +67,7 @@ impl CommandReply {
     /// # Errors
     /// [`EncodeError::TooLong`] if the reply exceeds [`limits::REPLY_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
-        codec::encode_versioned(self, REPLY_VERSION, limits::REPLY_BYTES_MAX)
+        coded::encode_versioned(self, REPLY_VERSION, limits::REPLY_BYTES_MAX)
     }
 
     /// Decodes a reply that [`encode`](Self::encode) produced.
@@ -75,7 +75,7 @@ impl CommandReply {
     /// # Errors
     /// The bytes are not a valid reply.
     pub fn decode(bytes: &Bytes) -> Result<CommandReply, DecodeError> {
-        codec::decode_versioned(bytes, REPLY_VERSION, "reply", limits::REPLY_BYTES_MAX)
+        coded::decode_versioned(bytes, REPLY_VERSION, "reply", limits::REPLY_BYTES_MAX)
     }
 }
 
@@ -137,94 +137,21 @@ impl ReplyBody {
     }
 }
 
-/// The unit value, as in `Result<(), ItemError>`, is encoded as zero bytes.
-impl Coded for () {
-    const BYTES_MIN: usize = 0;
-
-    fn put(&self, _out: &mut Vec<u8>) {}
-
-    fn get(_from: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(())
-    }
-}
-
-impl Coded for ReplyBody {
-    const BYTES_MIN: usize = 1;
-
-    fn put(&self, out: &mut Vec<u8>) {
-        match self {
-            ReplyBody::Rejected(error) => {
-                out.push(0);
-                error.put(out);
-            }
-            ReplyBody::Done => out.push(1),
-            ReplyBody::ClusterId(id) => {
-                out.push(2);
-                id.put(out);
-            }
-            ReplyBody::TopicsCreated(items) => {
-                out.push(3);
-                items.put(out);
-            }
-            ReplyBody::TopicsDeleted(items) => {
-                out.push(4);
-                items.put(out);
-            }
-            ReplyBody::ConfigsAltered(items) => {
-                out.push(5);
-                items.put(out);
-            }
-            ReplyBody::ProducerIds { first, count } => {
-                out.push(6);
-                first.put(out);
-                count.put(out);
-            }
-            ReplyBody::ReassignmentsAltered(items) => {
-                out.push(7);
-                items.put(out);
-            }
-            ReplyBody::PartitionsCreated(items) => {
-                out.push(8);
-                items.put(out);
-            }
-            ReplyBody::QuotasAltered(items) => {
-                out.push(9);
-                items.put(out);
-            }
-            ReplyBody::AclsCreated(items) => {
-                out.push(10);
-                items.put(out);
-            }
-            ReplyBody::AclsDeleted(items) => {
-                out.push(11);
-                items.put(out);
-            }
-            ReplyBody::ScramCredentialsAltered(items) => {
-                out.push(12);
-                items.put(out);
-            }
-        }
-    }
-
-    fn get(from: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(match u8::get(from)? {
-            0 => ReplyBody::Rejected(Coded::get(from)?),
-            1 => ReplyBody::Done,
-            2 => ReplyBody::ClusterId(Coded::get(from)?),
-            3 => ReplyBody::TopicsCreated(Coded::get(from)?),
-            4 => ReplyBody::TopicsDeleted(Coded::get(from)?),
-            5 => ReplyBody::ConfigsAltered(Coded::get(from)?),
-            6 => ReplyBody::ProducerIds { first: Coded::get(from)?, count: Coded::get(from)? },
-            7 => ReplyBody::ReassignmentsAltered(Coded::get(from)?),
-            8 => ReplyBody::PartitionsCreated(Coded::get(from)?),
-            9 => ReplyBody::QuotasAltered(Coded::get(from)?),
-            10 => ReplyBody::AclsCreated(Coded::get(from)?),
-            11 => ReplyBody::AclsDeleted(Coded::get(from)?),
-            12 => ReplyBody::ScramCredentialsAltered(Coded::get(from)?),
-            value => return Err(DecodeError::unknown("reply", value)),
-        })
-    }
-}
+coded_enum!(ReplyBody, "reply" {
+    0 => Rejected(error),
+    1 => Done,
+    2 => ClusterId(id),
+    3 => TopicsCreated(items),
+    4 => TopicsDeleted(items),
+    5 => ConfigsAltered(items),
+    6 => ProducerIds { first, count },
+    7 => ReassignmentsAltered(items),
+    8 => PartitionsCreated(items),
+    9 => QuotasAltered(items),
+    10 => AclsCreated(items),
+    11 => AclsDeleted(items),
+    12 => ScramCredentialsAltered(items),
+});
 
 /// A topic that was created, or that would be created in a dry run.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,10 +5,10 @@
 //! total size. The leader checks this limit before it appends a command; it is never checked when a command
 //! is applied.
 
+use chronik_wire::coded::encoded_bytes;
 use chronik_wire::error_code::ErrorCode;
 
 use crate::apply;
-use crate::codec::encoded_bytes;
 use crate::command::Action;
 use crate::controller::ControllerState;
 use crate::image::MetaImage;
@@ -70,11 +70,11 @@ mod tests {
     use chronik_wire::types::{NodeId, Offset};
 
     use super::*;
-    use crate::codec::Coded;
     use crate::command::{
         AlterScramCredentials, Command, CommandId, DeleteTopics, ScramCredential, TopicRef,
     };
     use crate::{Controller, limits};
+    use chronik_wire::coded::Coded;
 
     fn command(sequence: usize, action: Action) -> Command {
         Command { id: CommandId { node: NodeId(1), incarnation: 1, sequence: sequence as u64 }, action }

@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_wire::codec::DecodeError;
+use chronik_wire::coded::{self, Coded, coded_struct};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, TopicId};
 
 use crate::apply::quotas::Quotas;
 use crate::assignment::{Assignment, DisplacedReplica};
-use crate::codec::{self, Coded, coded_struct};
 use crate::command::{
     Acl, BrokerRegistration, CommandId, DelegationToken, Endpoint, ScramCredential, ScramMechanism,
     UncleanElections,
@@ -155,27 +155,27 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<DecodedSnapshot, DecodeError> {
         SNAPSHOT_VERSION_WITH_ELECTIONS => {
             let (fields, elections): (Level2Fields, UncleanElections);
             (((((stored, listeners), credentials), tokens), fields), elections) =
-                codec::decode_versioned(bytes, version, label, bytes_max)?;
+                coded::decode_versioned(bytes, version, label, bytes_max)?;
             restore_elections(&mut stored.topics, elections)?;
             level_2 = Some(fields);
         }
         SNAPSHOT_VERSION_OF_LEVEL_2 => {
             let fields: Level2Fields;
             ((((stored, listeners), credentials), tokens), fields) =
-                codec::decode_versioned(bytes, version, label, bytes_max)?;
+                coded::decode_versioned(bytes, version, label, bytes_max)?;
             level_2 = Some(fields);
         }
         SNAPSHOT_VERSION_WITH_TOKENS => {
             (((stored, listeners), credentials), tokens) =
-                codec::decode_versioned(bytes, version, label, bytes_max)?;
+                coded::decode_versioned(bytes, version, label, bytes_max)?;
         }
         SNAPSHOT_VERSION_WITH_CREDENTIALS => {
-            ((stored, listeners), credentials) = codec::decode_versioned(bytes, version, label, bytes_max)?;
+            ((stored, listeners), credentials) = coded::decode_versioned(bytes, version, label, bytes_max)?;
         }
         SNAPSHOT_VERSION_WITH_LISTENERS => {
-            (stored, listeners) = codec::decode_versioned(bytes, version, label, bytes_max)?;
+            (stored, listeners) = coded::decode_versioned(bytes, version, label, bytes_max)?;
         }
-        _ => stored = codec::decode_versioned(bytes, SNAPSHOT_VERSION, label, bytes_max)?,
+        _ => stored = coded::decode_versioned(bytes, SNAPSHOT_VERSION, label, bytes_max)?,
     }
     if version == SNAPSHOT_VERSION_WITH_LISTENERS && listeners.is_empty()
         || listeners.values().any(BTreeMap::is_empty)

@@ -10,11 +10,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_wire::codec::{DecodeError, EncodeError, Reader};
+use chronik_wire::coded::{self, Coded, coded_struct};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, Offset};
 
 use crate::assignment::Assignment;
-use crate::codec::{self, Coded, coded_struct};
 use crate::command::UncleanElection;
 use crate::limits;
 use crate::reply::ItemError;
@@ -37,7 +37,7 @@ impl Survey {
     /// # Errors
     /// It exceeds [`limits::REPLY_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, EncodeError> {
-        codec::encode_versioned(self, SURVEY_VERSION, limits::REPLY_BYTES_MAX)
+        coded::encode_versioned(self, SURVEY_VERSION, limits::REPLY_BYTES_MAX)
     }
 
     /// Decodes a response.
@@ -45,7 +45,7 @@ impl Survey {
     /// # Errors
     /// The bytes are not a survey.
     pub fn decode(bytes: &Bytes) -> Result<Survey, DecodeError> {
-        codec::decode_versioned(bytes, SURVEY_VERSION, "replica survey", limits::REPLY_BYTES_MAX)
+        coded::decode_versioned(bytes, SURVEY_VERSION, "replica survey", limits::REPLY_BYTES_MAX)
     }
 }
 

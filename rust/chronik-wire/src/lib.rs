@@ -23,6 +23,7 @@
 //!   and `encode`. All fields are public, and `Default` gives Kafka's default values.
 //! - [`codec`]: [`codec::Reader`], [`codec::Writer`], [`codec::Records`], the encodings of the primitive
 //!   types, and [`codec::Schema`], which describes a message at run time.
+//! - [`coded`]: chronik's own encoding, for peer messages, metadata commands and snapshots.
 //! - [`batch`]: [`batch::BatchView`], [`batch::validate_produced`], [`batch::stamp`],
 //!   [`batch::BatchBuilder`].
 //! - [`error_code`]: [`error_code::ErrorCode`] with Kafka's names.
@@ -43,6 +44,7 @@
 pub mod api;
 pub mod batch;
 pub mod codec;
+pub mod coded;
 pub mod crc;
 pub mod error_code;
 pub mod error_response;

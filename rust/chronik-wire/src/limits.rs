@@ -56,3 +56,6 @@ pub const MAX_ZSTD_WINDOW_LOG: u32 = 27;
 /// Maximum number of invalid records of one batch that a Produce response lists. An uncompressed batch of the
 /// default maximum size cannot hold more records.
 pub const MAX_REJECTED_RECORDS: usize = 150_000;
+
+/// The maximum length of a string in chronik's own encoding (see `coded`).
+pub const STRING_BYTES_MAX: usize = 32 * 1024;

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_metadata::codec::{self, Coded, coded_by_number, coded_struct};
 use chronik_wire::codec::DecodeError;
+use chronik_wire::coded::{self, Coded, coded_by_number, coded_struct};
 use chronik_wire::types::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 use super::delivery::{self, DeliveryState, StateBatch};
@@ -195,7 +195,7 @@ impl CoordinatorState for ShareStates {
 
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         let states: BTreeMap<ShareKey, Arc<ShareState>> =
-            codec::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
+            coded::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
         if !states.values().all(|state| state.has_normalized_batches()) {
             return Err(DecodeError::inconsistent("batches are not in ascending order"));
         }

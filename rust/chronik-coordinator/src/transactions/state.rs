@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_metadata::codec::{self, Coded, coded_by_number, coded_struct};
 use chronik_wire::codec::DecodeError;
+use chronik_wire::coded::{self, Coded, coded_by_number, coded_struct};
 use chronik_wire::types::Offset;
 
 use super::transaction::{Partitions, Transaction, TransactionStatus};
@@ -115,7 +115,7 @@ impl CoordinatorState for TransactionsState {
 
     fn restore(snapshot: &Bytes) -> Result<Self, DecodeError> {
         let transactions: BTreeMap<Arc<str>, Arc<Transaction>> =
-            codec::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
+            coded::decode_versioned(snapshot, SNAPSHOT_VERSION, "snapshot", limits::SNAPSHOT_BYTES_MAX)?;
         let bytes = transactions
             .iter()
             .map(|(id, transaction)| estimate_snapshot_bytes(id, &transaction.partitions))

@@ -6,6 +6,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_wire::coded::coded_struct;
+use chronik_wire::coded::formats::Varint;
 use chronik_wire::crc::crc32c_append;
 use chronik_wire::types::Offset;
 
@@ -29,6 +31,13 @@ pub struct PrefixPosition {
     /// The byte position in that file.
     pub position: u64,
 }
+
+coded_struct!(PrefixPosition {
+    up_to: Offset as Varint,
+    tombstones_below: Offset as Varint,
+    file: u32 as Varint,
+    position: u64 as Varint,
+});
 
 /// The progress of a prefix that is being received.
 pub(crate) struct IncomingPrefix {

@@ -1,6 +1,6 @@
 //! ACLs and ACL filters, as they are stored in commands and in the metadata image.
 
-use crate::codec::coded_struct;
+use chronik_wire::coded::coded_struct;
 
 /// Kafka's code for ANY in a filter. It is the same for resource types, pattern types, operations and
 /// permission types.

@@ -1,10 +1,10 @@
 //! The stored form of a delegation token (KIP-48). It is enough to verify the token, but not to authenticate
 //! with it, because the HMAC itself is not stored.
 
+use chronik_wire::coded::coded_struct;
 use std::collections::BTreeMap;
 
 use super::scram::{ScramCredential, ScramMechanism};
-use crate::codec::coded_struct;
 
 /// A delegation token. Principals are written as `User:name`, and times are milliseconds since the Unix
 /// epoch.

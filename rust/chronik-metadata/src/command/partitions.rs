@@ -1,8 +1,7 @@
 //! The command that adds partitions to existing topics.
 
+use chronik_wire::coded::coded_struct;
 use chronik_wire::types::NodeId;
-
-use crate::codec::coded_struct;
 
 /// Topics to add partitions to.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,9 +1,7 @@
 //! The command that alters client quotas, and the entities that quotas apply to.
 
+use chronik_wire::coded::{coded_enum, coded_struct};
 use std::collections::BTreeMap;
-
-use crate::codec::{Coded, coded_struct};
-use chronik_wire::codec::{DecodeError, Reader};
 
 /// Quotas to change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,22 +53,11 @@ impl QuotaEntityKind {
     }
 }
 
-impl Coded for QuotaEntityKind {
-    const BYTES_MIN: usize = 1;
-
-    fn put(&self, out: &mut Vec<u8>) {
-        out.push(*self as u8);
-    }
-
-    fn get(from: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(match u8::get(from)? {
-            0 => QuotaEntityKind::User,
-            1 => QuotaEntityKind::ClientId,
-            2 => QuotaEntityKind::Ip,
-            value => return Err(DecodeError::unknown("kind of quota entity", value)),
-        })
-    }
-}
+coded_enum!(QuotaEntityKind, "kind of quota entity" {
+    0 => User,
+    1 => ClientId,
+    2 => Ip,
+});
 
 /// The entity that a quota applies to: one name per entity type, where `None` is the default entity of that
 /// type.

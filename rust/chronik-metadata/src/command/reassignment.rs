@@ -1,8 +1,7 @@
 //! The commands that reassign partitions, drain brokers and replace corrupt replicas.
 
+use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
-
-use crate::codec::coded_struct;
 
 /// Reassignments to start, replace or cancel.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,8 +1,7 @@
 //! The command that alters SCRAM credentials, and the stored form of a credential.
 
+use chronik_wire::coded::coded_struct;
 use std::fmt;
-
-use crate::codec::coded_struct;
 
 /// Kafka's code for a SCRAM mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512.
 pub type ScramMechanism = u8;

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use chronik_wire::coded::coded_struct;
 use chronik_wire::types::{NodeId, PartitionIndex, TopicId};
-
-use crate::codec::coded_struct;
 
 /// Unclean elections by partition.
 pub type UncleanElections = BTreeMap<(TopicId, PartitionIndex), UncleanElection>;

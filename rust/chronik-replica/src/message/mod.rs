@@ -8,9 +8,10 @@
 //! [`split`] first splits oversized appends.
 
 mod codec;
+mod raft_format;
 mod split;
 
-pub(crate) use codec::is_sendable;
+pub(crate) use raft_format::is_sendable;
 pub(crate) use split::{is_oversized, split_append};
 
 use bytes::Bytes;

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use chronik_wire::coded::coded_struct;
+use chronik_wire::coded::formats::{OrMinusOne, Short};
 use chronik_wire::level::Level;
 use chronik_wire::types::{LeaderEpoch, NodeId, PartitionKey};
 
@@ -21,6 +23,13 @@ pub struct LeaderChange {
     /// The ISR, sorted; empty unless this node leads.
     pub isr: Vec<NodeId>,
 }
+
+coded_struct!(LeaderChange {
+    key: PartitionKey,
+    leader: Option<NodeId> as OrMinusOne,
+    epoch: LeaderEpoch,
+    isr: Vec<NodeId> as Short,
+});
 
 /// What the replicas of a host report about its disk, for the detection of rollbacks.
 #[derive(Clone, Copy, Debug, Default)]

@@ -45,6 +45,11 @@ impl Reader {
         self.rest.len()
     }
 
+    /// Returns the next byte without consuming it.
+    pub fn peek_u8(&self) -> Option<u8> {
+        self.rest.first().copied()
+    }
+
     /// Sets the structure and field name that subsequent errors report.
     pub fn set_context(&mut self, at: &'static str) {
         self.at = at;

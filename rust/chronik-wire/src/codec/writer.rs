@@ -209,7 +209,7 @@ pub fn put_unsigned_varlong(out: &mut impl BufMut, mut value: u64) {
 }
 
 /// Appends a zigzag-encoded varint.
-pub fn put_varlong(out: &mut BytesMut, value: i64) {
+pub fn put_varlong(out: &mut impl BufMut, value: i64) {
     put_unsigned_varlong(out, ((value << 1) ^ (value >> 63)) as u64);
 }
 

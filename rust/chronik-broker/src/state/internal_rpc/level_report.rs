@@ -4,10 +4,8 @@
 //! The report is appended to `Heartbeat` and `VoterStatusReply` messages. Release 0.1 ignores these trailing
 //! bytes and sends none, so the report can be exchanged at every level.
 
-use bytes::BufMut;
 use chronik_log::StoredLevels;
-use chronik_metadata::codec::Coded;
-use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::coded::coded_struct;
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::DirectoryId;
 
@@ -24,6 +22,8 @@ pub struct LevelReport {
     pub origin: DirectoryId,
 }
 
+coded_struct!(LevelReport { support: LevelSupport, stored: StoredLevels, origin: DirectoryId });
+
 impl LevelReport {
     /// The report that is assumed for a node that sends none.
     pub const RELEASE_0_1: LevelReport = LevelReport {
@@ -31,24 +31,4 @@ impl LevelReport {
         stored: StoredLevels::at(Level::V1),
         origin: DirectoryId(0),
     };
-
-    pub(super) fn put(&self, out: &mut Vec<u8>) {
-        self.support.put(out);
-        out.put_u16(self.stored.required.0);
-        out.put_u16(self.stored.active.0);
-        out.put_u128(self.origin.0);
-    }
-
-    /// Reads the report at the end of a message, if there is one.
-    pub(super) fn read_from_message_end(reader: &mut Reader) -> Result<Option<LevelReport>, DecodeError> {
-        if reader.remaining() == 0 {
-            return Ok(None);
-        }
-        reader.set_context("level report");
-        Ok(Some(LevelReport {
-            support: LevelSupport::get(reader)?,
-            stored: StoredLevels { required: Level(reader.read_u16()?), active: Level(reader.read_u16()?) },
-            origin: DirectoryId(reader.read_u128()?),
-        }))
-    }
 }

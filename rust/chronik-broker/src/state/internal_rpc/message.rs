@@ -2,19 +2,23 @@
 //!
 //! They are decoded with the same bounded reader as Kafka messages: counts and lengths are checked against
 //! the remaining input before anything is allocated, and payloads are slices of the received frame.
+//!
+//! A new message needs a variant, a line in the declaration, a level, and a sample in tests/peer_messages.rs.
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
 use chronik_log::{DiskEpoch, InitialMembers, Lineage};
 use chronik_replica::{LeaderChange, ReplicaMessage};
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::coded::formats::{Absent, AtMost, Present, Rest, Trailing};
+use chronik_wire::coded::{Coded, coded_enum, encode_chunks};
 use chronik_wire::level::Level;
-use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
+use chronik_wire::types::{DirectoryId, Offset, PartitionKey, TopicId};
 
 use super::level_report::LevelReport;
-use crate::limits;
+use crate::limits::NODE_MESSAGE_BYTES_MAX;
 
 /// Any message from one node to another.
 #[derive(Debug, Clone)]
@@ -193,30 +197,6 @@ pub enum NodeMessage {
     },
 }
 
-/// Why a message from a peer could not be decoded.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum PeerDecodeError {
-    /// The message is truncated, or a length points past its end.
-    #[error("peer message: {0}")]
-    Malformed(#[from] DecodeError),
-    /// The message kind is unknown to this release.
-    #[error("peer message has unknown kind {0}")]
-    UnknownKind(u8),
-    /// A list or payload exceeds its size limit.
-    #[error("peer message: {what} has {count} entries, at most {max} are allowed")]
-    TooMany {
-        /// The name of the list or payload.
-        what: &'static str,
-        /// The actual number of elements or bytes.
-        count: usize,
-        /// The maximum number of elements or bytes.
-        max: usize,
-    },
-    /// The enclosed replica message is malformed.
-    #[error("replica message: {0}")]
-    Replica(String),
-}
-
 /// The client on whose behalf a node forwards a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedClient {
@@ -226,35 +206,81 @@ pub struct ForwardedClient {
     pub address: IpAddr,
 }
 
+/// The kind of [`PeerMessage::Replica`]. All other kinds are node messages.
 const KIND_REPLICA: u8 = 0;
-const KIND_HEARTBEAT: u8 = 1;
-const KIND_LEADERSHIP_REQUEST: u8 = 2;
-const KIND_LEADERSHIP: u8 = 3;
-const KIND_CONTROLLER_CALL: u8 = 4;
-const KIND_CONTROLLER_REPLY: u8 = 5;
-const KIND_AWAIT_TOPICS: u8 = 6;
-const KIND_AWAIT_TOPICS_REPLY: u8 = 7;
-const KIND_FORWARD_REQUEST: u8 = 8;
-const KIND_FORWARD_REPLY: u8 = 9;
-const KIND_VOTER_STATUS_REQUEST: u8 = 10;
-const KIND_VOTER_STATUS_REPLY: u8 = 11;
-const KIND_QUORUM_STATUS_REQUEST: u8 = 12;
-const KIND_QUORUM_STATUS_REPLY: u8 = 13;
-const KIND_FORWARD_REQUEST_WITH_CLIENT: u8 = 14;
-const KIND_DISK_HISTORY: u8 = 17;
-const KIND_DISK_HISTORY_REPLY: u8 = 18;
-const KIND_REGISTRY_READ: u8 = 19;
-const KIND_REGISTRY_WRITE: u8 = 20;
-const KIND_REGISTRY_REPLY: u8 = 21;
-const KIND_SURVEY_REQUEST: u8 = 28;
-const KIND_SURVEY_REPLY: u8 = 29;
 
-/// The initial capacity of the buffer for everything in a message except its payloads.
-const HEAD_CAPACITY: usize = 64;
-const KEY_BYTES: usize = 20;
-const MEMBER_BYTES: usize = 4 + 16;
-/// The smallest encoded `LeaderChange`: partition key, leader id, epoch, and the length of an empty ISR.
-const LEADER_CHANGE_BYTES_MIN: usize = KEY_BYTES + 4 + 4 + 2;
+coded_enum!(NodeMessage, "node message" {
+    1 => Heartbeat { incarnation, leadership_version, levels as Trailing },
+    2 => LeadershipRequest,
+    3 => Leadership { from_version, to_version, changes },
+    4 => ControllerCall { call_id, command as Rest<NODE_MESSAGE_BYTES_MAX> },
+    5 => ControllerReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
+    6 => AwaitTopics { call_id, applied, topics },
+    7 => AwaitTopicsReply { call_id },
+    8 if client.is_none() => ForwardRequest { call_id, client as Absent, frame as Rest },
+    9 => ForwardReply { call_id, frame as Rest },
+    10 => VoterStatusRequest { incarnation },
+    11 => VoterStatusReply { incarnation, directory, members as AtMost<IDENTITY_MEMBERS_MAX>, levels as Trailing },
+    12 => QuorumStatusRequest { call_id, applied },
+    13 => QuorumStatusReply { call_id, has_reached_target },
+    14 => ForwardRequest { call_id, client as Present, frame as Rest },
+    17 => DiskHistory { incarnation, directory, lineage },
+    18 => DiskHistoryReply { incarnation, checked, missing },
+    19 => RegistryRead { call_id, from },
+    20 => RegistryWrite { call_id, command as Rest },
+    21 => RegistryReply { call_id, reply as Rest },
+    28 => SurveyRequest { call_id, applied, partitions },
+    29 => SurveyReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
+});
+
+impl Coded for PeerMessage {
+    const BYTES_MIN: usize = 1;
+
+    fn put(&self, out: &mut Vec<u8>) {
+        match self {
+            PeerMessage::Replica(key, message) => {
+                (KIND_REPLICA, *key).put(out);
+                message.put(out);
+            }
+            PeerMessage::Node(message) => message.put(out),
+        }
+    }
+
+    fn put_payloads(&self, chunks: &mut Vec<Bytes>) {
+        match self {
+            PeerMessage::Replica(_, message) => message.put_payloads(chunks),
+            PeerMessage::Node(message) => message.put_payloads(chunks),
+        }
+    }
+
+    fn get(from: &mut Reader) -> Result<PeerMessage, DecodeError> {
+        if from.peek_u8() != Some(KIND_REPLICA) {
+            return NodeMessage::get(from).map(PeerMessage::Node);
+        }
+        let (_kind, key) = <(u8, PartitionKey)>::get(from)?;
+        Ok(PeerMessage::Replica(key, ReplicaMessage::decode(from.take(from.remaining())?)?))
+    }
+}
+
+impl Coded for ForwardedClient {
+    const BYTES_MIN: usize = u128::BYTES_MIN + String::BYTES_MIN;
+
+    fn put(&self, out: &mut Vec<u8>) {
+        let address = match self.address {
+            IpAddr::V4(address) => address.to_ipv6_mapped(),
+            IpAddr::V6(address) => address,
+        };
+        address.to_bits().put(out);
+        self.principal.put(out);
+    }
+
+    /// Accepts a principal of any length, as authentication does.
+    fn get(from: &mut Reader) -> Result<ForwardedClient, DecodeError> {
+        let address = Ipv6Addr::from_bits(from.read_u128()?).to_canonical();
+        let length = from.read_u32()? as usize;
+        Ok(ForwardedClient { principal: from.take_string(length)?, address })
+    }
+}
 
 impl PeerMessage {
     /// Returns the lowest cluster level (format version; see `cluster::levels`) at which this message may be
@@ -268,15 +294,7 @@ impl PeerMessage {
 
     /// Encodes the message as chunks to be written in order. Payloads are not copied.
     pub fn encode(&self) -> Vec<Bytes> {
-        match self {
-            PeerMessage::Replica(key, message) => {
-                let mut head = BytesMut::with_capacity(HEAD_CAPACITY);
-                head.put_u8(KIND_REPLICA);
-                put_partition_key(&mut head, *key);
-                message.encode_with_header(head)
-            }
-            PeerMessage::Node(message) => message.encode(),
-        }
+        encode_chunks(self)
     }
 
     /// Whether the message may overtake records that are queued for sending, because delaying it could cause
@@ -305,18 +323,9 @@ impl PeerMessage {
         matches!(self, PeerMessage::Replica(_, message) if message.is_empty_append())
     }
 
-    /// Decodes one complete message.
-    pub fn decode(bytes: Bytes) -> Result<PeerMessage, PeerDecodeError> {
-        let mut reader = Reader::new(bytes);
-        reader.set_context("kind");
-        let kind = reader.read_u8()?;
-        if kind == KIND_REPLICA {
-            let key = read_partition_key(&mut reader)?;
-            let message = ReplicaMessage::decode(read_remaining(&mut reader)?)
-                .map_err(|error| PeerDecodeError::Replica(error.to_string()))?;
-            return Ok(PeerMessage::Replica(key, message));
-        }
-        NodeMessage::decode(kind, &mut reader).map(PeerMessage::Node)
+    /// Decodes one complete message. Bytes after a node message are ignored, so a later release can add fields.
+    pub fn decode(bytes: Bytes) -> Result<PeerMessage, DecodeError> {
+        PeerMessage::get(&mut Reader::new(bytes))
     }
 }
 
@@ -347,318 +356,12 @@ impl NodeMessage {
             NodeMessage::DiskHistoryReply { .. } => Level::V1,
         }
     }
-
-    fn encode(&self) -> Vec<Bytes> {
-        let mut out = Vec::with_capacity(HEAD_CAPACITY);
-        let mut payload = None;
-        match self {
-            NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
-                out.put_u8(KIND_HEARTBEAT);
-                out.put_u64(*incarnation);
-                out.put_u64(*leadership_version);
-                levels.iter().for_each(|levels| levels.put(&mut out));
-            }
-            NodeMessage::LeadershipRequest => out.put_u8(KIND_LEADERSHIP_REQUEST),
-            NodeMessage::Leadership { from_version, to_version, changes } => {
-                out.put_u8(KIND_LEADERSHIP);
-                out.put_u64(*from_version);
-                out.put_u64(*to_version);
-                out.put_u32(changes.len() as u32);
-                for change in changes {
-                    put_leader_change(&mut out, change);
-                }
-            }
-            NodeMessage::ControllerCall { call_id, command } => {
-                out.put_u8(KIND_CONTROLLER_CALL);
-                out.put_u64(*call_id);
-                payload = Some(command.clone());
-            }
-            NodeMessage::ControllerReply { call_id, reply } => {
-                out.put_u8(KIND_CONTROLLER_REPLY);
-                put_reply_header(&mut out, *call_id, reply, &mut payload);
-            }
-            NodeMessage::AwaitTopics { call_id, applied, topics } => {
-                out.put_u8(KIND_AWAIT_TOPICS);
-                out.put_u64(*call_id);
-                out.put_i64(applied.0);
-                out.put_u32(topics.len() as u32);
-                for topic in topics {
-                    out.put_u128(topic.0);
-                }
-            }
-            NodeMessage::AwaitTopicsReply { call_id } => {
-                out.put_u8(KIND_AWAIT_TOPICS_REPLY);
-                out.put_u64(*call_id);
-            }
-            NodeMessage::QuorumStatusRequest { call_id, applied } => {
-                out.put_u8(KIND_QUORUM_STATUS_REQUEST);
-                out.put_u64(*call_id);
-                out.put_i64(applied.0);
-            }
-            NodeMessage::QuorumStatusReply { call_id, has_reached_target } => {
-                out.put_u8(KIND_QUORUM_STATUS_REPLY);
-                out.put_u64(*call_id);
-                out.put_u8(u8::from(*has_reached_target));
-            }
-            NodeMessage::ForwardRequest { call_id, client, frame } => {
-                out.put_u8(if client.is_some() {
-                    KIND_FORWARD_REQUEST_WITH_CLIENT
-                } else {
-                    KIND_FORWARD_REQUEST
-                });
-                out.put_u64(*call_id);
-                client.iter().for_each(|client| put_client(&mut out, client));
-                payload = Some(frame.clone());
-            }
-            NodeMessage::ForwardReply { call_id, frame } => {
-                out.put_u8(KIND_FORWARD_REPLY);
-                put_reply_header(&mut out, *call_id, frame, &mut payload);
-            }
-            NodeMessage::RegistryRead { call_id, from } => {
-                out.put_u8(KIND_REGISTRY_READ);
-                out.put_u64(*call_id);
-                out.put_i64(from.0);
-            }
-            NodeMessage::RegistryWrite { call_id, command } => {
-                out.put_u8(KIND_REGISTRY_WRITE);
-                out.put_u64(*call_id);
-                payload = Some(command.clone());
-            }
-            NodeMessage::RegistryReply { call_id, reply } => {
-                out.put_u8(KIND_REGISTRY_REPLY);
-                put_reply_header(&mut out, *call_id, reply, &mut payload);
-            }
-            NodeMessage::SurveyRequest { call_id, applied, partitions } => {
-                out.put_u8(KIND_SURVEY_REQUEST);
-                out.put_u64(*call_id);
-                out.put_i64(applied.0);
-                out.put_u32(partitions.len() as u32);
-                partitions.iter().for_each(|key| put_partition_key(&mut out, *key));
-            }
-            NodeMessage::SurveyReply { call_id, reply } => {
-                out.put_u8(KIND_SURVEY_REPLY);
-                put_reply_header(&mut out, *call_id, reply, &mut payload);
-            }
-            NodeMessage::DiskHistory { incarnation, directory, lineage } => {
-                out.put_u8(KIND_DISK_HISTORY);
-                out.put_u64(*incarnation);
-                out.put_u128(directory.0);
-                lineage.encode(&mut out);
-            }
-            NodeMessage::DiskHistoryReply { incarnation, checked, missing } => {
-                out.put_u8(KIND_DISK_HISTORY_REPLY);
-                out.put_u64(*incarnation);
-                checked.encode(&mut out);
-                out.put_u8(u8::from(missing.is_some()));
-                missing.iter().for_each(|epoch| epoch.encode(&mut out));
-            }
-            NodeMessage::VoterStatusRequest { incarnation } => {
-                out.put_u8(KIND_VOTER_STATUS_REQUEST);
-                out.put_u64(*incarnation);
-            }
-            NodeMessage::VoterStatusReply { incarnation, directory, members, levels } => {
-                out.put_u8(KIND_VOTER_STATUS_REPLY);
-                out.put_u64(*incarnation);
-                out.put_u128(directory.0);
-                out.put_u32(members.len() as u32);
-                for (node, directory) in members {
-                    out.put_i32(node.0);
-                    out.put_u128(directory.0);
-                }
-                levels.iter().for_each(|levels| levels.put(&mut out));
-            }
-        }
-        std::iter::once(Bytes::from(out)).chain(payload).collect()
-    }
-
-    fn decode(kind: u8, reader: &mut Reader) -> Result<NodeMessage, PeerDecodeError> {
-        // Every message that has a call id, an incarnation or a version begins with that number.
-        reader.set_context("number");
-        Ok(match kind {
-            KIND_HEARTBEAT => NodeMessage::Heartbeat {
-                incarnation: reader.read_u64()?,
-                leadership_version: reader.read_u64()?,
-                levels: LevelReport::read_from_message_end(reader)?,
-            },
-            KIND_LEADERSHIP_REQUEST => NodeMessage::LeadershipRequest,
-            KIND_LEADERSHIP => NodeMessage::Leadership {
-                from_version: reader.read_u64()?,
-                to_version: reader.read_u64()?,
-                changes: read_list(reader, "leaderships", LEADER_CHANGE_BYTES_MIN, read_leader_change)?,
-            },
-            KIND_CONTROLLER_CALL => {
-                NodeMessage::ControllerCall { call_id: reader.read_u64()?, command: read_payload(reader)? }
-            }
-            KIND_CONTROLLER_REPLY => {
-                let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
-                let reply = read_payload(reader)?;
-                NodeMessage::ControllerReply { call_id, reply: is_present.then_some(reply) }
-            }
-            KIND_AWAIT_TOPICS => NodeMessage::AwaitTopics {
-                call_id: reader.read_u64()?,
-                applied: Offset(reader.read_i64()?),
-                topics: read_list(reader, "topics", 16, |reader| reader.read_u128().map(TopicId))?,
-            },
-            KIND_AWAIT_TOPICS_REPLY => NodeMessage::AwaitTopicsReply { call_id: reader.read_u64()? },
-            KIND_QUORUM_STATUS_REQUEST => NodeMessage::QuorumStatusRequest {
-                call_id: reader.read_u64()?,
-                applied: Offset(reader.read_i64()?),
-            },
-            KIND_QUORUM_STATUS_REPLY => NodeMessage::QuorumStatusReply {
-                call_id: reader.read_u64()?,
-                has_reached_target: reader.read_u8()? != 0,
-            },
-            KIND_FORWARD_REQUEST => NodeMessage::ForwardRequest {
-                call_id: reader.read_u64()?,
-                client: None,
-                frame: read_remaining(reader)?,
-            },
-            KIND_FORWARD_REQUEST_WITH_CLIENT => NodeMessage::ForwardRequest {
-                call_id: reader.read_u64()?,
-                client: Some(read_client(reader)?),
-                frame: read_remaining(reader)?,
-            },
-            KIND_FORWARD_REPLY => {
-                let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
-                let frame = read_remaining(reader)?;
-                NodeMessage::ForwardReply { call_id, frame: is_present.then_some(frame) }
-            }
-            KIND_REGISTRY_READ => {
-                NodeMessage::RegistryRead { call_id: reader.read_u64()?, from: Offset(reader.read_i64()?) }
-            }
-            KIND_REGISTRY_WRITE => {
-                NodeMessage::RegistryWrite { call_id: reader.read_u64()?, command: read_remaining(reader)? }
-            }
-            KIND_REGISTRY_REPLY => {
-                let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
-                NodeMessage::RegistryReply { call_id, reply: is_present.then_some(read_remaining(reader)?) }
-            }
-            KIND_SURVEY_REQUEST => NodeMessage::SurveyRequest {
-                call_id: reader.read_u64()?,
-                applied: Offset(reader.read_i64()?),
-                partitions: read_list(reader, "partitions", KEY_BYTES, read_partition_key)?,
-            },
-            KIND_SURVEY_REPLY => {
-                let (call_id, is_present) = (reader.read_u64()?, reader.read_u8()? != 0);
-                NodeMessage::SurveyReply { call_id, reply: is_present.then_some(read_payload(reader)?) }
-            }
-            KIND_VOTER_STATUS_REQUEST => NodeMessage::VoterStatusRequest { incarnation: reader.read_u64()? },
-            KIND_VOTER_STATUS_REPLY => NodeMessage::VoterStatusReply {
-                incarnation: reader.read_u64()?,
-                directory: DirectoryId(reader.read_u128()?),
-                members: read_initial_members(reader)?,
-                levels: LevelReport::read_from_message_end(reader)?,
-            },
-            KIND_DISK_HISTORY => NodeMessage::DiskHistory {
-                incarnation: reader.read_u64()?,
-                directory: DirectoryId(reader.read_u128()?),
-                lineage: Lineage::decode(reader)?,
-            },
-            KIND_DISK_HISTORY_REPLY => NodeMessage::DiskHistoryReply {
-                incarnation: reader.read_u64()?,
-                checked: DiskEpoch::decode(reader)?,
-                missing: (reader.read_u8()? != 0).then(|| DiskEpoch::decode(reader)).transpose()?,
-            },
-            unknown => return Err(PeerDecodeError::UnknownKind(unknown)),
-        })
-    }
-}
-
-fn put_reply_header(out: &mut impl BufMut, call_id: u64, value: &Option<Bytes>, payload: &mut Option<Bytes>) {
-    out.put_u64(call_id);
-    out.put_u8(u8::from(value.is_some()));
-    payload.clone_from(value);
-}
-
-fn put_client(out: &mut impl BufMut, client: &ForwardedClient) {
-    out.put_u128(match client.address {
-        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(address) => address.to_bits(),
-    });
-    out.put_u32(client.principal.len() as u32);
-    out.put_slice(client.principal.as_bytes());
-}
-
-fn read_client(reader: &mut Reader) -> Result<ForwardedClient, DecodeError> {
-    let address = Ipv6Addr::from_bits(reader.read_u128()?).to_canonical();
-    let length = reader.read_u32()? as usize;
-    Ok(ForwardedClient { principal: reader.take_string(length)?, address })
-}
-
-fn put_partition_key(out: &mut impl BufMut, key: PartitionKey) {
-    out.put_u128(key.topic.0);
-    out.put_i32(key.partition.0);
-}
-
-fn put_leader_change(out: &mut impl BufMut, change: &LeaderChange) {
-    put_partition_key(out, change.key);
-    out.put_i32(change.leader.map_or(-1, |leader| leader.0));
-    out.put_i32(change.epoch.0);
-    out.put_u16(change.isr.len() as u16);
-    for member in &change.isr {
-        out.put_i32(member.0);
-    }
-}
-
-fn read_partition_key(reader: &mut Reader) -> Result<PartitionKey, DecodeError> {
-    reader.set_context("partition key");
-    Ok(PartitionKey::new(TopicId(reader.read_u128()?), PartitionIndex(reader.read_i32()?)))
-}
-
-/// Reads a list with a `u32` count. Each element occupies at least `element_bytes_min` bytes, which bounds
-/// the allocation.
-fn read_list<T>(
-    reader: &mut Reader,
-    what: &'static str,
-    element_bytes_min: usize,
-    mut read: impl FnMut(&mut Reader) -> Result<T, DecodeError>,
-) -> Result<Vec<T>, DecodeError> {
-    reader.set_context(what);
-    let count = reader.read_u32()? as usize;
-    let mut list = reader.allocate_array(count, element_bytes_min)?;
-    for _ in 0..count {
-        list.push(read(reader)?);
-    }
-    Ok(list)
-}
-
-fn read_initial_members(reader: &mut Reader) -> Result<InitialMembers, PeerDecodeError> {
-    let members = read_list(reader, "members", MEMBER_BYTES, |reader| {
-        Ok((NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?)))
-    })?;
-    let (count, max) = (members.len(), IDENTITY_MEMBERS_MAX);
-    if count > max {
-        return Err(PeerDecodeError::TooMany { what: "members", count, max });
-    }
-    Ok(members.into_iter().collect())
-}
-
-fn read_remaining(reader: &mut Reader) -> Result<Bytes, DecodeError> {
-    reader.take(reader.remaining())
-}
-
-fn read_payload(reader: &mut Reader) -> Result<Bytes, PeerDecodeError> {
-    let (count, max) = (reader.remaining(), limits::NODE_MESSAGE_BYTES_MAX);
-    if count > max {
-        return Err(PeerDecodeError::TooMany { what: "payload", count, max });
-    }
-    Ok(read_remaining(reader)?)
-}
-
-fn read_leader_change(reader: &mut Reader) -> Result<LeaderChange, DecodeError> {
-    let key = read_partition_key(reader)?;
-    let (leader, epoch) = (reader.read_i32()?, LeaderEpoch(reader.read_i32()?));
-    let members = usize::from(reader.read_u16()?);
-    let mut isr = reader.allocate_array(members, 4)?;
-    for _ in 0..members {
-        isr.push(NodeId(reader.read_i32()?));
-    }
-    Ok(LeaderChange { key, leader: (leader >= 0).then_some(NodeId(leader)), epoch, isr })
 }
 
 #[cfg(test)]
 mod tests {
     use chronik_wire::codec::DecodeErrorKind;
+    use chronik_wire::types::{LeaderEpoch, NodeId, PartitionIndex};
     use proptest::prelude::*;
 
     use super::*;
@@ -784,13 +487,26 @@ mod tests {
 
     #[test]
     fn oversized_count_is_rejected_before_allocation() {
-        let mut bytes = BytesMut::new();
-        bytes.put_u8(KIND_LEADERSHIP);
-        bytes.put_u64(1);
-        bytes.put_u64(1);
-        bytes.put_u32(u32::MAX);
-        let result = PeerMessage::decode(bytes.freeze());
-        let Err(PeerDecodeError::Malformed(error)) = result else { panic!("{result:?}") };
-        assert!(matches!(error.kind, DecodeErrorKind::ArrayTooLong { .. }) && error.at == "leaderships");
+        let mut bytes =
+            encode_to_bytes(&NodeMessage::Leadership { from_version: 1, to_version: 1, changes: vec![] })
+                .to_vec();
+        *bytes.last_chunk_mut().unwrap() = u32::MAX.to_be_bytes();
+        let error = PeerMessage::decode(bytes.into()).unwrap_err();
+        assert!(matches!(error.kind, DecodeErrorKind::ArrayTooLong { .. }));
+        assert_eq!(error.at, "node message Leadership");
+    }
+
+    #[test]
+    fn oversized_payload_and_member_list_are_rejected() {
+        let command = vec![0; NODE_MESSAGE_BYTES_MAX + 1].into();
+        let directory = DirectoryId(1);
+        let members = (0..=IDENTITY_MEMBERS_MAX as i32).map(|node| (NodeId(node), directory)).collect();
+        for message in [
+            NodeMessage::ControllerCall { call_id: 1, command },
+            NodeMessage::VoterStatusReply { incarnation: 1, directory, members, levels: None },
+        ] {
+            let error = PeerMessage::decode(encode_to_bytes(&message)).unwrap_err();
+            assert!(matches!(error.kind, DecodeErrorKind::TooLarge { .. }), "{error}");
+        }
     }
 }

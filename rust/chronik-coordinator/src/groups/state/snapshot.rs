@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_metadata::codec::{self, Coded, coded_struct};
+use chronik_wire::coded::{self, Coded, coded_struct};
 
 use super::{CommittedOffset, ConsumerGroup, Group, GroupsState, Membership};
 use crate::coordinator::{CoordinatorRecord, OpenTransaction};
@@ -163,7 +163,7 @@ fn stored_record(record: &GroupRecord, position: u64, transaction: Option<OpenTr
 /// Rebuilds the state from a snapshot.
 pub(super) fn read(bytes: &Bytes) -> Result<GroupsState, DecodeError> {
     let stored: StoredSnapshot =
-        codec::decode_versioned(bytes, VERSION, "snapshot of groups", limits::SNAPSHOT_BYTES_MAX)?;
+        coded::decode_versioned(bytes, VERSION, "snapshot of groups", limits::SNAPSHOT_BYTES_MAX)?;
     let mut state = GroupsState { position: stored.position, ..GroupsState::default() };
     for StoredRecord { position, transaction, key, value } in stored.records {
         let record = CoordinatorRecord { key, value: Some(value) };

@@ -9,15 +9,16 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
 use chronik_log::InitialMembers;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
-use chronik_wire::codec::Reader;
+use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::coded::formats::{AtMost, Short};
+use chronik_wire::coded::{Coded, Format, coded_enum};
 use chronik_wire::level::Level;
-use chronik_wire::types::{DirectoryId, NodeId};
+use chronik_wire::types::NodeId;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 
-use super::handshake::read_string;
+use super::handshake::encode_frame;
 use super::stream::write_and_flush;
 use super::{Handshake, HandshakeError, PeerSecurity, dial};
 use crate::limits;
@@ -62,18 +63,55 @@ pub(crate) enum AdminResponse {
     Rejected(String),
 }
 
-const KIND_JOIN: u8 = 0;
-const KIND_RAISE_LEVEL: u8 = 8;
-const KIND_LEVEL_RAISED: u8 = 8;
-const KIND_REMOVE: u8 = 1;
-const KIND_START_REMOVAL: u8 = 2;
-const KIND_FINISH_REMOVAL: u8 = 3;
-const KIND_CANCEL_REMOVAL: u8 = 4;
-const KIND_MEMBERS: u8 = 0;
-const KIND_REMOVED: u8 = 1;
-const KIND_REJECTED: u8 = 2;
-const KIND_ACCEPTED: u8 = 3;
-const KIND_PENDING: u8 = 4;
+coded_enum!(AdminRequest, "admin request" {
+    0 => Join,
+    1 => Remove(node),
+    2 => StartRemoval(node),
+    3 => FinishRemoval(node),
+    4 => CancelRemoval(node),
+    8 => RaiseLevel(level),
+});
+
+coded_enum!(AdminResponse, "admin response" {
+    0 => Members { initial_members as AtMost<IDENTITY_MEMBERS_MAX>, nodes as ShortStrings },
+    1 => Removed,
+    2 => Rejected(reason as Short),
+    3 => Accepted(warnings as ShortStrings),
+    4 => Pending(progress as Short),
+    8 => LevelRaised,
+});
+
+/// A list or a map whose strings have the format [`Short`].
+struct ShortStrings;
+
+impl Format<Vec<String>> for ShortStrings {
+    const BYTES_MIN: usize = 4;
+
+    fn put(value: &Vec<String>, out: &mut Vec<u8>) {
+        (value.len() as u32).put(out);
+        value.iter().for_each(|text| Short::put(text, out));
+    }
+
+    fn get(from: &mut Reader) -> Result<Vec<String>, DecodeError> {
+        (0..from.read_u32()?).map(|_| Short::get(from)).collect()
+    }
+}
+
+impl Format<BTreeMap<NodeId, String>> for ShortStrings {
+    const BYTES_MIN: usize = 4;
+
+    fn put(value: &BTreeMap<NodeId, String>, out: &mut Vec<u8>) {
+        (value.len() as u32).put(out);
+        for (node, text) in value {
+            node.put(out);
+            Short::put(text, out);
+        }
+    }
+
+    fn get(from: &mut Reader) -> Result<BTreeMap<NodeId, String>, DecodeError> {
+        (0..from.read_u32()?).map(|_| Ok((NodeId::get(from)?, Short::get(from)?))).collect()
+    }
+}
 
 impl AdminRequest {
     /// Returns how long the client waits for the response.
@@ -90,84 +128,28 @@ impl AdminRequest {
 
     /// Writes the request as one frame.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        let mut bytes = BytesMut::new();
-        let (kind, node) = match *self {
-            AdminRequest::Join => (KIND_JOIN, None),
-            AdminRequest::RaiseLevel(_) => (KIND_RAISE_LEVEL, None),
-            AdminRequest::Remove(node) => (KIND_REMOVE, Some(node)),
-            AdminRequest::StartRemoval(node) => (KIND_START_REMOVAL, Some(node)),
-            AdminRequest::FinishRemoval(node) => (KIND_FINISH_REMOVAL, Some(node)),
-            AdminRequest::CancelRemoval(node) => (KIND_CANCEL_REMOVAL, Some(node)),
-        };
-        bytes.put_u8(kind);
-        if let AdminRequest::RaiseLevel(level) = self {
-            bytes.put_u16(level.0);
-        }
-        if let Some(node) = node {
-            bytes.put_i32(node.0);
-        }
-        send_frame(stream, &bytes).await
+        write_and_flush(stream, &encode_frame(self)).await
     }
 
     /// Reads and decodes one request.
     pub(crate) async fn receive(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<AdminRequest, HandshakeError> {
-        let mut reader = Reader::new(receive_frame(stream).await?);
-        match reader.read_u8()? {
-            KIND_RAISE_LEVEL => Ok(AdminRequest::RaiseLevel(Level(reader.read_u16()?))),
-            KIND_JOIN => Ok(AdminRequest::Join),
-            KIND_REMOVE => Ok(AdminRequest::Remove(NodeId(reader.read_i32()?))),
-            KIND_START_REMOVAL => Ok(AdminRequest::StartRemoval(NodeId(reader.read_i32()?))),
-            KIND_FINISH_REMOVAL => Ok(AdminRequest::FinishRemoval(NodeId(reader.read_i32()?))),
-            KIND_CANCEL_REMOVAL => Ok(AdminRequest::CancelRemoval(NodeId(reader.read_i32()?))),
-            _ => Err(HandshakeError::NotAPeer),
-        }
+        Ok(Coded::get(&mut receive_frame(stream).await?)?)
     }
 }
 
 impl AdminResponse {
     /// Writes the response as one frame.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        let mut bytes = BytesMut::new();
-        match self {
-            AdminResponse::Members { initial_members, nodes } => {
-                bytes.put_u8(KIND_MEMBERS);
-                bytes.put_u32(initial_members.len() as u32);
-                for (node, directory) in initial_members {
-                    bytes.put_i32(node.0);
-                    bytes.put_u128(directory.0);
-                }
-                bytes.put_u32(nodes.len() as u32);
-                for (node, address) in nodes {
-                    bytes.put_i32(node.0);
-                    put_string(&mut bytes, address);
-                }
-            }
-            AdminResponse::Removed => bytes.put_u8(KIND_REMOVED),
-            AdminResponse::Accepted(warnings) => {
-                bytes.put_u8(KIND_ACCEPTED);
-                bytes.put_u32(warnings.len() as u32);
-                warnings.iter().for_each(|warning| put_string(&mut bytes, warning));
-            }
-            AdminResponse::Pending(progress) => {
-                bytes.put_u8(KIND_PENDING);
-                put_string(&mut bytes, progress);
-            }
-            AdminResponse::LevelRaised => bytes.put_u8(KIND_LEVEL_RAISED),
-            AdminResponse::Rejected(reason) => {
-                bytes.put_u8(KIND_REJECTED);
-                put_string(&mut bytes, reason);
-            }
-        }
-        send_frame(stream, &bytes).await
+        write_and_flush(stream, &encode_frame(self)).await
     }
 
     /// Reads and decodes one response.
     pub(crate) async fn receive(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<AdminResponse, HandshakeError> {
-        decode_response(receive_frame(stream).await?)
+        Ok(Coded::get(&mut receive_frame(stream).await?)?)
     }
 }
 
@@ -199,14 +181,7 @@ pub(crate) async fn fetch_handshake(
     Ok(dial::dial(address, &own, security).await?.1)
 }
 
-async fn send_frame(stream: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
-    let mut frame = BytesMut::with_capacity(4 + bytes.len());
-    frame.put_u32(bytes.len() as u32);
-    frame.put_slice(bytes);
-    write_and_flush(stream, &frame).await
-}
-
-async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, HandshakeError> {
+async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Reader, HandshakeError> {
     let length = stream.read_u32().await? as usize;
     if length > limits::PEER_ADMIN_FRAME_BYTES_MAX {
         return Err(HandshakeError::NotAPeer);
@@ -217,53 +192,13 @@ async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, H
     if frame.len() < length {
         return Err(HandshakeError::Socket(io::ErrorKind::UnexpectedEof.into()));
     }
-    Ok(frame.into())
-}
-
-fn put_string(bytes: &mut BytesMut, text: &str) {
-    let mut end = text.len().min(usize::from(u16::MAX));
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    bytes.put_u16(end as u16);
-    bytes.put_slice(&text.as_bytes()[..end]);
-}
-
-fn decode_response(bytes: Bytes) -> Result<AdminResponse, HandshakeError> {
-    let mut reader = Reader::new(bytes);
-    match reader.read_u8()? {
-        KIND_MEMBERS => {
-            let mut initial_members = InitialMembers::new();
-            for _ in 0..reader.read_u32()? {
-                initial_members.insert(NodeId(reader.read_i32()?), DirectoryId(reader.read_u128()?));
-            }
-            let mut nodes = BTreeMap::new();
-            for _ in 0..reader.read_u32()? {
-                nodes.insert(NodeId(reader.read_i32()?), read_string(&mut reader)?);
-            }
-            if initial_members.len() > IDENTITY_MEMBERS_MAX {
-                return Err(HandshakeError::NotAPeer);
-            }
-            Ok(AdminResponse::Members { initial_members, nodes })
-        }
-        KIND_REMOVED => Ok(AdminResponse::Removed),
-        KIND_ACCEPTED => {
-            let mut warnings = Vec::new();
-            for _ in 0..reader.read_u32()? {
-                warnings.push(read_string(&mut reader)?);
-            }
-            Ok(AdminResponse::Accepted(warnings))
-        }
-        KIND_PENDING => Ok(AdminResponse::Pending(read_string(&mut reader)?)),
-        KIND_LEVEL_RAISED => Ok(AdminResponse::LevelRaised),
-        KIND_REJECTED => Ok(AdminResponse::Rejected(read_string(&mut reader)?)),
-        _ => Err(HandshakeError::NotAPeer),
-    }
+    Ok(Reader::new(frame.into()))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use chronik_wire::types::DirectoryId;
     use proptest::prelude::*;
 
     fn run<T>(future: impl Future<Output = T>) -> T {
@@ -307,7 +242,7 @@ mod tests {
         fn decoding_arbitrary_bytes_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..64)) {
             let _ = run(AdminResponse::receive(&mut &bytes[..]));
             let _ = run(AdminRequest::receive(&mut &bytes[..]));
-            let _ = decode_response(bytes.into());
+            let _ = AdminResponse::get(&mut Reader::new(bytes.into()));
         }
     }
 

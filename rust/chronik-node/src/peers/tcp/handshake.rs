@@ -15,10 +15,10 @@
 
 use std::io;
 
-use bytes::BufMut;
 use chronik_log::StoredLevels;
-use chronik_metadata::codec::Coded;
 use chronik_wire::codec::{DecodeError, Reader};
+use chronik_wire::coded::formats::{Short, Trailing};
+use chronik_wire::coded::{Coded, Format, coded_struct};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -30,8 +30,6 @@ const MAGIC: u32 = 0x4348_524b;
 /// The version of the peer protocol. Nodes with different versions reject each other, so releases use cluster
 /// levels for compatible changes instead.
 const PROTOCOL_VERSION: u16 = 2;
-/// The size of an encoded handshake with an empty address, excluding the length prefix.
-const HANDSHAKE_BYTES_MIN: usize = 4 + 2 + 1 + 16 + 16 + 4 + 4 + 8 + 2 + LevelSupport::BYTES_MIN + 4;
 
 /// The target node ID for a dialer that accepts whichever node is at the address. Such a connection carries
 /// an admin request instead of peer messages.
@@ -64,6 +62,46 @@ pub(crate) struct Handshake {
     /// the metadata log is applied, so it keeps a restarting member of a lost cluster out of the recovered one. It
     /// is encoded last, and only if it is known. Releases before 0.4 ignore it.
     pub(crate) origin: Option<DirectoryId>,
+}
+
+coded_struct!(Handshake {
+    removed: bool,
+    cluster_key: u128,
+    cluster_id: u128,
+    from: NodeId,
+    to: NodeId,
+    incarnation: u64,
+    address: String as Short,
+    support: LevelSupport as OrFirstRelease,
+    levels: StoredLevels as OrFirstRelease,
+    origin: Option<DirectoryId> as Trailing,
+});
+
+/// A trailing field that has the value for release 0.1 if it is missing.
+struct OrFirstRelease;
+
+impl Format<LevelSupport> for OrFirstRelease {
+    const BYTES_MIN: usize = 0;
+
+    fn put(value: &LevelSupport, out: &mut Vec<u8>) {
+        value.put(out);
+    }
+
+    fn get(from: &mut Reader) -> Result<LevelSupport, DecodeError> {
+        Ok(Trailing::get(from)?.unwrap_or(LevelSupport::RELEASE_0_1))
+    }
+}
+
+impl Format<StoredLevels> for OrFirstRelease {
+    const BYTES_MIN: usize = 0;
+
+    fn put(value: &StoredLevels, out: &mut Vec<u8>) {
+        value.put(out);
+    }
+
+    fn get(from: &mut Reader) -> Result<StoredLevels, DecodeError> {
+        Ok(Trailing::get(from)?.unwrap_or(StoredLevels::at(Level::V1)))
+    }
 }
 
 /// Hashes a cluster name or ID with 128-bit FNV-1a. The hash only has to be the same on every node, so it is
@@ -195,26 +233,7 @@ impl HandshakeError {
 impl Handshake {
     /// Writes the handshake as one length-prefixed frame and flushes the stream.
     pub(crate) async fn send(&self, stream: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        let length = HANDSHAKE_BYTES_MIN + self.address.len() + self.origin.map_or(0, |_| size_of::<u128>());
-        let mut bytes = Vec::with_capacity(4 + length);
-        bytes.put_u32(length as u32);
-        bytes.put_u32(MAGIC);
-        bytes.put_u16(PROTOCOL_VERSION);
-        bytes.put_u8(u8::from(self.removed));
-        bytes.put_u128(self.cluster_key);
-        bytes.put_u128(self.cluster_id);
-        bytes.put_i32(self.from.0);
-        bytes.put_i32(self.to.0);
-        bytes.put_u64(self.incarnation);
-        bytes.put_u16(self.address.len() as u16);
-        bytes.put_slice(self.address.as_bytes());
-        self.support.put(&mut bytes);
-        bytes.put_u16(self.levels.required.0);
-        bytes.put_u16(self.levels.active.0);
-        if let Some(origin) = self.origin {
-            bytes.put_u128(origin.0);
-        }
-        write_and_flush(stream, &bytes).await
+        write_and_flush(stream, &encode_frame(&((MAGIC, PROTOCOL_VERSION), self.clone()))).await
     }
 
     /// Reads the other side's handshake. The frame size is checked before any memory is allocated for it.
@@ -242,27 +261,7 @@ impl Handshake {
         if theirs != PROTOCOL_VERSION {
             return Err(HandshakeError::Version { theirs });
         }
-        let mut handshake = Handshake {
-            removed: frame.read_u8()? != 0,
-            cluster_key: frame.read_u128()?,
-            cluster_id: frame.read_u128()?,
-            from: NodeId(frame.read_i32()?),
-            to: NodeId(frame.read_i32()?),
-            incarnation: frame.read_u64()?,
-            address: read_string(&mut frame)?,
-            support: LevelSupport::RELEASE_0_1,
-            levels: StoredLevels::at(Level::V1),
-            origin: None,
-        };
-        if frame.remaining() > 0 {
-            handshake.support = LevelSupport::get(&mut frame)?;
-            handshake.levels =
-                StoredLevels { required: Level(frame.read_u16()?), active: Level(frame.read_u16()?) };
-        }
-        if frame.remaining() > 0 {
-            handshake.origin = Some(DirectoryId(frame.read_u128()?));
-        }
-        Ok(handshake)
+        Ok(Handshake::get(&mut frame)?)
     }
 
     /// Validates the other side's handshake against this one: cluster name and ID, removal flag, target node
@@ -308,10 +307,11 @@ impl Handshake {
     }
 }
 
-/// Reads a string with a 16-bit length prefix.
-pub(super) fn read_string(reader: &mut Reader) -> Result<String, DecodeError> {
-    let length = usize::from(reader.read_u16()?);
-    reader.take_string(length)
+/// Encodes a value with a 32-bit length prefix.
+pub(super) fn encode_frame(value: &impl Coded) -> Vec<u8> {
+    let mut body = Vec::new();
+    value.put(&mut body);
+    [&(body.len() as u32).to_be_bytes()[..], &body].concat()
 }
 
 #[cfg(test)]

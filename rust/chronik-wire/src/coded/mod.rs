@@ -1,4 +1,5 @@
-//! The binary encoding of commands, replies and snapshots.
+//! chronik's own binary encoding, for peer messages, metadata commands and snapshots. A type declares its encoding
+//! with [`coded_struct`] or [`coded_enum`].
 //!
 //! The [`Coded`] trait is implemented here for numbers, strings, lists and maps. Integers are big-endian, and
 //! strings and lists have a 32-bit length prefix. Lengths are untrusted: [`Reader`] checks each one against
@@ -7,20 +8,23 @@
 //! Decoding must not panic on any input. It must also accept only one encoding per value, because snapshots
 //! are compared byte by byte. Map keys must therefore be in ascending order, and booleans must be 0 or 1.
 
+pub mod formats;
+mod macros;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_wire::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
-use chronik_wire::error_code::ErrorCode;
-use chronik_wire::level::{Level, LevelSupport, ReleaseVersion};
-use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId};
 
+use crate::codec::{DecodeError, DecodeErrorKind, EncodeError, Reader};
+use crate::error_code::ErrorCode;
+use crate::level::{Level, LevelSupport, ReleaseVersion};
 use crate::limits;
+use crate::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
+pub use crate::{coded_by_number, coded_enum, coded_struct};
 
 /// The error for map or set keys that are out of order or repeated.
-pub(crate) const NOT_ORDERED: DecodeErrorKind =
-    DecodeErrorKind::Inconsistent("keys are not strictly ascending");
+const NOT_ORDERED: DecodeErrorKind = DecodeErrorKind::Inconsistent("keys are not strictly ascending");
 
 /// A value that can be encoded to bytes and decoded from untrusted bytes.
 pub trait Coded: Sized {
@@ -31,11 +35,26 @@ pub trait Coded: Sized {
     /// Appends the encoded value to `out`.
     fn put(&self, out: &mut Vec<u8>);
 
+    /// Appends the payloads: buffers that follow the output of `put` and are shared instead of copied. Only the
+    /// last field of an enum variant can have payloads, and such a value must be encoded with [`encode_chunks`].
+    fn put_payloads(&self, _chunks: &mut Vec<Bytes>) {}
+
     /// Decodes one value and advances the reader past it.
     ///
     /// # Errors
     /// The input is truncated or invalid. The reader's position is then unspecified.
     fn get(from: &mut Reader) -> Result<Self, DecodeError>;
+}
+
+/// An encoding of `T` that a field selects instead of the type's own. The items correspond to those of [`Coded`].
+pub trait Format<T> {
+    const BYTES_MIN: usize;
+
+    fn put(value: &T, out: &mut Vec<u8>);
+
+    fn put_payloads(_value: &T, _chunks: &mut Vec<Bytes>) {}
+
+    fn get(from: &mut Reader) -> Result<T, DecodeError>;
 }
 
 macro_rules! coded_number {
@@ -64,27 +83,6 @@ coded_number!(
     u128: read_u128
 );
 
-/// Implements `Coded` as a single byte for an enum that has `to_code` and `from_code` methods, such as a
-/// Kafka protocol code. Decoding rejects unknown numbers.
-#[macro_export]
-macro_rules! coded_by_number {
-    ($type:ident, $what:literal) => {
-        impl $crate::codec::Coded for $type {
-            const BYTES_MIN: usize = 1;
-
-            fn put(&self, out: &mut Vec<u8>) {
-                out.push(self.to_code() as u8);
-            }
-
-            fn get(from: &mut chronik_wire::codec::Reader) -> Result<Self, chronik_wire::codec::DecodeError> {
-                let number = from.read_u8()?;
-                $type::from_code(number as i8).ok_or(chronik_wire::codec::DecodeError::unknown($what, number))
-            }
-        }
-    };
-}
-pub use coded_by_number;
-
 macro_rules! coded_newtype {
     ($($type:ident($inner:ty)),*) => {$(
         impl Coded for $type {
@@ -111,28 +109,20 @@ coded_newtype!(
     TopicId(u128)
 );
 
-/// Implements `Coded` for a struct by encoding its fields in the given order. Each field is listed once, so
-/// the encoder and the decoder cannot diverge.
-#[macro_export]
-macro_rules! coded_struct {
-    ($type:ident { $($field:ident: $field_type:ty),* $(,)? }) => {
-        impl $crate::codec::Coded for $type {
-            const BYTES_MIN: usize = 0 $(+ <$field_type as $crate::codec::Coded>::BYTES_MIN)*;
-
-            fn put(&self, out: &mut Vec<u8>) {
-                $($crate::codec::Coded::put(&self.$field, out);)*
-            }
-
-            fn get(from: &mut chronik_wire::codec::Reader) -> Result<Self, chronik_wire::codec::DecodeError> {
-                Ok($type { $($field: <$field_type as $crate::codec::Coded>::get(from)?),* })
-            }
-        }
-    };
-}
-pub use coded_struct;
-
+coded_struct!(PartitionKey { topic: TopicId, partition: PartitionIndex });
 coded_struct!(ReleaseVersion { major: u16, minor: u16, patch: u16 });
 coded_struct!(LevelSupport { min: Level, max: Level, release: ReleaseVersion });
+
+/// The unit value, as in `Result<(), E>`, is encoded as zero bytes.
+impl Coded for () {
+    const BYTES_MIN: usize = 0;
+
+    fn put(&self, _out: &mut Vec<u8>) {}
+
+    fn get(_from: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(())
+    }
+}
 
 impl Coded for bool {
     const BYTES_MIN: usize = 1;
@@ -167,10 +157,10 @@ fn get_length(from: &mut Reader, element_bytes_min: usize) -> Result<usize, Deco
     Ok(length)
 }
 
-fn check_size(at: &'static str, size: usize, bytes_max: usize) -> Result<(), DecodeError> {
-    let (value, max) = (size as u64, bytes_max as u64);
-    let too_large = DecodeError { at, kind: DecodeErrorKind::TooLarge { value, max } };
-    if size > bytes_max { Err(too_large) } else { Ok(()) }
+/// Rejects a size or a count above `max`.
+pub fn check_size(at: &'static str, size: usize, max: usize) -> Result<(), DecodeError> {
+    let kind = DecodeErrorKind::TooLarge { value: size as u64, max: max as u64 };
+    if size > max { Err(DecodeError { at, kind }) } else { Ok(()) }
 }
 
 impl Coded for String {
@@ -333,8 +323,21 @@ impl<K: Coded + Ord, V: Coded> Coded for BTreeMap<K, V> {
     }
 }
 
+/// Encodes a value as chunks to be written in order: its fields, then its payloads. The receiver decodes their
+/// concatenation.
+pub fn encode_chunks(value: &impl Coded) -> Vec<Bytes> {
+    /// Enough for the fields of the frequent peer messages.
+    const HEAD_CAPACITY: usize = 64;
+    let mut head = Vec::with_capacity(HEAD_CAPACITY);
+    value.put(&mut head);
+    let mut chunks = Vec::with_capacity(2);
+    chunks.push(head.into());
+    value.put_payloads(&mut chunks);
+    chunks
+}
+
 /// Returns the encoded size of `value`, in bytes.
-pub(crate) fn encoded_bytes(value: &impl Coded) -> usize {
+pub fn encoded_bytes(value: &impl Coded) -> usize {
     let mut out = Vec::new();
     value.put(&mut out);
     out.len()
