@@ -34,13 +34,6 @@ pub struct SyncDone {
     pub(crate) truncations: u64,
 }
 
-impl SyncDone {
-    /// Returns the last index that the sync covers.
-    pub fn last_synced_index(&self) -> Index {
-        self.through
-    }
-}
-
 impl SyncBatch {
     /// Syncs the files and the directory, blocking until they are durable. After an error, call
     /// [`poison`](crate::PartitionLog::poison) and stop the replica. A failed fsync must not be retried,

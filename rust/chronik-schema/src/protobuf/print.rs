@@ -436,7 +436,7 @@ fn range(first: i32, last: i32, max: i32) -> String {
     if first == last {
         first.to_string()
     } else if last == max || last > max && last == i32::MAX - 1 {
-        // In a message set, `max` is the second of these values.
+        // A message set allows larger field numbers, so its keyword `max` stands for `i32::MAX - 1`.
         format!("{first} to max")
     } else {
         format!("{first} to {last}")

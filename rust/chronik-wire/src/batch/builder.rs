@@ -138,12 +138,6 @@ impl BatchBuilder {
         self
     }
 
-    /// Sets the timestamp type to LogAppendTime.
-    pub fn log_append_time(mut self) -> Self {
-        self.attributes |= Attributes::LOG_APPEND_TIME;
-        self
-    }
-
     /// Adds a record without headers. Unlike [`BatchBuilder::push`], it can be chained.
     pub fn record(mut self, timestamp_ms: i64, key: Option<&[u8]>, value: Option<&[u8]>) -> Self {
         self.push(timestamp_ms, key, value, &[]);

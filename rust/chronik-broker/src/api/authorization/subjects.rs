@@ -57,11 +57,6 @@ impl SubjectAccess {
         false
     }
 
-    /// Whether the client may read one of the versions that use a schema.
-    pub fn may_read_schema(&self, state: &RegistryState, context: &str, id: i32) -> bool {
-        state.versions_with_id(context, id).any(|version| self.may_read_version(state, version))
-    }
-
     /// Authorizes an operation on a subject or context, and logs a denial.
     ///
     /// # Errors
