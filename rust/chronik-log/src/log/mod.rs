@@ -16,6 +16,7 @@ mod compact;
 mod compacted;
 mod dir;
 mod install;
+mod invariants;
 mod kafka_read;
 mod leftovers;
 mod raft_read;
@@ -158,6 +159,7 @@ impl PartitionLog {
     pub fn on_synced(&mut self, done: SyncDone) {
         if done.truncations == self.segments.truncation_count() {
             self.state.advance_synced_through(done.through);
+            self.debug_assert_invariants();
         }
     }
 

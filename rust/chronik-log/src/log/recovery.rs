@@ -681,6 +681,7 @@ impl Recovery {
         if log.config.fsync && !is_new {
             log.sync_recovered_entries(self.rewrite_from)?;
         }
+        log.debug_assert_invariants();
         Ok(log)
     }
 

@@ -112,6 +112,7 @@ impl PartitionLog {
         // Entries of dropped segments must not be served from the cache.
         self.tail.drop_before(last_dropped.next());
         self.remove_compacted_files_below_start()?;
+        self.debug_assert_invariants();
         Ok(count)
     }
 

@@ -123,6 +123,11 @@ impl ReadIndexQueue {
         }
         self.contexts.retain(|_, requests| !requests.is_empty());
         self.request_count -= expired.len();
+        debug_assert_eq!(
+            self.request_count,
+            self.waiting.len() + self.contexts.values().map(Vec::len).sum::<usize>(),
+            "every counted request must be queued or in a context"
+        );
         expired
     }
 }

@@ -253,6 +253,9 @@ impl Replica {
     /// Reacts to a new applied index: releases the reads that waited for it, wakes long polls if the readable
     /// offsets changed, and announces a leader that has just applied the first entry of its term.
     fn after_apply(&mut self, visible_before: (Offset, Offset), shared: &mut Shared) {
+        self.debug_assert_invariants();
+        debug_assert!(self.high_watermark >= visible_before.0, "the high watermark must not decrease");
+        debug_assert!(self.log().log_start() >= visible_before.1, "the log start offset must not decrease");
         self.read_index.on_applied(&self.member, &shared.env);
         if visible_before != (self.high_watermark, self.log().log_start()) {
             self.wake_parked_fetches();

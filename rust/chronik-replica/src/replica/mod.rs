@@ -22,7 +22,7 @@
 //! Each event that affects several components has one module that defines the order of its steps: [`turn`]
 //! for turns and ticks, [`role`] for a change of role, leader or term, [`messages`] for incoming messages,
 //! [`apply`] for committed entries, and [`open`] and [`stop`] for startup and shutdown. [`read`] serves
-//! queries.
+//! queries, and [`invariants`] states what holds between the components.
 //!
 //! This code uses no sockets, threads or clocks. The current time comes from the [`Environment`].
 
@@ -36,6 +36,7 @@ mod full_disk;
 mod hibernation;
 mod hibernation_state;
 mod incoming_snapshot;
+mod invariants;
 mod leader;
 mod learners;
 mod maintenance;

@@ -49,6 +49,7 @@ impl PendingReadies {
 
     /// Keeps a `Ready` that could not be written, for a later retry.
     pub(super) fn stall(&mut self, ready: Ready) {
+        debug_assert!(self.stalled.is_none(), "Raft must be paused while a Ready is stalled");
         self.stalled = Some(Box::new(ready));
     }
 
@@ -106,6 +107,10 @@ impl PendingReadies {
         if is_injected(Mutant::WrittenCountsAsPersisted) {
             needs_sync = false;
         }
+        debug_assert!(
+            self.unsynced.back().is_none_or(|previous| previous.number < number),
+            "Ready {number} was written out of order"
+        );
         member.on_written(ready);
         self.unsynced.push_back(UnsyncedReady { number, needs_sync, messages });
         let inline = env.config.sync == SyncMode::Inline || installed.is_some();
@@ -184,6 +189,7 @@ pub(super) fn write_entries_and_state(
     if !ready.entries().is_empty() {
         let entries: Vec<_> = ready.entries().iter().map(entry::to_log_entry).collect();
         let truncates = entries.first().is_some_and(|first| first.index <= member.log().last_index());
+        debug_assert!(entries[0].index > member.applied_index(), "an applied entry must not be replaced");
         member.log_mut().append(&entries)?;
         env.counters.log_truncations.add(u64::from(truncates));
         member.disk_budget.record_entries_written(env);
@@ -225,6 +231,11 @@ fn write_hard_state(log: &mut PartitionLog, mut state: HardState) -> Result<(), 
         state.vote = raft::INVALID_ID;
     }
     let written = log.hard_state();
+    debug_assert!(state.term >= written.term, "the term must not decrease: {written:?} to {state:?}");
+    debug_assert!(
+        state.term > written.term || [raft::INVALID_ID, state.vote].contains(&written.vote),
+        "a vote must not change within its term: {written:?} to {state:?}"
+    );
     let must_sync = (state.term, state.vote) != (written.term, written.vote);
     if must_sync || state.commit.0.saturating_sub(written.commit.0) >= limits::COMMIT_WRITE_LAG {
         log.set_hard_state(state, must_sync)?;

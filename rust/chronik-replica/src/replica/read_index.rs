@@ -418,7 +418,14 @@ fn complete_read(
     env: &Environment,
 ) {
     match &outcome {
-        Ok(_) => env.counters.read_gate_passes.increment(),
+        Ok(pass) => {
+            debug_assert!(
+                pass.index <= member.applied_index() || is_injected(Mutant::ApplyNotAwaited),
+                "a read passed the gate before entry {} was applied",
+                pass.index
+            );
+            env.counters.read_gate_passes.increment();
+        }
         Err(GateErrorKind::Behind | GateErrorKind::NoLeader) => {
             env.counters.read_gate_timeouts.increment();
         }

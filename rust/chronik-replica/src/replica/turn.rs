@@ -49,6 +49,7 @@ impl Replica {
             // A hibernating group gets no tick that could announce a change later.
             self.announce_isr(shared);
         }
+        self.debug_assert_invariants();
     }
 
     /// Advances the timers of an awake replica by one tick.
