@@ -203,7 +203,7 @@ impl CoordinatorFinder {
     ) -> Option<Q::Response> {
         let sent = self.peers.send_on_behalf_of(origin, node, version, request)?;
         let is_coordinator = || self.leader_of(key) == Some(node);
-        let response = self.peers.await_response_while(sent, is_coordinator).await?;
+        let response = self.peers.await_response_while(sent, &is_coordinator).await?;
         increment(&self.counters.coordinator_forwards);
         Some(response)
     }

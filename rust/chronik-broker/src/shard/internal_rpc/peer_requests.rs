@@ -128,11 +128,20 @@ impl PeerRequests {
     pub(crate) async fn await_response_while<Q: Request>(
         &self,
         sent: PeerRequest<Q>,
-        is_still_target: impl Fn() -> bool,
+        is_still_target: &dyn Fn() -> bool,
     ) -> Option<Q::Response> {
-        let version = sent.version;
+        let response = self.await_call_while(sent.call_id, sent.response, is_still_target).await?;
+        decode_call_response::<Q>(response, sent.version)
+    }
+
+    /// The part of [`PeerRequests::await_response_while`] that is compiled only once.
+    async fn await_call_while(
+        &self,
+        call_id: u64,
+        mut response: oneshot::Receiver<CallResponse>,
+        is_still_target: &dyn Fn() -> bool,
+    ) -> Option<CallResponse> {
         let mut view_changes = self.view.subscribe();
-        let mut response = sent.response;
         let response = loop {
             view_changes.borrow_and_update();
             if !is_still_target() {
@@ -144,8 +153,8 @@ impl PeerRequests {
                 _ = view_changes.changed() => {}
             }
         };
-        self.rpc.calls.remove(sent.call_id);
-        decode_call_response::<Q>(response?, version)
+        self.rpc.calls.remove(call_id);
+        response
     }
 
     /// Sends a request to `node`, which may be this node, and returns the response. Returns `None` if the
