@@ -43,7 +43,7 @@ DEMO := target/demo-venv
 
 .PHONY: demo
 demo: check-tools $(DEMO)/.ready crates ## produce to a leader, read from a follower, and show which node served the read
-	@echo "building chronik without optimisation, for a first look; this takes a minute or two ..."
+	@echo "building chronik without optimisation, for a first look; this takes about 4 minutes on two cores ..."
 	@$(DEMO)/bin/maturin build --locked --profile demo --interpreter $(DEMO)/bin/python --out target/demo-wheels \
 	  $(WITHOUT_WARNING)
 	@$(DEMO)/bin/python -m pip install --quiet --no-deps --force-reinstall target/demo-wheels/*.whl
@@ -220,21 +220,28 @@ stubs: ## check the extension's type stub against the installed module
 # Clippy runs as the compiler, so that linting needs no build of its own.
 LINTING_CARGO := RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/clippy-rustc" $(CARGO)
 
+# The first tier leaves out the benchmark and the fuzz targets. It enables the features that they need, so that the
+# extended tier reuses its build.
+FIRST_TIER := --workspace --exclude chronik-bench --exclude chronik-fuzz \
+  --features chronik-wire/testing,chronik-node/testing,rustix/param,rustix/thread
+
 .PHONY: build
-build: crates ## compile and lint all crates, their tests and the extension module, with debug assertions
-	$(LINTING_CARGO) build --locked --quiet --profile test --workspace --lib --bins --tests --examples
+build: crates ## compile and lint the product, the simulator, their tests and the extension module, with debug assertions
+	$(LINTING_CARGO) build --locked --profile test $(FIRST_TIER) --lib --bins --tests
 
 .PHONY: develop
 develop: venv build ## install the output of make build into .venv; changes to python/ take effect without reinstalling
 	$(BIN)/python packaging/develop.py "$${CARGO_TARGET_DIR:-target}/debug"
 
 .PHONY: test-rust
-test-rust: ## run the Rust tests, including a few simulator seeds and the saved regressions
-	$(LINTING_CARGO) test --locked --quiet --workspace
+test-rust: ## run the quick Rust tests, with a few cases of each property test
+	PROPTEST_CASES="$${PROPTEST_CASES:-16}" $(LINTING_CARGO) test --locked $(FIRST_TIER) -- --quiet
 
+# The integration tests include the simulator and the fuzz targets, which gain more from optimization than it costs.
 .PHONY: test-rust-long
-test-rust-long: ## run the Rust tests that repeat a scenario many times
-	$(LINTING_CARGO) test --locked --quiet --workspace -- --ignored
+test-rust-long: crates ## run all Rust tests at full size, with the simulator's regressions, the fuzz targets and the benchmark
+	$(LINTING_CARGO) test --locked --workspace --lib --examples -- --quiet --include-ignored
+	CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked --workspace --test '*' -- --quiet --include-ignored
 
 .PHONY: clients
 clients: venv ## build the test clients in other languages, for each toolchain that is installed

@@ -159,11 +159,14 @@ fn assert_served_without_faults(rounds: usize) {
     assert_eq!((stats.served, stats.rejected), ([rounds as u64; 3], 0));
 }
 
-fn assert_never_stale_under_faults(seeds: u64) {
+fn assert_never_stale_under_faults(seeds: u64, rounds: usize) {
     let run_seed = |seed| {
-        let stats = run(seed, 1_250, 5, &Options::default());
+        let stats = run(seed, rounds, 5, &Options::default());
         assert_eq!(stats.stale, Vec::<String>::new(), "seed {seed}");
-        assert!(stats.served.iter().all(|served| *served > 100), "every replica has served: {stats:?}");
+        assert!(
+            stats.served.iter().all(|served| *served > rounds as u64 * 8 / 100),
+            "every replica has served: {stats:?}"
+        );
         assert!(
             stats.rejected > 0 && stats.leader_bits.count_ones() > 1,
             "the faults had an effect: {stats:?}"
@@ -178,24 +181,24 @@ fn assert_never_stale_under_faults(seeds: u64) {
 
 #[test]
 fn every_replica_returns_the_latest_acknowledged_record() {
-    assert_served_without_faults(500);
+    assert_served_without_faults(100);
 }
 
 #[test]
-#[ignore = "long; `make test-all` runs it"]
+#[ignore = "long; `make test-extended` runs it"]
 fn every_replica_returns_the_latest_acknowledged_record_in_10_000_rounds() {
     assert_served_without_faults(10_000);
 }
 
 #[test]
 fn under_faults_a_read_is_current_or_fails() {
-    assert_never_stale_under_faults(1);
+    assert_never_stale_under_faults(1, 200);
 }
 
 #[test]
-#[ignore = "long; `make test-all` runs it"]
+#[ignore = "long; `make test-extended` runs it"]
 fn under_faults_a_read_is_current_or_fails_in_10_000_rounds() {
-    assert_never_stale_under_faults(8);
+    assert_never_stale_under_faults(8, 1_250);
 }
 
 #[test]

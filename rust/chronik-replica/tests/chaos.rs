@@ -204,6 +204,7 @@ fn check_logs(world: &mut World, client: &Client, seed: u64) {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn random_faults_cause_no_loss_duplication_or_stale_read() {
     let (mut passes, mut acked) = (0, 0);
     // Seed 417 covers a crash that loses a move of the log start which a later snapshot already includes.
@@ -218,6 +219,12 @@ fn random_faults_cause_no_loss_duplication_or_stale_read() {
         passes > 15_000 && acked > 5_000,
         "too few operations completed: {passes} passes, {acked} batches"
     );
+}
+
+#[test]
+fn one_seed_causes_no_loss_duplication_or_stale_read() {
+    let (passes, acked) = run(1, SyncMode::Deferred);
+    assert!(passes > 0 && acked > 0);
 }
 
 #[test]

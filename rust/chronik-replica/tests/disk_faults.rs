@@ -297,6 +297,7 @@ fn run(seed: u64, sync: SyncMode) -> (u64, usize) {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read() {
     let (mut fired, mut reads) = (0, 0);
     for seed in 1..=SEEDS {
@@ -308,6 +309,12 @@ fn disk_faults_on_a_minority_cause_no_data_loss_or_wrong_read() {
     }
     assert!(fired > 200, "only {fired} faults fired");
     assert!(reads > 2_000, "only {reads} records were read under faults");
+}
+
+#[test]
+fn one_seed_causes_no_data_loss_or_wrong_read() {
+    let (fired, reads) = run(1, SyncMode::Deferred);
+    assert!(fired > 0 && reads > 0);
 }
 
 /// Checks that the test above fails with each of these mutants enabled.

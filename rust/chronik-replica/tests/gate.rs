@@ -441,6 +441,7 @@ fn run_with_random_faults(seed: u64, gate: GateMode) -> (u64, u64) {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn random_faults_never_release_a_stale_read() {
     for seed in 1..=12 {
         let (stale, passes) = run_with_random_faults(seed, GateMode::On);
@@ -449,6 +450,12 @@ fn random_faults_never_release_a_stale_read() {
     }
     let stale: u64 = (1..=4).map(|seed| run_with_random_faults(seed, GateMode::Off).0).sum();
     assert!(stale > 0, "without the gate the same runs show stale reads");
+}
+
+#[test]
+fn one_seed_releases_no_stale_read() {
+    let (stale, passes) = run_with_random_faults(1, GateMode::On);
+    assert!(stale == 0 && passes > 300, "{stale} of {passes} reads were stale");
 }
 
 /// Checks that each of these tests fails with the corresponding mutant enabled.

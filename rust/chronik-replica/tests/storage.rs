@@ -315,11 +315,17 @@ fn run_with_random_crashes(seed: u64, sync: SyncMode) {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn crashes_with_unsynced_bytes_lose_nothing_acknowledged() {
     for seed in 1..=10 {
         run_with_random_crashes(seed, SyncMode::Inline);
         run_with_random_crashes(seed, SyncMode::Deferred);
     }
+}
+
+#[test]
+fn crashes_of_one_seed_lose_nothing_acknowledged() {
+    run_with_random_crashes(1, SyncMode::Deferred);
 }
 
 /// Fills several segments and moves the log start past some of them while node 3 is isolated.

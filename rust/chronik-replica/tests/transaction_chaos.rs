@@ -402,6 +402,7 @@ fn heal_and_check(world: &mut World, workload: &mut Workload, producers: &mut [P
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn transactions_stay_atomic_under_random_faults() {
     let (mut passes, mut ended) = (0, 0);
     for seed in 1..=20 {
@@ -415,6 +416,12 @@ fn transactions_stay_atomic_under_random_faults() {
         passes > 5_000 && ended > 2_000,
         "too few operations completed: {passes} passes, {ended} transactions"
     );
+}
+
+#[test]
+fn transactions_stay_atomic_for_one_seed() {
+    let (passes, ended) = run(1, SyncMode::Deferred);
+    assert!(passes > 0 && ended > 0);
 }
 
 #[cfg(feature = "mutants")]

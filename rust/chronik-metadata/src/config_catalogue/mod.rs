@@ -141,6 +141,7 @@ mod tests {
     #[test]
     fn key_is_marked_implemented_if_and_only_if_code_reads_it() {
         let all_code = read_production_source();
+        let quoted: std::collections::HashSet<&str> = all_code.split('"').collect();
         let is_default_or_bound = |name: &str| {
             topic_keys().iter().any(|key| broker_synonyms(key.name).any(|synonym| synonym == name))
                 || group_keys().iter().filter_map(|key| group_bounds(key.name)).any(|bounds| {
@@ -149,7 +150,7 @@ mod tests {
         };
         let standalone_keys = broker_keys().iter().filter(|key| !is_default_or_bound(key.name));
         for key in standalone_keys.chain(topic_keys()).chain(group_keys()) {
-            let is_read = all_code.contains(&format!("{:?}", key.name));
+            let is_read = quoted.contains(key.name);
             assert_eq!(key.effect == ConfigEffect::Implemented, is_read, "{}", key.name);
         }
     }

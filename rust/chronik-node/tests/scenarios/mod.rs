@@ -29,7 +29,7 @@ impl ScenarioSetup {
 }
 
 /// Defines one test per scenario for a `ScenarioSetup`. `records` is the number of records that are read back
-/// at every replica, and `disks` is the number of disk losses in the long, ignored test.
+/// at every replica, and `disks` is the number of disk losses, both in the long tests.
 macro_rules! scenarios {
     ($setup:expr, records: $records:expr, disks: $disks:expr) => {
         scenarios! { @each $setup,
@@ -50,6 +50,12 @@ macro_rules! scenarios {
 
         #[test]
         fn every_replica_serves_acknowledged_records() {
+            $crate::scenarios::every_replica_serves_acknowledged_records($setup, 50);
+        }
+
+        #[test]
+        #[ignore = "long; `make test-extended` runs it"]
+        fn every_replica_serves_many_acknowledged_records() {
             $crate::scenarios::every_replica_serves_acknowledged_records($setup, $records);
         }
 
@@ -59,7 +65,7 @@ macro_rules! scenarios {
         }
 
         #[test]
-        #[ignore = "long; `make test-all` runs it"]
+        #[ignore = "long; `make test-extended` runs it"]
         fn wiped_node_recovers_repeatedly() {
             $crate::scenarios::wiped_node_recovers_repeatedly($setup, $disks);
         }

@@ -7,11 +7,11 @@ const DURATION_MS: u64 = 2_000;
 
 #[test]
 fn same_seed_produces_same_trace() {
-    assert_deterministic(5);
+    assert_deterministic(1);
 }
 
 #[test]
-#[ignore = "long; `make test-all` runs it"]
+#[ignore = "long; `make test-extended` runs it"]
 fn same_seed_produces_same_trace_for_100_seeds() {
     assert_deterministic(100);
 }

@@ -12,17 +12,17 @@ fn assert_scenarios_pass(disaster: Disaster, seeds: Range<u64>) {
 
 #[test]
 fn recovery_survives_power_cuts_and_regains_the_replication_factor() {
-    assert_scenarios_pass(Disaster::Recover, 1..5);
+    assert_scenarios_pass(Disaster::Recover, 1..2);
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn restored_backup_keeps_exactly_once_copies_exact() {
-    assert_scenarios_pass(Disaster::Restore, 1..5);
+    assert_scenarios_pass(Disaster::Restore, 1..10);
 }
 
 #[test]
-#[ignore = "long; `make test-all` runs it"]
-fn more_recoveries_and_restores_pass() {
-    assert_scenarios_pass(Disaster::Recover, 5..20);
-    assert_scenarios_pass(Disaster::Restore, 5..10);
+#[ignore = "long; `make test-extended` runs it"]
+fn more_recoveries_pass() {
+    assert_scenarios_pass(Disaster::Recover, 2..20);
 }

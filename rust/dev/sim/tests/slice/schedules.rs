@@ -33,12 +33,12 @@ fn assert_schedules_pass(seeds: u64) -> Totals {
 }
 
 #[test]
-fn six_schedules_pass() {
-    assert_schedules_pass(6);
+fn one_schedule_passes() {
+    assert_schedules_pass(1);
 }
 
 #[test]
-#[ignore = "long; `make test-all` runs it"]
+#[ignore = "long; `make test-extended` runs it"]
 fn short_campaign_passes_and_covers_rare_paths() {
     let totals = assert_schedules_pass(24);
     assert!(totals.faults.len() > 8, "too few kinds of faults took effect: {:?}", totals.faults);
@@ -56,6 +56,7 @@ fn short_campaign_passes_and_covers_rare_paths() {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn partitions_that_lose_their_majority_are_rebuilt() {
     let plans = (1..).map(|seed| Plan::draw(seed, DURATION_MS));
     let mut rebuilt = 0;
@@ -68,6 +69,7 @@ fn partitions_that_lose_their_majority_are_rebuilt() {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn regression_schedules_pass() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let paths: Vec<_> = std::fs::read_dir(folder)
@@ -89,6 +91,7 @@ fn regression_schedules_pass() {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn checker_finds_stale_reads_when_read_gate_is_disabled() {
     let rules: Vec<String> = (1..=12)
         .filter_map(|seed| {
@@ -105,6 +108,7 @@ fn checker_finds_stale_reads_when_read_gate_is_disabled() {
 }
 
 #[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn registry_clients_miss_acknowledged_schemas_only_when_read_gate_is_disabled() {
     let mut plans = (1..100).map(|seed| Plan::draw(seed, DURATION_MS / 2));
     let mut plan = plans
