@@ -9,7 +9,7 @@
   `--check`. Others are compared with their `--help` output, the Makefile, the package extras, the pinned requirements
   or the crate names. For `docker` and `sudo`, only the named files and the flags passed to the server are checked.
 - The single servers of the README and the guides are started on free ports. `test_runbooks.py` runs the procedures
-  that work on a cluster.py` runs the runbooks.
+  that work on a cluster.
 - Guarantees must name existing tests, quoted log lines must occur in the sources, and
   docs/reference/chronik-server.md must list every flag and environment variable.
 """
