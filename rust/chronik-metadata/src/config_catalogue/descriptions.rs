@@ -243,7 +243,7 @@ static BROKERS: &[(&str, &str)] = &[
     ("chronik.delegation.token.max.per.user", "The number of delegation tokens that one user can own."),
     (
         "chronik.fetch.follower.max.wait.ms",
-        "How long a read waits for the leader to confirm the end of the log before it fails with a retriable \
+        "The longest that a read waits for the leader to confirm the end of the log before it fails with a retriable \
          error.",
     ),
     ("chronik.fetch.from.followers", "Whether followers serve Fetch requests."),
@@ -462,7 +462,7 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "max.incremental.fetch.session.cache.slots",
-        "The maximum number of incremental fetch sessions (KIP-227) that the broker keeps.",
+        "The maximum number of incremental fetch sessions (KIP-227) that each shard keeps.",
     ),
     (
         "max.request.partition.size.limit",
