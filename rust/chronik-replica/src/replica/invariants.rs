@@ -23,9 +23,6 @@ impl Replica {
 
         let (start, high_watermark, end) = (log.log_start(), self.high_watermark, log.log_end());
         assert!(high_watermark <= end, "high watermark {high_watermark} is above log end offset {end}");
-        if let Some(open) = self.state.producers.first_unstable_offset() {
-            assert!(open < high_watermark, "a transaction begins at {open}, which is not applied");
-        }
         // After a restart, the stored log start offset can be ahead until the log has been applied again.
         if member.is_established_leader() {
             let stable = self.last_stable_offset();

@@ -420,7 +420,9 @@ fn complete_read(
     match &outcome {
         Ok(pass) => {
             debug_assert!(
-                pass.index <= member.applied_index() || is_injected(Mutant::ApplyNotAwaited),
+                pass.index <= member.applied_index()
+                    || is_injected(Mutant::ApplyNotAwaited)
+                    || is_injected(Mutant::CommittedNotApplied),
                 "a read passed the gate before entry {} was applied",
                 pass.index
             );
