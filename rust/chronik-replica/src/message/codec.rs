@@ -8,7 +8,7 @@ use chronik_wire::coded::formats::{Absent, Bounded, Present, Varint};
 use chronik_wire::coded::{Coded, check_size, coded_enum, coded_struct, encode_chunks};
 use raft::eraftpb::MessageType;
 
-use super::raft_format::RaftFormat;
+use super::raft_format::{RaftFormat, RaftHeader};
 use super::{ChecksumComparison, ReadIndexOutcome, ReplicaMessage};
 use crate::checksum::Checkpoint;
 use crate::limits::{MESSAGE_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX};
@@ -27,7 +27,7 @@ coded_enum!(ReplicaMessage, "replica message" {
     8 => Checksum { term as Varint, checkpoint, wants_reply },
     9 => ChecksumReply { term as Varint, member as Varint, index as Varint, result },
     10 => Diverged { member as Varint },
-    11 => SnapshotOffer { message as RaftFormat, id },
+    11 => SnapshotOffer { message as RaftHeader, id },
     12 => SnapshotRequest { id, position as SnapshotBytes, length as Bounded<SNAPSHOT_CHUNK_BYTES_MAX> },
     13 => SnapshotChunk { id, position as SnapshotBytes, bytes as Bounded<SNAPSHOT_CHUNK_BYTES_MAX> },
     14 => Hibernate { term as Varint, index as Varint, checksum as Present },

@@ -150,6 +150,22 @@ impl Format<Message> for RaftFormat {
     }
 }
 
+/// A Raft message without payloads, which other fields may therefore follow.
+pub(super) struct RaftHeader;
+
+impl Format<Message> for RaftHeader {
+    const BYTES_MIN: usize = RaftFormat::BYTES_MIN;
+
+    fn put(message: &Message, out: &mut Vec<u8>) {
+        assert!(message.entries.is_empty() && message.get_snapshot().data.is_empty(), "unexpected payload");
+        RaftFormat::put(message, out);
+    }
+
+    fn get(from: &mut Reader) -> Result<Message, DecodeError> {
+        RaftFormat::get(from)
+    }
+}
+
 fn decode_entry_headers(
     reader: &mut Reader,
     previous_index: u64,

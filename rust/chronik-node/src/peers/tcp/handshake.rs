@@ -18,7 +18,7 @@ use std::io;
 use chronik_log::StoredLevels;
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Short, Trailing};
-use chronik_wire::coded::{Coded, Format, coded_struct};
+use chronik_wire::coded::{Coded, Format, coded_struct, encoded_bytes};
 use chronik_wire::level::{Level, LevelSupport};
 use chronik_wire::types::{DirectoryId, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -261,7 +261,13 @@ impl Handshake {
         if theirs != PROTOCOL_VERSION {
             return Err(HandshakeError::Version { theirs });
         }
-        Ok(Handshake::get(&mut frame)?)
+        let received_bytes = frame.remaining();
+        let handshake = Handshake::get(&mut frame)?;
+        // Only release 0.1 omits the levels. In any other handshake, a missing field means that it is truncated.
+        if handshake.support != LevelSupport::RELEASE_0_1 && encoded_bytes(&handshake) > received_bytes {
+            return Err(HandshakeError::NotAPeer);
+        }
+        Ok(handshake)
     }
 
     /// Validates the other side's handshake against this one: cluster name and ID, removal flag, target node
@@ -421,6 +427,9 @@ mod tests {
     fn other_protocols_and_versions_are_rejected() {
         assert!(matches!(decode(b"GET / HTTP/1.1\r\n\r\n"), Err(HandshakeError::NotAPeer)));
         assert!(matches!(decode(&[0, 0, 0, 40]), Err(HandshakeError::Socket(_))));
+        let mut without_levels = encode(&handshake(1, 2));
+        without_levels[3] -= 4;
+        assert!(matches!(decode(&without_levels), Err(HandshakeError::NotAPeer)));
         let mut newer = encode(&handshake(1, 2));
         newer[9] = 9;
         assert!(matches!(decode(&newer), Err(HandshakeError::Version { theirs: 9 })));
