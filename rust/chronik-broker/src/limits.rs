@@ -237,7 +237,7 @@ pub const TIMELINE_MEMBERS_MAX: usize = 128;
 pub const TIMELINE_NAME_BYTES_MAX: usize = 256;
 
 /// Interval at which the epoch of a disk that is being written advances, in milliseconds (see
-/// `cluster::rollback`). Peers cannot detect that a disk was restored from a copy if the node stopped within
+/// `shard::cluster::rollback`). Peers cannot detect that a disk was restored from a copy if the node stopped within
 /// this time after the copy was taken.
 pub const DISK_HISTORY_INTERVAL_MS: u64 = 1_000;
 /// Maximum replicas of a rolled-back disk that wait at the read gate at the same time.

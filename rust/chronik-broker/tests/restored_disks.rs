@@ -1,5 +1,5 @@
 //! Tests of disk rollbacks: a node whose disk was restored from an older copy does not vote until it has
-//! caught up. `src/cluster/rollback.rs` explains the protocol.
+//! caught up. `src/shard/cluster/rollback.rs` explains the protocol.
 
 use crate::harness::client::{record_values, single_record};
 use crate::harness::{Options, TestCluster};

@@ -1,6 +1,6 @@
 //! The feature levels (KIP-584) of each Kafka release. A cluster reports the levels of a new Kafka cluster of
 //! the release that it emulates, and they cannot be raised or lowered. chronik's own cluster level, which
-//! selects the formats that nodes may write (see `cluster::levels`), is an additional feature.
+//! selects the formats that nodes may write (see `shard::cluster::levels`), is an additional feature.
 
 use std::collections::BTreeMap;
 

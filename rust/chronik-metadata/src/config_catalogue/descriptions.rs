@@ -121,7 +121,8 @@ static TOPICS: &[(&str, &str)] = &[
     (
         "min.insync.replicas",
         "The number of in-sync replicas that a write with `acks=all` requires. A majority of the replicas is \
-         always required, even if this value is lower.",
+         always required, even if this value is lower. \
+         It is capped at the number of replicas.",
     ),
     (
         "retention.bytes",
@@ -506,7 +507,8 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     (
         "sasl.jaas.config",
-        "The users and passwords of the PLAIN mechanism, as `user_NAME` options of a JAAS entry.",
+        "The users and passwords of the PLAIN mechanism, as `user_NAME` options of a JAAS entry. \
+         It needs the prefix `listener.name.NAME.plain.`.",
     ),
     (
         "sasl.oauthbearer.clock.skew.seconds",
@@ -552,7 +554,8 @@ static BROKERS: &[(&str, &str)] = &[
     (
         "ssl.client.auth",
         "Whether TLS clients must present a certificate (`required`), may present one (`requested`) or are \
-         not asked for one (`none`).",
+         not asked for one (`none`). \
+         A SASL_SSL listener reads it only with its own prefix.",
     ),
     (
         "ssl.enabled.protocols",

@@ -3,7 +3,7 @@
 //!
 //! The targets in [`TARGETS`] run in two ways, which call the same functions:
 //!
-//! - `tests/targets.rs` runs them on stable Rust as part of every test run. It uses their
+//! - `tests/targets.rs` runs them on stable Rust in `make test-extended`. It uses their
 //!   [seeds](Target::seeds), the inputs saved in `corpus/`, random mutations of both, and random bytes.
 //! - The binaries in `fuzz/` run them under cargo-fuzz, which is coverage-guided and needs nightly Rust.
 //!

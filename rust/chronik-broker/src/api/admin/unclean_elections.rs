@@ -1,11 +1,11 @@
 //! Holds unclean elections, which rebuild partitions that have lost their majority. Only an ElectLeaders
 //! request starts one.
 //!
-//! 1. This node surveys the replicas (`internal_rpc::replica_survey`) and chooses the survivor
+//! 1. This node surveys the replicas (`shard::internal_rpc::replica_survey`) and chooses the survivor
 //!    ([`unclean_election::plan`]). Nothing has changed so far.
 //! 2. One metadata command records the election and assigns new generations to the other replicas. From then
 //!    on the election completes without this node, and after any restart.
-//! 3. Each node applies the election to its replica (`partitions::fencing`). The survivor becomes the leader,
+//! 3. Each node applies the election to its replica (`shard::partitions::fencing`). The survivor becomes the leader,
 //!    and the new replicas copy its log.
 
 use std::collections::BTreeMap;

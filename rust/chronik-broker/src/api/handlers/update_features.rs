@@ -2,7 +2,7 @@
 //!
 //! Every Kafka feature has one fixed level (see `features`). Requesting that level succeeds and changes
 //! nothing. Any other level, or an unknown feature, gets INVALID_UPDATE_VERSION, and the whole request then
-//! has no effect. The feature `chronik.level` raises the cluster level (see `cluster::levels`), which can
+//! has no effect. The feature `chronik.level` raises the cluster level (see `shard::cluster::levels`), which can
 //! never be lowered.
 //!
 //! Version 1 adds upgrade types and `validate_only`. Version 2 removes the per-feature results.

@@ -1,6 +1,6 @@
 //! Readmits a node that has lost its disk, as soon as that is safe (`--auto-readmit safe`).
 //!
-//! Readmission never lets an empty replica vote (see `cluster::lost_disk`), but it is irreversible: the old disk
+//! Readmission never lets an empty replica vote (see `shard::cluster::lost_disk`), but it is irreversible: the old disk
 //! no longer counts, even if it was only not mounted. The node therefore waits until no partition needs that disk,
 //! which is when each has an in-sync majority on other nodes.
 //!

@@ -1,7 +1,7 @@
 //! The parts of the produce path: record validation, forwarding to the leader, producer ids, and the
 //! verification of transactions.
 //!
-//! The header of `handlers::produce` explains the steps of a request.
+//! The header of `api::handlers::produce` explains the steps of a request.
 
 pub(crate) mod forwarded;
 pub(crate) mod pending;

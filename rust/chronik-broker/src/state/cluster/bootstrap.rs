@@ -20,7 +20,7 @@
 //!    succeeds.
 //!
 //! A node that finds another disk under its id has lost its disk, and its replicas follow without a vote (see
-//! `lost_disk` and `chronik_replica::VoterStatus`). A node whose id is not listed is joining an existing
+//! `shard::cluster::lost_disk` and `chronik_replica::VoterStatus`). A node whose id is not listed is joining an existing
 //! cluster (see `registration`). Both store the list too. The list never changes, so any node that has it can
 //! pass it on, even after all initial members have left the cluster.
 //!

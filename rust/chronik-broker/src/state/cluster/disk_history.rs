@@ -3,7 +3,7 @@
 //! Its *lineage* lists the last *epoch* of each recent start of the node; the epoch advances at every start
 //! and periodically while the node writes.
 //!
-//! This module does no I/O. `rollback` explains the protocol and does the I/O, and `chronik_log::DiskHistory`
+//! This module does no I/O. `shard::cluster::rollback` explains the protocol and does the I/O, and `chronik_log::DiskHistory`
 //! describes the stored record.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! The observations over time on which this node's readiness depends. `health::readiness` interprets them.
+//! The observations over time on which this node's readiness depends. `api::health::readiness` interprets them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,5 +1,5 @@
 //! The report in which a node advertises its supported and stored cluster levels to its peers (see
-//! `cluster::levels`).
+//! `shard::cluster::levels`).
 //!
 //! The report is appended to `Heartbeat` and `VoterStatusReply` messages. Release 0.1 ignores these trailing
 //! bytes and sends none, so the report can be exchanged at every level.

@@ -168,7 +168,7 @@ pub enum NodeMessage {
         /// The sender's levels, or `None` if it runs release 0.1.
         levels: Option<LevelReport>,
     },
-    /// The history of the sender's disk, for the receiver to check and record (see `cluster::rollback`).
+    /// The history of the sender's disk, for the receiver to check and record (see `shard::cluster::rollback`).
     DiskHistory {
         /// The sender's incarnation, which the reply echoes.
         incarnation: u64,
@@ -283,7 +283,7 @@ impl Coded for ForwardedClient {
 }
 
 impl PeerMessage {
-    /// Returns the lowest cluster level (format version; see `cluster::levels`) at which this message may be
+    /// Returns the lowest cluster level (format version; see `shard::cluster::levels`) at which this message may be
     /// sent.
     pub fn required_level(&self) -> Level {
         match self {
