@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Literal
 
 from . import _chronik
 from ._chronik import Snapshot
-from ._cluster import initial_topics, options
+from ._cluster import group_waits, initial_topics, options
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
@@ -25,7 +25,9 @@ from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
 from ._common import hooks
 from ._common.durations import Duration
+from ._kafka.client.brokers import Brokers
 from ._kafka.protocol.security import PROTOCOLS
+from ._schemas.registry import Registry
 from ._waiting.blocking import wait_for
 from .acl import Acl, validate_acls
 from .cluster_options import OpenOptions
@@ -35,8 +37,6 @@ from .node import LogLine, Node
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-    from ._kafka.client.brokers import Brokers
-    from ._schemas.registry import Registry
     from .testing.cluster_recording import ClusterRecording
 
 HISTORY_WRITERS_MAX = 64
@@ -531,8 +531,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.produce("orders", {"id": 1})
             cluster.wait_for_group("billing")
         """
-        from ._cluster import group_waits
-
         group_waits.create_commit_wait(self._runtime.connect, group, topic, timeout).run()
 
     def wait_for_members(self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30) -> None:
@@ -550,8 +548,6 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.wait_for_members("billing", count=2)
         """
-        from ._cluster import group_waits
-
         group_waits.create_members_wait(self._runtime.connect, group, count, topic, timeout).run()
 
     def history(

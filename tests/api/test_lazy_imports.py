@@ -6,8 +6,7 @@ import sys
 import pytest
 
 START = "import chronik; cluster = chronik.Cluster(3, topics=['orders']).start()"
-OPTIONAL = {"asyncio", "hashlib", "ssl", "tempfile", "chronik._cluster.auth", "chronik.testing"}
-SCHEMAS = {"http", "chronik._schemas"}
+OPTIONAL = {"asyncio", "hashlib", "ssl", "tempfile", "chronik.testing"}
 
 
 @pytest.mark.parametrize(
@@ -15,12 +14,12 @@ SCHEMAS = {"http", "chronik._schemas"}
     [
         pytest.param(
             f"{START}; cluster.leader('orders').kill(); cluster.stop()",
-            {*SCHEMAS, "random", "socket", "chronik._kafka.client"},
+            {"http.client"},
             id="start",
         ),
         pytest.param(
             f"{START}; cluster.produce('orders', 1); assert cluster.records('orders'); cluster.stop()",
-            SCHEMAS,
+            {"http.client"},
             id="records",
         ),
         pytest.param(
@@ -43,3 +42,11 @@ def test_unneeded_modules_are_not_imported(code, unneeded):
     loaded = set(done.stdout.splitlines()[-1].split())
     assert "chronik._chronik" in loaded
     assert loaded & (OPTIONAL | unneeded) == set()
+
+
+def test_record_calls_import_nothing():
+    # An import would fail without a free descriptor, and hang in a child that was forked during it.
+    calls = "cluster.produce('orders', 1); cluster.wait_for_records('orders', 1); cluster.client_config()"
+    script = f"import sys; {START}; before = set(sys.modules); {calls}; print(*set(sys.modules) - before)"
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+    assert done.stdout.split() == []

@@ -28,6 +28,7 @@
 ``runtime`` and the modules that it uses import neither ``Node`` nor ``Cluster``. ``Node`` builds on ``runtime``, and
 the base classes of ``Cluster`` build on both.
 
-Imports take most of the time of the first start in a process. A module that a plain start does not need, such as
-``auth`` or the Kafka client, is therefore imported by the function that uses it.
+Imports take most of the time of the first start in a process, so ``ssl``, ``tempfile`` and ``hashlib`` are imported
+only where they are used. The Kafka client is not deferred: an import fails when no descriptor is free, and hangs in a
+child that was forked during it.
 """

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import functools
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from .. import _chronik
+from .._kafka.client.brokers import Brokers
+from .._kafka.client.in_process import InProcessBrokers
+from .._kafka.connection.settings import Settings
 from .._kafka.exceptions import Hints
-
-if TYPE_CHECKING:
-    from .._kafka.client.brokers import Brokers
-    from .._kafka.connection.settings import Settings
 
 # How long a call without a `timeout` argument retries, for example during an election.
 CALL_SECONDS: Final = 30.0
@@ -30,20 +29,14 @@ _HINTS: Final = Hints(
 
 def connect_in_process(engine: _chronik.Cluster, timeout: float) -> Brokers:
     """Returns a client for a cluster in this process. It opens no socket and bypasses injected client faults."""
-    from .._kafka.client.in_process import InProcessBrokers
-
     return InProcessBrokers(engine, _settings("localhost", timeout))
 
 
 def connect_over_sockets(bootstrap_servers: str, timeout: float) -> Brokers:
     """Returns an ordinary client, for a cluster in another process."""
-    from .._kafka.client.brokers import Brokers
-
     return Brokers(_settings(bootstrap_servers, timeout))
 
 
 @functools.lru_cache(_SETTINGS_CACHED_MAX)
 def _settings(bootstrap_servers: str, timeout: float) -> Settings:
-    from .._kafka.connection.settings import Settings
-
     return Settings([("bootstrap.servers", bootstrap_servers), ("client.id", "chronik-testing")], timeout, _HINTS)

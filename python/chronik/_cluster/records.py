@@ -1,7 +1,4 @@
-"""The methods that write and read records and offsets, for in-process and external clusters.
-
-Each method imports the part of the Kafka client that it needs, so that a program with its own client never loads it.
-"""
+"""The methods that write and read records and offsets, for in-process and external clusters."""
 
 from __future__ import annotations
 
@@ -13,21 +10,25 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 from .._common.durations import Duration, duration
 from .._common.suggestions import did_you_mean
+from .._kafka.client.brokers import Brokers
+from .._kafka.client.coordinator import GroupState, read_group
+from .._kafka.client.offsets import list_offsets
+from .._kafka.client.producer import NewRecord
+from .._kafka.client.progress import read_progress, topics_of
+from .._kafka.client.reader import TopicReader
+from .._kafka.client.writer import TopicWriter
 from .._kafka.exceptions import RetryTimeoutError
 from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
+from .._schemas.decoding import Decoder
+from .._schemas.encoding import EncodedColumn
+from .._schemas.registry import Registry
 from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, NotFoundError
 from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
-from . import options, serialization
+from . import options, serialization, summaries
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
+from .record_waits import RecordWait
 from .serialization import Data, Headers
-
-if TYPE_CHECKING:
-    from .._kafka.client.brokers import Brokers
-    from .._kafka.client.coordinator import GroupState
-    from .._kafka.client.writer import TopicWriter
-    from .._schemas.registry import Registry
-    from .record_waits import RecordWait
 
 V = TypeVar("V", bound=Data)
 
@@ -95,8 +96,6 @@ class Records:
         Example:
             assert cluster.produce("orders", {"id": 1}, key="alice", headers={"source": "web"}).offset == 0
         """
-        from .._kafka.client.producer import NewRecord
-
         options.text("topic", topic)
         timestamp_ms = self._broker_time_ms() if timestamp is None else serialization.to_timestamp_ms(timestamp)
         header_list, partition = serialization.to_headers(headers), _validate_partition(partition)
@@ -247,8 +246,6 @@ class Records:
         Example:
             assert [record.json() for record in cluster.records("orders")] == [{"id": 1}]
         """
-        from .._kafka.client.reader import TopicReader
-
         options.text("topic", topic)
         level = _ISOLATION_LEVELS[options.choice("isolation", isolation, tuple(_ISOLATION_LEVELS))]
         options.flag("missing_ok", missing_ok)
@@ -319,8 +316,6 @@ class Records:
         Example:
             assert cluster.end_offsets("orders") == {0: 2, 1: 0, 2: 1}
         """
-        from .._kafka.client.offsets import list_offsets
-
         options.text("topic", topic)
         with self._open_client() as brokers:
             ends = list_offsets(brokers, [(topic, number) for number in brokers.partitions(topic)], LATEST)
@@ -365,8 +360,6 @@ class Records:
         Example:
             assert cluster.lag("billing") == 0
         """
-        from .._kafka.client.progress import read_progress, topics_of
-
         options.text("group", group)
         if topic is not None:
             options.text("topic", topic)
@@ -387,8 +380,6 @@ class Records:
             return lambda: serialized
         if (registry := self._registry()) is None:
             raise ClusterStateError("a schema needs a Schema Registry; create the cluster with schema_registry=True")
-        from .._schemas.encoding import EncodedColumn
-
         return EncodedColumn(registry, schema, subject, argument, items).framed
 
     @contextlib.contextmanager
@@ -404,8 +395,6 @@ class Records:
     @contextlib.contextmanager
     def _writer(self, topic: str) -> Iterator[TopicWriter]:
         """Yields a writer for exclusive use by one call, and caches it afterwards unless the call has failed."""
-        from .._kafka.client.writer import TopicWriter
-
         # The key includes the process id, because the child of a fork must not reuse its parent's sequence numbers.
         key = (os.getpid(), topic)
         with self._open_client() as brokers:
@@ -433,8 +422,6 @@ def create_record_wait(
     timeout: Duration,
 ) -> RecordWait:
     """Validates the arguments of ``wait_for_records`` and starts the wait."""
-    from .record_waits import RecordWait
-
     options.text("topic", topic)
     options.integer("count", count, 1, _INT32_MAX)
     if where is not None and not callable(where):
@@ -445,11 +432,7 @@ def create_record_wait(
 
 def _decode_function(registry: Registry | None, topic: str) -> DecodeFunction | None:
     """Returns a new decoder for the records of one call, because ids are reused after a reset or a restore."""
-    if registry is None:
-        return None
-    from .._schemas.decoding import Decoder
-
-    return Decoder(registry, topic).decode
+    return None if registry is None else Decoder(registry, topic).decode
 
 
 def _validate_partition(partition: int | None) -> int | None:
@@ -457,9 +440,6 @@ def _validate_partition(partition: int | None) -> int | None:
 
 
 def _read_existing_group(brokers: Brokers, group: str) -> GroupState:
-    from .._kafka.client.coordinator import read_group
-    from . import summaries
-
     state = read_group(brokers, group)
     if state.group.state != "Dead" or state.offsets:
         return state

@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING
 
 from .. import _chronik
 from .._common import clock
+from .._kafka.client.brokers import Brokers
 from .._kafka.connection import credential_registry, limited_nodes
+from .._schemas.registry import Registry
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
-from . import internal_client, lifetime, logs, settings
+from . import auth, internal_client, lifetime, logs, settings
 from .kafka_version import SETTING as KAFKA_VERSION
 from .options import Options
 from .steps import StepLog
 
 if TYPE_CHECKING:
-    from .._kafka.client.brokers import Brokers
-    from .._schemas.registry import Registry
     from .client_files import ClientFiles
     from .event_log import EventLog
 
@@ -187,8 +187,6 @@ class Runtime:
         """Returns the internal client of the Schema Registry, or None if the registry is off. It opens no socket."""
         if self._schema_registry_url is None:
             return None
-        from .._schemas.registry import Registry
-
         return Registry(lambda *request: self.running_engine().registry_request(*request), internal_client.CALL_SECONDS)
 
     def broker_time_ms(self) -> int:
@@ -264,8 +262,6 @@ class Runtime:
         protocol = self.options.security
         if protocol in (None, "PLAINTEXT"):
             return self.options
-        from . import auth
-
         self.internal_password = os.urandom(32).hex()
         config = auth.with_internal_user(self.options.config, protocol, self.internal_password)
         return self.options._replace(config=config)
@@ -274,8 +270,6 @@ class Runtime:
         protocol = self.options.security
         if protocol in (None, "PLAINTEXT"):
             return None
-        from . import auth
-
         by_password = protocol.startswith("SASL_")
         context = None
         if protocol.endswith("SSL"):

@@ -10,7 +10,7 @@ from .._common.suggestions import did_you_mean
 from .._kafka.protocol.security import MECHANISMS, OAUTHBEARER
 from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
-from . import options
+from . import auth, options
 from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
 
@@ -58,8 +58,6 @@ class Security(ClusterBase):
             producer = Producer(cluster.client_config("alice"))
             consumer = KafkaConsumer("orders", **cluster.client_config("bob", client="kafka-python"))
         """
-        from . import auth
-
         engine = self._runtime.running_engine()
         library = self._client_library(user, client)
         options.choice("mechanism", mechanism, MECHANISMS)
@@ -145,8 +143,8 @@ class Security(ClusterBase):
     def _client_library(self, user: str | None, client: str | None) -> str:
         """Returns the requested library, and rejects the name of a library that was passed in place of the user."""
         if client is not None:
-            return options.choice("client", client, get_args(ClientLibrary))
-        if user != _DEFAULT_CLIENT and user in get_args(ClientLibrary) and user not in self._users:
+            return options.choice("client", client, tuple(auth.CLIENTS))
+        if user != _DEFAULT_CLIENT and user in tuple(auth.CLIENTS) and user not in self._users:
             raise InvalidValueError(
                 f"user={user!r} is the name of a client library; use client_config(client={user!r}), "
                 "or pass both user and client"

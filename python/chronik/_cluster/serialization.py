@@ -6,14 +6,12 @@ import json
 import reprlib
 from collections.abc import Iterable, Mapping
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 from .._common.timestamps import epoch_seconds
+from .._kafka.client.producer import Header
 from ..errors import InvalidTypeError, InvalidValueError
 from . import options
-
-if TYPE_CHECKING:
-    from .._kafka.client.producer import Header
 
 Data: TypeAlias = bytes | bytearray | memoryview | str | int | float | dict[Any, Any] | list[Any] | None
 """A key, a value or the value of a header."""
