@@ -43,6 +43,12 @@ SLOW_REASON = "reads a whole data set through every node"
 LATEST_LEVEL = 6
 
 
+def releases_since(first: str) -> list[str]:
+    """Returns the names of the data set `first` and of all later ones."""
+    names = [folder.name for folder in RELEASES]
+    return names[names.index(first) :]
+
+
 def produce_to_each(producer: Producer, partitions: list[PartitionId]) -> dict[str, int]:
     """Produces one record to each partition and returns the offsets, keyed by "topic/partition"."""
     found = {}
@@ -179,7 +185,7 @@ def test_stored_users_acls_and_delegation_tokens_are_restored(folder, raised, tm
         assert {token["token_id"]: token["hmac"].hex() for token in found} == tokens
 
 
-@pytest.mark.parametrize("release", ["release-0.3", "release-0.4", "release-0.5"])
+@pytest.mark.parametrize("release", releases_since("release-0.3"))
 def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_path):
     expected = unpack(DATA_DIR / release / "registry" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(1, data_dir=tmp_path / "data", schema_registry=True) as opened:
@@ -187,7 +193,7 @@ def test_stored_schemas_are_restored_and_their_ids_are_not_reused(release, tmp_p
         assert call(opened, "POST", "/subjects/new/versions", {"schema": '"bytes"'})["id"] == HIGHEST_ID + 1
 
 
-@pytest.mark.parametrize("release", ["release-0.4", "release-0.5"])
+@pytest.mark.parametrize("release", releases_since("release-0.4"))
 def test_stored_unclean_election_keeps_its_records_and_fences_the_old_replica(release, tmp_path):
     expected = unpack(DATA_DIR / release / "election" / "cluster.tar.xz", tmp_path)
     with chronik.Cluster(3, data_dir=tmp_path / "data") as opened:
@@ -196,7 +202,7 @@ def test_stored_unclean_election_keeps_its_records_and_fences_the_old_replica(re
         wait_for(lambda: any(tmp_path.rglob("diverged")), TIMEOUT_SECONDS, "the old replica to be set aside")
 
 
-@pytest.mark.parametrize("release", ["release-0.5"])
+@pytest.mark.parametrize("release", releases_since("release-0.5"))
 def test_stored_journal_is_replayed(release, tmp_path):
     expected = unpack(DATA_DIR / release / "journal" / "server.tar.xz", tmp_path)
     with serve(tmp_path / "data") as server:
