@@ -6,7 +6,7 @@ import asyncio
 import threading
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -118,8 +118,10 @@ def _poll_kafka_python(state: Member) -> None:
         consumer.subscribe([state.topic], listener=_rebalance_listener(kafka.ConsumerRebalanceListener, state))
         while not state.is_stopping.is_set():
             # Use long polls, because kafka-python 3.0.12 loses a group join that completes between two polls.
-            for records in consumer.poll(timeout_ms=1000).values():
-                state.records.extend((record.key, record.value) for record in records)
+            # It also raises if the node is down from which it refreshes its metadata to find the coordinator.
+            with suppress(kafka.errors.KafkaConnectionError):
+                for records in consumer.poll(timeout_ms=1000).values():
+                    state.records.extend((record.key, record.value) for record in records)
     finally:
         consumer.close()
 
