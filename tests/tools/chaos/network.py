@@ -12,11 +12,19 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterable, Mapping
+from itertools import permutations
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.support.listeners import HOST
+from tests.support.ports import free_ports
 
 PROXY = Path(__file__).with_name("proxy.py")
+
+
+class Traffic(NamedTuple):
+    messages: int
+    bytes: int
 
 
 class Network:
@@ -25,6 +33,7 @@ class Network:
     def __init__(self, nodes: Mapping[int, Mapping[str, int]]) -> None:
         """`nodes` has the `kafka`, `pinned` and `raft` ports on which each node listens, behind the proxies."""
         self._nodes = tuple(nodes)
+        (self._unreachable_port,) = free_ports(1)
         links = [(f"client>{id}", f"{HOST}:{ports['kafka']}") for id, ports in nodes.items()]
         links += [(f"client>{id}-pinned", f"{HOST}:{ports['pinned']}") for id, ports in nodes.items()]
         links += [(f"{a}>{b}", f"{HOST}:{nodes[b]['raft']}") for a in nodes for b in nodes if a != b]
@@ -50,8 +59,12 @@ class Network:
     def pinned_port(self, node: int) -> int:
         return self._ports[f"client>{node}-pinned"]
 
-    def raft_port(self, seen_from: int, node: int) -> int:
-        return self._ports[f"{seen_from}>{node}"]
+    def peers(self, seen_from: int, kafka_addresses: Mapping[int, str]) -> list[dict[str, object]]:
+        """Returns the `peers` of a node's configuration file, with which it reaches the others through the proxies."""
+        # A node's own Raft address is unreachable on purpose. Its peers learn that address from the node, and would use
+        # a real one to bypass a link that is cut.
+        ports = {id: self._ports.get(f"{seen_from}>{id}", self._unreachable_port) for id in self._nodes}
+        return [{"id": id, "addr": kafka_addresses[id], "raft": f"{HOST}:{port}"} for id, port in ports.items()]
 
     # Faults.
 
@@ -74,7 +87,7 @@ class Network:
             self._set_link_state(f"client>{node}-pinned", direction, held=True)
 
     def delay(self, a: int, b: int, ms: float) -> None:
-        """Delays the traffic from a to b by `ms`, or by up to twice that under load."""
+        """Delays the traffic from a to b by `ms`."""
         self._set_link_state(f"{a}>{b}", "forward", delay_ms=ms)
 
     def delay_clients(self, node: int, ms: float) -> None:
@@ -97,6 +110,11 @@ class Network:
         """Returns the names of all links."""
         return list(self._names)
 
+    def peer_traffic(self) -> Traffic:
+        """Returns what the nodes have sent to each other. Messages are counted correctly only without TLS."""
+        links = [self._send_command({"count": f"{a}>{b}"}) for a, b in permutations(self._nodes, 2)]
+        return Traffic(sum(link["frames"] for link in links), sum(link["bytes"] for link in links))
+
     def stop(self) -> None:
         self._process.kill()
         self._process.communicate(timeout=10)
@@ -105,17 +123,17 @@ class Network:
         self._link_states[name, direction] = (held, delay_ms)
         self._send_command({"shape": name, "direction": direction, "held": held, "delay_ms": delay_ms})
 
-    def _send_command(self, command: dict[str, object]) -> None:
+    def _send_command(self, command: dict[str, object]) -> dict[str, int]:
         with self._lock:
             assert self._process.stdin is not None
             self._process.stdin.write(json.dumps(command) + "\n")
             self._process.stdin.flush()
-            self._read_response()
+            return self._read_response()
 
     def _read_response(self) -> dict[str, int]:
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
             raise RuntimeError("the proxy process has exited")
-        response = json.loads(line)
-        return response if isinstance(response, dict) else {}
+        response: dict[str, int] = json.loads(line)
+        return response

@@ -8,6 +8,7 @@ link. It then reads one command per line and confirms each with one line:
   direction. While it is held, its bytes wait, as TCP data does in a network that drops every packet. They are
   delivered when the hold ends.
 - `{"reset": name}` resets every connection of the link. Bytes in transit are lost.
+- `{"count": name}` returns `{"frames": number, "bytes": number}`, the totals of the link's forward direction.
 
 A held link still accepts connections, so a connect succeeds but no response arrives.
 """
@@ -20,20 +21,40 @@ import json
 import socket
 import struct
 import sys
+import time
 from typing import Any
 
 CHUNK_BYTES = 1 << 16
 RESET_ON_CLOSE = struct.pack("ii", 1, 0)
+FRAME_LENGTH = struct.Struct(">I")
+
+
+class FrameCounter:
+    """Finds the frames of one plaintext connection. Kafka and peer messages both start with their length."""
+
+    def __init__(self) -> None:
+        self._partial_length = b""
+        self._remaining_bytes = 0
+
+    def count(self, chunk: bytes) -> int:
+        """Returns the number of frames whose length prefix ends in this chunk."""
+        data, position, frames = self._partial_length + chunk, self._remaining_bytes, 0
+        while position + FRAME_LENGTH.size <= len(data):
+            position += FRAME_LENGTH.size + FRAME_LENGTH.unpack_from(data, position)[0]
+            frames += 1
+        self._partial_length, self._remaining_bytes = data[position:], max(0, position - len(data))
+        return frames
 
 
 class Direction:
     """One direction of a link: whether it forwards bytes, and with what delay.
 
-    The delay applies to each chunk in turn, so bytes that arrive during a delay can wait up to twice as long.
+    Each chunk is delayed from its own arrival, as on a long cable, so a delay does not limit the throughput.
     """
 
     def __init__(self) -> None:
         self.delay_seconds = 0.0
+        self.frames = self.bytes = 0
         self._is_open = asyncio.Event()
         self._is_open.set()
 
@@ -45,12 +66,29 @@ class Direction:
             self._is_open.set()
 
     async def relay(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while data := await reader.read(CHUNK_BYTES):
-            if self.delay_seconds:
-                await asyncio.sleep(self.delay_seconds)
+        in_transit: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue()
+        delivery, counter = asyncio.create_task(self._deliver(in_transit, writer)), FrameCounter()
+        try:
+            while data := await reader.read(CHUNK_BYTES):
+                in_transit.put_nowait((time.monotonic() + self.delay_seconds, data))
+                self.frames += counter.count(data)
+                self.bytes += len(data)
+                # A hold or a slow receiver stops the reading, so the queue has at most the bytes of one delay.
+                await self._is_open.wait()
+                await writer.drain()
+            await in_transit.join()
+        finally:
+            delivery.cancel()
+
+    async def _deliver(self, in_transit: asyncio.Queue[tuple[float, bytes]], writer: asyncio.StreamWriter) -> None:
+        while True:
+            due, data = await in_transit.get()
+            if (remaining := due - time.monotonic()) > 0:
+                await asyncio.sleep(remaining)
             await self._is_open.wait()
-            writer.write(data)
-            await writer.drain()
+            if not writer.is_closing():
+                writer.write(data)
+            in_transit.task_done()
 
 
 class Link:
@@ -111,12 +149,16 @@ def reset_connection(writer: asyncio.StreamWriter) -> None:
     writer.transport.abort()
 
 
-def execute_command(links: dict[str, Link], command: dict[str, Any]) -> None:
+def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str, int]:
+    if "count" in command:
+        forward = links[command["count"]].forward
+        return {"frames": forward.frames, "bytes": forward.bytes}
     if "reset" in command:
         links[command["reset"]].reset()
-        return
-    direction: Direction = getattr(links[command["shape"]], command["direction"])
-    direction.shape(command["held"], command["delay_ms"])
+    else:
+        direction: Direction = getattr(links[command["shape"]], command["direction"])
+        direction.shape(command["held"], command["delay_ms"])
+    return {}
 
 
 async def main() -> None:
@@ -127,8 +169,7 @@ async def main() -> None:
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
     while line := await commands.readline():
-        execute_command(links, json.loads(line))
-        print_json("done")
+        print_json(execute_command(links, json.loads(line)))
 
 
 def print_json(value: object) -> None:

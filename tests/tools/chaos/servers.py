@@ -21,8 +21,6 @@ from .timeline import Timeline
 if not IS_WINDOWS:
     import resource
 
-UNREACHABLE_PORT = 1
-
 
 class ProxiedServers:
     """Running servers and their network. Records each change of a node's state in the timeline."""
@@ -136,14 +134,8 @@ class ProxiedServers:
                 "pinned_port": self._ports[id]["pinned"],
                 "bind": {name: f"{HOST}:{self._ports[id][name]}" for name in ("kafka", "raft")},
                 "advertise": {"kafka": self.addresses[id]},
-                "peers": [self._peer(id, other) for other in NODES],
+                "peers": self.network.peers(id, self.addresses),
                 "config": settings,
             }
 
         return server_cluster(folder, config, ports=self._ports)
-
-    def _peer(self, seen_from: int, id: int) -> dict[str, object]:
-        # A node's own Raft address is unreachable on purpose. Its peers learn that address from the node, and would use
-        # a real one to bypass a link that is cut.
-        port = UNREACHABLE_PORT if id == seen_from else self.network.raft_port(seen_from, id)
-        return {"id": id, "addr": self.addresses[id], "raft": f"{HOST}:{port}"}

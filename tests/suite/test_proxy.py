@@ -1,0 +1,40 @@
+"""The proxy between nodes counts their messages, and delivers delayed bytes in order and before the end of a stream."""
+
+from __future__ import annotations
+
+import socket
+from contextlib import ExitStack
+
+import pytest
+
+from tests.support.listeners import HOST
+from tests.tools.chaos.network import Network
+from tests.tools.chaos.proxy import FrameCounter
+
+SIZES = (0, 1, 300, 0, 70_000, 5)
+FRAMES = b"".join(size.to_bytes(4, "big") + b"\xff" * size for size in SIZES)
+
+
+@pytest.mark.parametrize("chunk_bytes", [1, 3, 7, 1_000, len(FRAMES)])
+def test_frames_are_counted_across_chunks(chunk_bytes):
+    counter = FrameCounter()
+    chunks = (FRAMES[start : start + chunk_bytes] for start in range(0, len(FRAMES), chunk_bytes))
+    assert sum(map(counter.count, chunks)) == len(SIZES)
+
+
+@pytest.mark.extended(reason="runs the proxy process of the chaos tool")
+def test_a_delayed_link_delivers_and_counts_everything_before_it_closes():
+    with ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server((HOST, 0)))
+        listener.settimeout(60)
+        ports = dict.fromkeys(("kafka", "pinned", "raft"), listener.getsockname()[1])
+        network = Network({1: ports, 2: ports})
+        stack.callback(network.stop)
+        network.delay(1, 2, 50)
+        _, peer = network.peers(1, {1: "", 2: ""})
+        with socket.create_connection((HOST, int(peer["raft"].rpartition(":")[2])), timeout=60) as sender:
+            sender.sendall(FRAMES)
+        receiver = stack.enter_context(listener.accept()[0])
+        receiver.settimeout(60)
+        assert b"".join(iter(lambda: receiver.recv(1 << 16), b"")) == FRAMES
+        assert network.peer_traffic() == (len(SIZES), len(FRAMES))
