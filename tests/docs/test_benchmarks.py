@@ -1,20 +1,22 @@
-"""The benchmark driver writes the manual's tables, and the README and the chart agree with them."""
+"""The benchmark driver writes the manual's tables, and the README and the charts agree with them."""
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 
 import pytest
 
 from tests.support.paths import ROOT
-from tests.tools.bench.headlines import CHART, README, derived_files
+from tests.support.servers import SERVER
+from tests.tools.bench.headlines import BACKLOG_CHART, CHART, README, derived_files
 from tests.tools.bench.measurements import TABLES
 from tests.tools.bench.page import PAGE, Table, read_tables, replace_table
 from tests.tools.bench.tables import CHRONIK, KAFKA, Sample, exceeded_limits, format_figure, ratios, summarize
 
 
-def test_the_readme_and_the_chart_show_the_figures_of_the_tables():
+def test_the_readme_and_the_charts_show_the_figures_of_the_tables():
     for path, text in derived_files(PAGE.read_text()).items():
         assert path.read_text() == text, "run: .venv/bin/python -m tests.tools.bench.headlines"
 
@@ -36,6 +38,17 @@ def test_a_new_result_replaces_only_its_table_and_reaches_the_readme_and_the_cha
     files = derived_files(changed)
     assert "| 62 ms | 77 s | release 9.9 on Z80 |\n" in files[README]
     assert ">62 ms<" in files[CHART]
+
+
+def test_the_bars_of_the_backlog_chart_share_one_scale():
+    cells = {
+        "RTT of 0 ms": {"linearizable": "500 MB/s (400 to 600)", "tail": "1,000 MB/s"},
+        "RTT of 30 ms": {"linearizable": "0.00 MB/s", "tail": "100 MB/s"},
+    }
+    page = replace_table(PAGE.read_text(), Table("backlog", "release 9.9 on Z80", cells))
+    chart = derived_files(page)[BACKLOG_CHART]
+    assert re.findall(r'<rect class="(?:first|second)".* width="(\d+)"', chart) == ["250", "500", "1", "50"]
+    assert ">500 MB/s<" in chart
 
 
 def test_a_new_table_is_written_below_its_caption():
@@ -74,8 +87,33 @@ def test_a_limit_applies_to_the_median():
 @pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")
 @pytest.mark.parametrize("name", ["python", "producers", "tls", "failover", "catch-up", "restart", "partitions"])
 def test_a_measurement_runs_at_a_small_size(name, tmp_path):
-    options = ["--scale=0.005", "--rounds=1", "--no-kafka", f"--data-dir={tmp_path}"]
-    output = subprocess.check_output([sys.executable, "-m", "tests.tools.bench", name, *options], cwd=ROOT, text=True)
-    cells = read_tables(output)[name].cells
+    cells = measure_at_a_small_size(name, tmp_path)
     assert cells
     assert all(row[CHRONIK][0].isdigit() for row in cells.values())
+
+
+@pytest.mark.extended(reason="runs benchmarks on server processes")
+@pytest.mark.parametrize(
+    ("name", "columns"),
+    [
+        ("idle-consumer", ["librdkafka", "kafka-python"]),
+        ("hot-partition", ["librdkafka", "kafka-python"]),
+        ("shards", ["in a session", "without a session"]),
+        ("read-latency", [CHRONIK, "relative to the baseline"]),
+        ("distance", [CHRONIK]),
+        ("backlog", ["linearizable", "tail"]),
+    ],
+)
+def test_a_measurement_of_reads_runs_at_a_small_size(name, columns, tmp_path):
+    cells = measure_at_a_small_size(name, tmp_path, f"--baseline={SERVER}")
+    assert cells
+    for row in cells.values():
+        assert list(row) == columns
+        assert row[columns[0]]
+        assert all(figure[0].isdigit() for figure in row.values() if figure)
+
+
+def measure_at_a_small_size(name, folder, *flags):
+    options = ["--scale=0.005", "--rounds=1", "--no-kafka", f"--data-dir={folder}", *flags]
+    output = subprocess.check_output([sys.executable, "-m", "tests.tools.bench", name, *options], cwd=ROOT, text=True)
+    return read_tables(output)[name].cells

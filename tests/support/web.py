@@ -44,7 +44,7 @@ class WebClient:
         assert status == 200, text
         return json.loads(text)
 
-    def scrape(self):
+    def scrape(self) -> Scrape:
         status, _, text = self.request("/metrics")
         assert status == 200, text
         return Scrape(list(text_string_to_metric_families(text)))
@@ -59,5 +59,5 @@ class Scrape:
         samples = (sample for family in self.families for sample in family.samples)
         return [sample.value for sample in samples if sample.name == name and required_labels <= sample.labels.items()]
 
-    def sum(self, name, **labels):
+    def sum(self, name: str, **labels: object) -> float:
         return sum(self.values(name, **labels))

@@ -81,11 +81,11 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     names = f"{', '.join(TABLES)}, or {SCENARIO_PREFIX}COMMAND for the full report of a chronik-bench command"
     add("names", nargs="*", metavar="NAME", help=f"{names} (default: all)")
-    add("--write", action="store_true", help="rewrite the measured tables in the manual, the README and the chart")
+    add("--write", action="store_true", help="rewrite the measured tables in the manual, the README and the charts")
     add("--rounds", type=int, help="how often to measure each figure (default: 5, and fewer for slow tables)")
     add("--scale", type=float, default=1.0, help="multiply data sizes and durations, except those of chronik-bench")
     add("--no-kafka", action="store_true", help="leave Apache Kafka out")
-    add("--baseline", type=Path, metavar="BINARY", help="the other chronik-server for the table `builds`")
+    add("--baseline", type=Path, metavar="BINARY", help="the other chronik-server for `builds` and `read-latency`")
     add("--load-generator", type=Path, metavar="BINARY", help="use this chronik-bench instead of building it")
     add("--data-dir", type=Path, default=ROOT / "target" / "bench-data", help="a directory on the disk to measure")
     add("--strict", action="store_true", help="exit with 1 if a figure exceeds its limit")

@@ -22,6 +22,7 @@ from .tables import CHRONIK, KAFKA, KFAKE, Sample, Samples
 LIMITED_SERVER = ("prlimit", "--nofile=1024", SERVER)
 # By default, Kafka only renames deleted files and removes them a minute later, after a measurement has ended.
 IMMEDIATE_DELETION = {"log.segment.delete.delay.ms": "0"}
+TOPIC_RESOURCE = 2
 
 # The samples of one broker, each as its row, its value and its unit.
 Column = Iterator[tuple[str, float, str]]
@@ -81,3 +82,20 @@ def create_topic(
     with Connection(nodes[1].address, timeout=TIMEOUT_SECONDS) as connection:
         connection.create_topic(topic, partitions, len(nodes), config, timeout_ms=TIMEOUT_SECONDS * 1_000)
     nodes.wait_until_healthy([topic])
+
+
+def follower_of(servers: Servers, topic: str) -> int:
+    """Returns a node that does not lead partition 0."""
+    leader = servers.leader(topic)
+    return next(id for id in servers if id != leader)
+
+
+def set_consistency(servers: Servers, topic: str, consistency: str) -> None:
+    setting = {"name": "chronik.read.consistency", "value": consistency}
+    resource = {"resource_type": TOPIC_RESOURCE, "resource_name": topic, "configs": [setting]}
+    with Connection(servers[1].address, timeout=TIMEOUT_SECONDS) as connection:
+        (response,) = connection.ask("IncrementalAlterConfigs", 1, resources=[resource])["responses"]
+    if response["error_code"]:
+        raise RuntimeError(f"cannot set the consistency of {topic} to {consistency}: {response['error_message']}")
+    # Metadata passes the read gate, so every node has applied the change when it responds.
+    servers.wait_until_healthy()

@@ -1,4 +1,4 @@
-"""Draws figures of chronik and Apache Kafka as an SVG bar chart."""
+"""Draws pairs of figures as an SVG bar chart."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ WIDTH, LEFT, BAR_WIDTH_MAX, BAR_HEIGHT, ROW_HEIGHT, TOP = 720, 112, 500, 14, 66,
 STYLE = """
   text { font: 13px system-ui, sans-serif; fill: #1f2328 } .title { font-weight: 600 }
   .origin { font-size: 11px; opacity: 0.7; text-anchor: end }
-  .paper { fill: #fff } .chronik { fill: #0969da } .kafka { fill: #8c959f }
-  @media (prefers-color-scheme: dark) { text { fill: #e6edf3 } .paper { fill: #0d1117 } .chronik { fill: #4493f8 } }
+  .paper { fill: #fff } .first { fill: #0969da } .second { fill: #8c959f }
+  @media (prefers-color-scheme: dark) { text { fill: #e6edf3 } .paper { fill: #0d1117 } .first { fill: #4493f8 } }
 """
 
 
 class Pair(NamedTuple):
     title: str
     origin: str
-    chronik: str
-    kafka: str
+    first: str
+    second: str
 
 
 def quantity(figure: str) -> float:
@@ -29,21 +29,22 @@ def quantity(figure: str) -> float:
     return float(number.replace(",", "")) * SECONDS_PER_UNIT.get(unit, 1)
 
 
-def render(pairs: list[Pair]) -> str:
-    """Returns the chart. Each pair of bars has its own linear scale."""
+def render(heading: str, names: tuple[str, str], pairs: list[Pair], *, shared_scale: bool = False) -> str:
+    """Returns the chart. `names` label the two bars of each pair. Scales are linear."""
+    all_figures = [figure for pair in pairs for figure in (pair.first, pair.second)]
     height = TOP + ROW_HEIGHT * len(pairs)
     parts = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" width="{WIDTH}" height="{height}">',
         f"<style>{STYLE}</style>",
         f'<rect class="paper" width="{WIDTH}" height="{height}" rx="6"/>',
-        '<text x="16" y="24">Shorter is better. Each pair of bars has its own scale.</text>',
+        f'<text x="16" y="24">{escape(heading)}</text>',
     ]
     for index, (title, origin, *figures) in enumerate(pairs):
         top = TOP + index * ROW_HEIGHT
         parts.append(f'<text class="title" x="16" y="{top + 10}">{escape(title)}</text>')
         parts.append(f'<text class="origin" x="{WIDTH - 16}" y="{top + 10}">{escape(origin)}</text>')
-        longest = max(map(quantity, figures))
-        for line, (name, style) in enumerate([("chronik", "chronik"), ("Apache Kafka", "kafka")]):
+        longest = max(map(quantity, all_figures if shared_scale else figures))
+        for line, (name, style) in enumerate(zip(names, ("first", "second"), strict=True)):
             y = top + 18 + line * (BAR_HEIGHT + 4)
             width = max(1, round(BAR_WIDTH_MAX * quantity(figures[line]) / longest))
             parts += [

@@ -1,4 +1,4 @@
-"""The confluent-kafka clients that several measurements use. A record that is not delivered raises an error."""
+"""The clients that several measurements use. A record that is not delivered raises an error."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from itertools import islice
 from statistics import median
 
 from confluent_kafka import Consumer, KafkaError, Producer
+
+from chronik.testing import Connection
 
 TIMEOUT_SECONDS = 600
 LARGE_VALUE = b"x" * 60_000
@@ -50,6 +52,14 @@ def fill(servers: str, topic: str, gigabytes: float, partitions: int = 1) -> Non
     write(producer, topic, LARGE_VALUE, round(gigabytes * 1e9 / len(LARGE_VALUE)), partitions)
 
 
+def write_at_rate(producer: Producer, topic: str, value: bytes, count: int, per_second: float) -> None:
+    """Writes one record at a time to partition 0. After a late acknowledgement, the next write starts immediately."""
+    began = time.monotonic()
+    for number in range(1, count + 1):
+        write(producer, topic, value)
+        time.sleep(max(0, began + number / per_second - time.monotonic()))
+
+
 def write_latencies(servers: str, topic: str, value: bytes, *, idempotent: bool = False) -> Iterator[float]:
     """Writes one record at a time, endlessly, and yields the seconds until each is acknowledged."""
     producer = connected_producer(servers, topic, {"linger.ms": 0, "enable.idempotence": idempotent})
@@ -68,3 +78,13 @@ def read_one(consumer: Consumer) -> None:
     message = consumer.poll(TIMEOUT_SECONDS)
     if message is None or message.error():
         raise RuntimeError(f"a record was not read: {'timed out' if message is None else message.error()}")
+
+
+def time_fetch(connection: Connection, topic: str) -> float:
+    """Returns the duration of one fetch of partition 0 from offset 0. The fetch waits only at the read gate."""
+    began = time.perf_counter()
+    result = connection.fetch(topic, 0, max_wait_ms=TIMEOUT_SECONDS * 1_000, min_bytes=0)
+    seconds = time.perf_counter() - began
+    if result.error_code:
+        raise RuntimeError(f"a fetch at {connection.address} failed with the error code {result.error_code}")
+    return seconds

@@ -1,4 +1,4 @@
-"""Derives the README's figures and the chart from the tables of the benchmarks page, so that each has one source."""
+"""Derives the README's figures and the charts from the tables of the benchmarks page, so that each has one source."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from tests.support.paths import DOCS, ROOT
 
 from . import chart
 from .page import PAGE, Table, read_tables
-from .tables import CHRONIK, KAFKA, KFAKE, MOCK, RELATIVE, Cells, from_markdown, to_markdown
+from .tables import CHRONIK, KAFKA, KFAKE, LINEARIZABLE, MOCK, RELATIVE, TAIL, Cells, from_markdown, to_markdown
 
 README = ROOT / "README.md"
 CHART = DOCS / "images" / "benchmarks.svg"
+BACKLOG_CHART = DOCS / "images" / "backlog-by-rtt.svg"
 
 # The measured part of the README's table of alternatives. The table `startup` has the same rows.
 ALTERNATIVE_ROWS = ("First start in a process", "Later starts", "Kafka APIs offered")
@@ -43,13 +44,13 @@ BARS = {
 
 
 def publish(page: str) -> None:
-    """Writes the benchmarks page, the README and the chart, or none of them if the page lacks a headline's figure."""
+    """Writes the benchmarks page, the README and the charts, or none of them if the page lacks a headline's figure."""
     for path, text in {PAGE: page, **derived_files(page)}.items():
         path.write_text(text)
 
 
 def derived_files(page: str) -> dict[Path, str]:
-    """Returns the contents that the README and the chart must have for this text of the benchmarks page."""
+    """Returns the contents that the README and the charts must have for this text of the benchmarks page."""
     tables = read_tables(page)
     bars = [
         chart.Pair(title, tables[name].origin, tables[name].median(row, CHRONIK), tables[name].median(row, KAFKA))
@@ -57,7 +58,17 @@ def derived_files(page: str) -> dict[Path, str]:
     ]
     readme = _with_alternatives(README.read_text(), tables["startup"])
     readme = readme.replace(_table_under(readme, "Performance"), to_markdown(_headlines(tables), ""))
-    return {README: readme, CHART: chart.render(bars)}
+    comparison = chart.render("Shorter is better. Each pair of bars has its own scale.", (CHRONIK, KAFKA), bars)
+    return {README: readme, CHART: comparison, BACKLOG_CHART: _backlog_chart(tables["backlog"])}
+
+
+def _backlog_chart(table: Table) -> str:
+    pairs = [
+        chart.Pair(row, "" if index else table.origin, table.median(row, LINEARIZABLE), table.median(row, TAIL))
+        for index, row in enumerate(table.cells)
+    ]
+    heading = "Reading a backlog at a follower, by round-trip time between nodes. Longer is better."
+    return chart.render(heading, (LINEARIZABLE, TAIL), pairs, shared_scale=True)
 
 
 def _with_alternatives(readme: str, startup: Table) -> str:

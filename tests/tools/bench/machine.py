@@ -9,6 +9,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from tests.support.servers import Servers
+
 from .run import Run
 
 IDLE_SECONDS, BUSY_SECONDS_MAX, SLOW_SYNC_SECONDS = 5.0, 120.0, 0.02
@@ -21,8 +23,13 @@ def describe() -> str:
 
 
 def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    """Returns the user and system time of a process. `/proc` counts in 10 ms, which is too coarse for an idle one."""
+    # Python lacks clock_getcpuclockid(3). This is the id that it returns on Linux.
+    return time.clock_gettime(~pid << 3 | 2)
+
+
+def total_cpu_seconds(servers: Servers) -> float:
+    return sum(cpu_seconds(server.process.pid) for server in servers.values())
 
 
 def foreign_cpu_seconds() -> float:

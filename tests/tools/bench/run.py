@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -20,6 +21,9 @@ class Run:
 
     def scaled(self, count: float) -> int:
         return max(1, round(count * self.scale))
+
+    def sleep(self, seconds: float) -> None:
+        time.sleep(seconds * self.scale)
 
     def skip(self, what: str, reason: str) -> None:
         """Reports a part that cannot be measured. That is an error if the table is meant for the manual."""

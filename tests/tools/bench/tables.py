@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from math import inf
 from statistics import median
 from typing import NamedTuple
 
 # Column headings that several tables share.
 CHRONIK, KAFKA, KFAKE, MOCK = "chronik", "Apache Kafka", "kfake", "librdkafka mock"
 RELATIVE = "chronik relative to Kafka"
+LINEARIZABLE, TAIL, LOCAL = "linearizable", "tail", "local"
 SECONDS_PER_UNIT = {"s": 1.0, "ms": 1e-3, "µs": 1e-6, "ns": 1e-9}
 
 
@@ -19,7 +21,7 @@ class Sample(NamedTuple):
     column: str
     value: float
     unit: str = ""
-    limit: float = float("inf")
+    limit: float = inf
     """The driver reports a cell whose median is higher."""
 
 
@@ -42,6 +44,12 @@ def ratios(samples: Iterable[Sample], numerator: str, denominator: str, heading:
         if column == numerator and (row, denominator) in cells:
             for own, other in zip(rounds, cells[row, denominator], strict=True):
                 yield Sample(row, heading, own.value / other.value)
+
+
+def relative(row: str, column: str, own: Iterable[float], other: Iterable[float], limit: float = inf) -> Samples:
+    """Divides two series of values, round by round."""
+    for numerator, denominator in zip(own, other, strict=True):
+        yield Sample(row, column, numerator / denominator, limit=limit)
 
 
 def exceeded_limits(samples: Iterable[Sample]) -> Iterator[str]:

@@ -8,7 +8,19 @@ from typing import NamedTuple
 
 from ..run import Run
 from ..tables import Samples
-from . import load_generator, producers, python_api, replicas, startup, storage, tls
+from . import (
+    distance,
+    fetches,
+    hot_partition,
+    idle_consumer,
+    load_generator,
+    producers,
+    python_api,
+    replicas,
+    startup,
+    storage,
+    tls,
+)
 
 DEFAULT_ROUNDS = 5
 
@@ -31,5 +43,11 @@ TABLES = {
     "segments": Measurement(storage.segments, rounds=1),
     "cold-reads": Measurement(storage.cold_reads),
     "deletion": Measurement(storage.deletion, rounds=1),
+    "idle-consumer": Measurement(idle_consumer.measure, rounds=3),
+    "hot-partition": Measurement(hot_partition.measure, rounds=3),
+    "shards": Measurement(fetches.shards),
+    "read-latency": Measurement(fetches.latency),
+    "distance": Measurement(distance.measure, rounds=1),
+    "backlog": Measurement(distance.backlog, rounds=3),
     **{name: Measurement(partial(load_generator.measure, figures)) for name, figures in load_generator.TABLES.items()},
 }

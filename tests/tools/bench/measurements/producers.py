@@ -18,7 +18,7 @@ from tests.support.servers import SERVER, Servers, server_cluster
 
 from ..brokers import create_topic, has_kafka
 from ..clients import TIMEOUT_SECONDS, connected_producer, single_record_p50, write
-from ..machine import cpu_seconds, resident_bytes
+from ..machine import resident_bytes, total_cpu_seconds
 from ..run import Run
 from ..tables import CHRONIK, KAFKA, RELATIVE, Sample, Samples, ratios
 
@@ -90,10 +90,6 @@ def _turns(run: Run, clusters: Clusters, topic: str, partitions: int) -> list[tu
     return list(clusters.items()) * run.rounds
 
 
-def _total(usage: Callable[[int], float], servers: Servers) -> float:
-    return sum(usage(server.process.pid) for server in servers.values())
-
-
 def _confluent_loads(run: Run, clusters: Clusters) -> Samples:
     for name, servers in _turns(run, clusters, "single", 1):
         latency = single_record_p50(servers.bootstrap_servers, "single", run.scaled(SINGLE_RECORDS))
@@ -106,16 +102,15 @@ def _confluent_loads(run: Run, clusters: Clusters) -> Samples:
             producer = connected_producer(servers.bootstrap_servers, topic, STREAM_SETTINGS, partitions)
             # Write back the data of earlier loads now, so that this load has the disk to itself.
             os.sync()
-            began, cpu_before = time.perf_counter(), _total(cpu_seconds, servers)
+            began, cpu_before = time.perf_counter(), total_cpu_seconds(servers)
             write(producer, topic, os.urandom(RECORD_BYTES), count, partitions)
-            seconds, cpu = time.perf_counter() - began, _total(cpu_seconds, servers) - cpu_before
+            seconds, cpu = time.perf_counter() - began, total_cpu_seconds(servers) - cpu_before
             yield Sample(f"Throughput, {partitions} partitions", name, megabytes / seconds, "MB/s")
             yield Sample(f"Broker CPU time per GB, {partitions} partitions", name, cpu / megabytes * 1e3, "s")
     time.sleep(IDLE_SECONDS * run.scale)
     for name, servers in clusters.items():
-        yield Sample(
-            "Memory of the three brokers after all loads", name, _total(resident_bytes, servers) / 2**20, "MiB"
-        )
+        memory = sum(resident_bytes(server.process.pid) for server in servers.values())
+        yield Sample("Memory of the three brokers after all loads", name, memory / 2**20, "MiB")
 
 
 def _java_loads(run: Run, clusters: Clusters) -> Samples:
