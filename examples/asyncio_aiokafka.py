@@ -32,7 +32,7 @@ async def main() -> None:
             await producer.stop()
         stats = await follower.stats()
         print(f"node {follower.id} in {follower.rack} served {stats['fetches_served_as_follower']} fetches")
-        print(f"with {stats['read_gate_rounds']} ReadIndex requests to the leader")
+        print(f"with {stats['read_gate_rounds']} confirmations with the leader")
 
 
 if __name__ == "__main__":

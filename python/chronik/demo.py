@@ -131,7 +131,7 @@ def _read_own_writes(cluster: Cluster, leader: Node) -> bool:
     print(f"wrote {LOOPS} records and immediately read each from both followers in {_format_ms(took)}")
     print(
         f"  follower read p50 {_format_ms(statistics.median(timings))}, max {_format_ms(max(timings))},"
-        f" {rounds} ReadIndex requests"
+        f" {rounds} confirmations with the leader"
     )
     return _report_check(
         stale == 0 and rounds > 0, f"{stale} of {len(timings)} follower reads missed the preceding write"

@@ -239,7 +239,7 @@ class Node(RuntimeHandle):
         - ``batches_appended``, ``records_appended``: data appended by Produce requests;
         - ``batches_deduplicated``: retried batches of idempotent producers that were not appended again;
         - ``fetches_served_as_leader``, ``fetches_served_as_follower``: partition reads served in each role;
-        - ``read_gate_rounds``: ReadIndex rounds, which confirm the end of the log for linearizable reads;
+        - ``read_gate_rounds``: exchanges with other nodes that confirm the end of the log for reads;
         - ``read_gate_waits``, ``read_gate_timeouts``: reads that waited for such a round, and that timed out;
         - ``elections_won``, ``leaderships_lost``, ``leader_transfers``: changes of leadership;
         - ``transaction_markers_written``: commit and abort markers.

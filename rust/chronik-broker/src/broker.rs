@@ -58,6 +58,7 @@ impl Broker {
         membership::start_as_learner_unless_member(&node.membership, &mut hosts.own_host().borrow_mut());
         hosts.own_host().borrow_mut().set_level(node.membership.active_level());
         hosts.own_host().borrow_mut().set_throttle(Arc::clone(&node.replication_throttle));
+        hosts.own_host().borrow_mut().set_status_board(Arc::clone(&node.statuses));
         if shard == 0 {
             let NodeState { config, membership, metadata, undecodable, replicas, .. } = &*node;
             let disk = Arc::clone(hosts.own_host().borrow().disk());

@@ -10,12 +10,13 @@ pub const COLD_READ_BYTES: usize = 256 << 10;
 pub const COLD_READ_TRIES_MAX: u32 = 10;
 /// Maximum partitions in one Fetch request or fetch session.
 pub const FETCH_PARTITIONS_MAX: usize = 10_000;
-/// Maximum fetch sessions per shard; the least recently used one is evicted.
+/// Maximum fetch sessions per shard; the least recently used one is evicted. Also the maximum connections per shard
+/// whose partitions are kept between sessionless fetches.
 pub const FETCH_SESSIONS_MAX: usize = 1_000;
 /// Maximum time for which a Fetch or ShareFetch waits for records, whatever its `max_wait_ms`.
 pub const FETCH_WAIT_MS_MAX: u64 = 300_000;
-/// Minimum timeout of a fetch at the read gate, even if its `max_wait_ms` is 0. A lower `gate_cap_ms` takes
-/// precedence.
+/// Minimum timeout of a fetch at the read gate of a replica that is cut off from its leader, even if its
+/// `max_wait_ms` is 0. A lower `gate_cap_ms` takes precedence.
 pub const GATE_WAIT_MS_MIN: u64 = 250;
 /// Timeout at the metadata read gate for requests that describe the cluster, as a multiple of the peer
 /// timeout (after which a silent node counts as down). When it expires, the node assumes that it may be
@@ -24,6 +25,8 @@ pub const METADATA_GATE_PEER_TIMEOUTS: u64 = 6;
 /// Maximum time for which a pending read gate may delay a response that already has results from other
 /// partitions.
 pub const GATE_STRAGGLER_MS_MAX: u64 = 250;
+/// The same limit while the gate waits for the response of a leader that is in contact, but may be distant.
+pub const GATE_DISTANT_STRAGGLER_MS_MAX: u64 = 1_000;
 /// Maximum partitions in one request such as Produce, ListOffsets or OffsetForLeaderEpoch. Also the maximum
 /// keys in one FindCoordinator request.
 pub const REQUEST_PARTITIONS_MAX: usize = 10_000;

@@ -518,3 +518,35 @@ fn restarted_node_does_not_authorize_with_stale_acls() {
     let pending = cluster.start_request_on(&mallory_connection(), late, 12, &all);
     assert_eq!(cluster.run(pending).expect("open").expect("a response").topics, []);
 }
+
+#[test]
+fn a_revoked_acl_applies_to_the_next_request_of_an_idle_fetch_session() {
+    let mut cluster = cluster_with_authorizer(&[("super.users", "User:ANONYMOUS")]);
+    add_acl_for_mallory(&mut cluster, (Read, Topic), "orders", ALLOW);
+    let (mallory, eve) = (mallory_connection(), new_connection(false).with_certificate_principal("User:eve"));
+    let opening = FetchRequest { session_epoch: 0, ..fetch_request("orders", 0, 0) };
+    let mut next = FetchRequest {
+        session_id: call_as(&mut cluster, &mallory, 12, &opening).session_id,
+        session_epoch: 0,
+        topics: Vec::new(),
+        ..opening
+    };
+    let mut is_next_denied = |cluster: &mut TestCluster, client| {
+        next.session_epoch += 1;
+        has_authorization_error(call_as(cluster, client, 12, &next))
+    };
+    assert!((0..3).all(|_| !is_next_denied(&mut cluster, &mallory)));
+    assert!(is_next_denied(&mut cluster, &eve), "the session id gives no access");
+    assert!((0..3).all(|_| !is_next_denied(&mut cluster, &mallory)));
+    delete_all_acls(&mut cluster);
+    assert!(is_next_denied(&mut cluster, &mallory));
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    crate::harness::assert_mutant_killed(
+        chronik_mutants::Mutant::SessionIgnoresMetadata,
+        a_revoked_acl_applies_to_the_next_request_of_an_idle_fetch_session,
+    );
+}

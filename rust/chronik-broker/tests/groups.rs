@@ -255,6 +255,7 @@ fn offset_fetch_reports_an_unknown_topic_id_only_with_current_metadata() {
     let request = OffsetFetchRequest { groups: vec![group], ..Default::default() };
     let confirmed = cluster.call(node, 10, &request).groups.remove(0);
     assert_eq!(confirmed.topics[0].partitions[0].error_code, ErrorCode::UNKNOWN_TOPIC_ID);
+    cluster.cut_raft_group(chronik_replica::gate::STATUS_KEY);
     cluster.cut_raft_group(PartitionKey::META);
     let unconfirmed = cluster.call(node, 10, &request).groups.remove(0);
     assert_eq!(unconfirmed.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);

@@ -58,7 +58,7 @@ fn preferred_replica_hint_is_not_delayed_by_another_partitions_stuck_read_gate()
     let started_ms = cluster.now_ms();
     let responses = fetch(&mut cluster, ONE, &request);
     assert_eq!(partition_data(&responses, "a").preferred_read_replica, 3);
-    assert_eq!(partition_data(&responses, "b").error_code, ErrorCode::OFFSET_NOT_AVAILABLE);
+    assert_eq!(partition_data(&responses, "b").preferred_read_replica, TWO.0, "back to the leader");
     assert!(cluster.now_ms() - started_ms <= 300, "responded after {} ms", cluster.now_ms() - started_ms);
 }
 

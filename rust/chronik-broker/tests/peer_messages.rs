@@ -6,7 +6,7 @@ use chronik_broker::{ForwardedClient, LevelReport, NodeMessage, PeerMessage};
 use chronik_log::{DiskEpoch, Index, Lineage, StoredLevels, Term};
 use chronik_replica::{
     Checkpoint, ChecksumComparison, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
-    SnapshotId,
+    SnapshotId, Ticket, gate,
 };
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
@@ -70,6 +70,17 @@ fn replica_messages() -> Vec<ReplicaMessage> {
     let position = PrefixPosition { up_to: Offset(90), tombstones_below: Offset(7), file: 3, position: 306 };
     let id = SnapshotId { index, length: 1 << 20, crc: 307 };
     let response = |outcome| ReadIndexResponse { request_id, outcome };
+    let (incarnation, ticket, version) =
+        (310, Ticket(311), gate::StatusVersion { incarnation: 312, number: 313 });
+    let voters = [1, 2, member].into_iter().collect();
+    let follower = gate::ReplicaStatus { member, term, leader: 2, voters, commit: None, checkpoint: None };
+    let leader = gate::ReplicaStatus {
+        member: 2,
+        commit: Some(Index(314)),
+        checkpoint: Some(checkpoint),
+        ..follower.clone()
+    };
+    let changes = vec![(KEY, Some(leader)), (KEY, Some(follower)), (KEY, None)];
     vec![
         Raft(Message { entries, ..raft(MessageType::MsgAppend) }),
         LearnerResponse(raft(MessageType::MsgAppendResponse)),
@@ -91,6 +102,9 @@ fn replica_messages() -> Vec<ReplicaMessage> {
         SnapshotOffer { message: offer, id },
         SnapshotRequest { id, position: 308, length: 309 },
         SnapshotChunk { id, position: 308, bytes: PAYLOAD },
+        StatusRequest(gate::StatusRequest { incarnation, ticket, known: version }),
+        StatusResponse(gate::StatusResponse { incarnation, ticket, version, since: 300, changes }),
+        ReadsFailed,
     ]
 }
 

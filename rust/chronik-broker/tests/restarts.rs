@@ -7,6 +7,7 @@ use chronik_broker::PeerMessage;
 use chronik_log::{Disk, DiskFault, FaultPlan, FileScope, MemDisk};
 use chronik_replica::{LogTaskKind, ReplicaMessage};
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
@@ -27,6 +28,9 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
     let key = cluster.partition_key("t", 0);
     cluster.produce_value("t", "old");
     cluster.advance_ms(100);
+    // Below level 6, every read uses a ReadIndex round.
+    let use_rounds = |cluster: &TestCluster| cluster.node(follower).host.borrow_mut().set_level(Level::V5);
+    use_rounds(&cluster);
     let is_read_index_response = move |message: &PeerMessage| matches!(message, PeerMessage::Replica(message_key, ReplicaMessage::ReadIndexResponse { .. }) if *message_key == key);
     // Hold a heartbeat in flight, followed by the response to the first ReadIndex request of the follower's
     // first incarnation.
@@ -57,6 +61,7 @@ fn read_index_response_for_an_earlier_incarnation_does_not_open_the_read_gate() 
         cluster.node(follower).host.borrow().view(key).is_ok()
     });
     let offset = cluster.produce_value("t", "new");
+    use_rounds(&cluster);
     // The heartbeat identifies the current leader, the second incarnation sends its ReadIndex request, and
     // then the old response arrives.
     cluster.release_messages_before(leader, follower, is_read_index_response);

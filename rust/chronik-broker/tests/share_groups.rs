@@ -198,6 +198,7 @@ fn describing_offsets_reports_an_unknown_topic_only_with_current_metadata() {
     cluster.join_share_group(node, "a");
     let topics: &[(&str, &[i32])] = &[("absent", &[0])];
     assert_eq!(cluster.describe_share_offsets(node, Some(topics)).error_code, ErrorCode::NONE);
+    cluster.cut_raft_group(chronik_replica::gate::STATUS_KEY);
     cluster.cut_raft_group(PartitionKey::META);
     let unconfirmed = cluster.describe_share_offsets(node, Some(topics));
     assert_eq!(unconfirmed.error_code, ErrorCode::COORDINATOR_LOAD_IN_PROGRESS);

@@ -331,7 +331,8 @@ pub enum ReadConsistency {
     /// A fetch passes the read gate only if its offset is at or beyond the end of the log as the replica
     /// knows it.
     Tail,
-    /// No read passes the read gate, so a read can be stale.
+    /// A fetch passes the read gate only if its offset is beyond the end of the log as the replica knows it, so it
+    /// can be stale.
     Local,
 }
 

@@ -71,6 +71,45 @@ mutants! {
     RoundInFlightJoined = "round-in-flight-joined",
     /// A new leader confirms reads before it has committed an entry in its own term. Caught by: `stale-read`.
     OwnTermNotAwaited = "own-term-not-awaited",
+    /// Statuses that were requested just before a read arrived count as fresh for it. Caught by: `stale-read`.
+    StatusPredatesRead = "status-predates-read",
+    /// The leader's status confirms a read without a majority of the voters. Caught by: `stale-read`.
+    StatusMajoritySkipped = "status-majority-skipped",
+    /// A status confirms a read although it names another term or leader. Caught by: `stale-read`.
+    StatusTermIgnored = "status-term-ignored",
+    /// A status confirms a read although it names other voters, so the majority may be one of an outdated
+    /// membership. Caught by: a stale read in a directed test.
+    StatusVotersIgnored = "status-voters-ignored",
+    /// A replica that is not a voter counts its own status toward the majority. Caught by: a stale read in a
+    /// directed test.
+    NonVoterCounted = "non-voter-counted",
+    /// A replica whose disk was replaced or rolled back publishes a status. Caught by: a stale read in a directed
+    /// test.
+    LearnerHasStatus = "learner-has-status",
+    /// A status is published only after the turn that applies its commit index. Caught by: a state machine that
+    /// applies an entry above the published commit index.
+    StatusPublishedLate = "status-published-late",
+    /// A status response does not list withdrawn statuses. Caught by: a stale read in a directed test.
+    StatusWithdrawalOmitted = "status-withdrawal-omitted",
+    /// A status version from before a restart is taken for one of the new incarnation, so changes are missed.
+    /// Caught by: a stale read in a directed test.
+    StatusVersionOutlivesRestart = "status-version-outlives-restart",
+    /// A restarted node accepts the response to a status request of its previous incarnation. Caught by: a stale
+    /// read in a directed test.
+    StatusResponseOutlivesRestart = "status-response-outlives-restart",
+    /// A changed status of a peer does not mark its partition in fetch sessions. Caught by: `false-empty`.
+    StatusChangeUnmarked = "status-change-unmarked",
+    /// A fetch session omits its unchanged partitions without requesting fresh statuses. Caught by: `false-empty`.
+    QuietPartitionsUnconfirmed = "quiet-partitions-unconfirmed",
+    /// A fetch session does not revisit its unchanged partitions after a change of metadata or client. Caught by: a
+    /// revoked ACL that has no effect.
+    SessionIgnoresMetadata = "session-ignores-metadata",
+    /// With consistency `local`, a fetch beyond the replica's high watermark skips the read gate. Caught by:
+    /// OFFSET_OUT_OF_RANGE for a committed offset.
+    LocalOutOfRangeUngated = "local-out-of-range-ungated",
+    /// A leader redirects consumers to a follower that has just failed their reads. Caught by: a consumer that is
+    /// sent back and forth.
+    FailedReadsIgnored = "failed-reads-ignored",
     /// A fetch whose read gate times out gets an empty success response instead of an error. Caught by:
     /// `false-empty`, `stale-read`.
     EmptyOnTimeout = "empty-on-timeout",
@@ -324,6 +363,15 @@ impl Mutant {
         matches!(
             self,
             Mutant::TermsNotTruncated
+                | Mutant::StatusVotersIgnored
+                | Mutant::NonVoterCounted
+                | Mutant::LearnerHasStatus
+                | Mutant::StatusPublishedLate
+                | Mutant::StatusWithdrawalOmitted
+                | Mutant::StatusVersionOutlivesRestart
+                | Mutant::StatusResponseOutlivesRestart
+                | Mutant::SessionIgnoresMetadata
+                | Mutant::FailedReadsIgnored
                 | Mutant::JournalNotRevoked
                 | Mutant::PayloadsUnverified
                 | Mutant::ProducesOvertake

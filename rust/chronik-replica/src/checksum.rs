@@ -16,7 +16,7 @@ use chronik_log::{Entry, Index};
 use crate::limits;
 
 /// The checksum of a log up to and including one entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Checkpoint {
     /// Index of the last entry covered. That entry is committed.
     pub index: Index,

@@ -43,9 +43,11 @@ macro_rules! counters {
 }
 
 counters! {
-    /// ReadIndex rounds that this node started for its own read gates, as leader or follower. A read that a
-    /// sole voter passes immediately also counts as one.
+    /// Rounds of status requests and ReadIndex rounds that this node started for its own read gates, as leader or
+    /// follower. A read that a sole voter passes immediately also counts as one.
     read_gate_rounds,
+    /// Requests that the statuses could not confirm, and that fell back to a ReadIndex round.
+    read_gate_fallbacks,
     /// Requests that entered the read gate and could not pass immediately.
     read_gate_waits,
     /// Requests that passed the read gate.
@@ -57,9 +59,10 @@ counters! {
     read_gate_retries,
     /// Requests that passed without a ReadIndex round because a test disabled the read gate.
     read_gate_bypasses,
-    /// ReadIndex responses that were ignored because their request id or context is not in flight.
+    /// Status and ReadIndex responses that were ignored because their request or context is not in flight.
     barrier_answers_ignored,
-    /// ReadIndex requests from other nodes to which this node, as leader, responded with a commit index.
+    /// Status requests from other nodes to which this node responded, and ReadIndex requests to which it
+    /// responded with a commit index.
     barriers_served,
     /// ReadIndex requests from other nodes that this node rejected.
     barriers_refused,

@@ -25,7 +25,7 @@ mod election;
 mod entry;
 mod error;
 mod fence;
-mod gate;
+pub mod gate;
 mod host;
 mod ids;
 mod isr;
@@ -36,6 +36,7 @@ mod message;
 mod new_members;
 mod offline;
 mod producers;
+mod read_failures;
 mod replica;
 mod shared;
 mod snapshot;
@@ -58,7 +59,9 @@ pub use counters::{Counter, ReplicaCounters};
 pub use entry::describe_entry;
 pub use error::{AppendError, ReadError, ReplicaError};
 pub use fence::{Fence, Rebuild};
-pub use gate::{GateError, GateErrorKind, GatePass};
+pub use gate::{
+    GateDeadline, GateError, GateErrorKind, GatePass, GateWait, StatusBoard, Ticket, Watch, Witnesses,
+};
 pub use host::{
     ColdRead, Host, LogRecovery, LogSync, LogSyncResult, LogTask, LogTaskKind, LogTaskReport, RecoveredLog,
     SyncId, SyncJob, SyncReport, TurnOutput,
@@ -76,4 +79,3 @@ pub use shared::{DiskActivity, LeaderChange};
 pub use snapshot::state_machine_snapshot;
 pub use snapshot_transfer::SnapshotId;
 pub use throttle::{ReplicationThrottle, ThrottleRules, ThrottledReplicas};
-pub use waiter::Waiter;

@@ -59,6 +59,26 @@ pub const ROUND_TIMEOUT_MS_MIN: u64 = 100;
 /// Maximum timeout after which a ReadIndex round or a request for a chunk of a compacted prefix is retried,
 /// in milliseconds.
 pub const ROUND_TIMEOUT_MS_MAX: u64 = 2_000;
+/// Maximum number of ReadIndex rounds of one replica whose late responses are still accepted.
+pub const UNANSWERED_ROUNDS_MAX: usize = 8;
+/// Maximum number of status requests to one peer that await a response.
+pub const STATUS_REQUESTS_IN_FLIGHT_MAX: usize = 32;
+/// Maximum number of peers whose status requests a host answers in one turn; more than a cluster can have.
+pub const STATUS_REQUESTERS_MAX: usize = 1_024;
+/// How long a read waits for statuses before it falls back to a ReadIndex round, in milliseconds.
+pub const STATUS_WAIT_MS_MAX: u64 = 1_000;
+/// Maximum number of withdrawn statuses that a node remembers. Beyond it, each peer is sent all statuses once.
+pub const WITHDRAWN_STATUSES_MAX: usize = 4 * 1024;
+/// Time without a heartbeat or status response after which reads no longer count on a peer, in milliseconds. It
+/// must exceed the interval of the nodes' heartbeats.
+pub const PEER_SILENCE_MS: u64 = 250;
+/// How long a leader redirects no consumers to a follower that has failed a read, in milliseconds.
+pub const REDIRECT_PAUSE_MS_MIN: u64 = 5_000;
+/// The limit up to which repeated failures double that pause, in milliseconds.
+pub const REDIRECT_PAUSE_MS_MAX: u64 = 60_000;
+/// Maximum lag of a follower to which its leader redirects consumers, in milliseconds. Reads there wait for as
+/// long as it lags.
+pub const REDIRECT_LAG_MS_MAX: u64 = 2_000;
 
 /// Maximum time before a leader treats a follower as unresponsive, in election timeouts. The time exceeds one
 /// election timeout only on a busy host whose ticks are late or skipped.
@@ -71,9 +91,6 @@ pub const EARLY_MESSAGES_MAX: usize = 32 * 1024;
 pub const EARLY_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// How long a message is buffered for a group that does not exist on this host yet, in milliseconds.
 pub const EARLY_AGE_MS_MAX: u64 = 1_000;
-
-/// Maximum number of long polls waiting on one partition.
-pub const PARKED_WAITERS_MAX: usize = 16 * 1024;
 
 /// Maximum number of producers tracked per partition. Beyond it, the least recently used producer without an
 /// open transaction is evicted.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use chronik_log::{LogConfig, MemDisk, UnsyncedPolicy};
 use chronik_wire::batch::{BatchBuilder, BatchHeader, EndTransaction};
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::*;
@@ -93,6 +94,7 @@ pub struct World {
     pub log_config: Arc<LogConfig>,
     /// New groups have nodes 1 to `initial_members` as their initial voters.
     pub initial_members: usize,
+    level: Level,
     pub delivered: u64,
     /// If set, records each message that is delivered, held, or lost to a cut link or an unavailable node.
     /// Random drops are not recorded.
@@ -145,6 +147,7 @@ impl World {
             duplicate_percent: 0,
             log_config: Arc::new(LogConfig::default()),
             initial_members: count as usize,
+            level: Level::LATEST,
             delivered: 0,
             journal: None,
             random_state: 0x1234_5678,
@@ -162,6 +165,13 @@ impl World {
         world.create_on_all_nodes(KEY, TopicSettings::default());
         world.tick_until("node 1 leads", |world| world.established_leader(KEY) == Some(NodeId(1)));
         world
+    }
+
+    /// Sets the cluster level of all nodes, also for later restarts.
+    pub fn at_level(mut self, level: Level) -> World {
+        self.level = level;
+        self.nodes.values_mut().filter_map(|node| node.host.as_mut()).for_each(|host| host.set_level(level));
+        self
     }
 
     pub fn node_ids(&self) -> Vec<NodeId> {
@@ -210,6 +220,7 @@ impl World {
         );
         host.on_tick(self.now_ms);
         host.set_voter_status(node.voter_status);
+        host.set_level(self.level);
         node.host = Some(host);
         let partitions = node.partitions.clone();
         for (key, settings) in partitions {

@@ -1,107 +1,66 @@
-//! Wakes long polls when the state of a partition changes.
+//! Records for each [`Watch`](crate::Watch) which of its partitions have changed.
 //!
-//! A waiter belongs to one request and can be parked (registered) on many partitions. A wake-up is never
-//! lost, because the waiter keeps the set of changed partitions until the request takes it.
+//! A wake-up is never lost, because a waiter keeps the set of changed partitions until its watch takes them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use chronik_wire::types::PartitionKey;
 use indexmap::IndexMap;
 use parking_lot::Mutex;
 
-/// The handle of one long-polling request. It is shared with the partitions on which it is parked.
+/// The part of a watch that is shared with the partitions on which it is parked (registered).
 #[derive(Debug, Default)]
-pub struct Waiter {
+pub(crate) struct Waiter {
     notify: tokio::sync::Notify,
     changed: Mutex<BTreeSet<PartitionKey>>,
 }
 
 impl Waiter {
-    /// Creates a waiter that is not parked on any partition yet.
-    pub fn new() -> Arc<Waiter> {
-        Arc::new(Waiter::default())
+    /// Completes once the waiter has been woken since the previous wait completed.
+    pub(crate) async fn wait_for_wake(&self) {
+        self.notify.notified().await;
     }
 
-    /// Waits until at least one partition has changed, and takes all that have.
-    pub async fn wait_for_changes(&self) -> Vec<PartitionKey> {
-        loop {
-            let changed = self.take_changed_partitions();
-            if !changed.is_empty() {
-                return changed;
-            }
-            self.notify.notified().await;
-        }
-    }
-
-    /// Takes the partitions that have changed since the last call, without waiting.
-    pub fn take_changed_partitions(&self) -> Vec<PartitionKey> {
-        let mut changed = self.changed.lock();
-        std::mem::take(&mut *changed).into_iter().collect()
-    }
-
-    /// Records that the partition `key` has changed, and wakes the request.
-    pub(crate) fn wake(&self, key: PartitionKey) {
-        self.changed.lock().insert(key);
-        self.notify.notify_one();
+    pub(crate) fn take_changed_partitions(&self) -> Vec<PartitionKey> {
+        std::mem::take(&mut *self.changed.lock()).into_iter().collect()
     }
 }
 
-/// The waiters parked on one partition, keyed by their memory address. A waiter stays parked until it is
-/// unparked.
+/// The waiters that are parked on each partition, keyed by their memory address. The broker's limits on fetch
+/// sessions and on requests in flight bound their number.
 #[derive(Debug, Default)]
-pub(crate) struct ParkedWaiters(IndexMap<usize, Arc<Waiter>>);
+pub(crate) struct ParkedWaiters(BTreeMap<PartitionKey, IndexMap<usize, Arc<Waiter>>>);
 
 impl ParkedWaiters {
-    /// Parks a waiter; parking it again has no effect. Returns false if the limit is reached.
-    pub(crate) fn park(&mut self, waiter: &Arc<Waiter>) -> bool {
-        let address = Arc::as_ptr(waiter) as usize;
-        if self.0.len() >= crate::limits::PARKED_WAITERS_MAX && !self.0.contains_key(&address) {
-            return false;
-        }
-        self.0.insert(address, Arc::clone(waiter));
-        true
+    /// Parks a waiter; parking it again has no effect.
+    pub(crate) fn park(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) {
+        self.0.entry(key).or_default().insert(Arc::as_ptr(waiter) as usize, Arc::clone(waiter));
     }
 
     /// Removes a waiter; unknown ones are ignored.
-    pub(crate) fn unpark(&mut self, waiter: &Arc<Waiter>) {
-        self.0.swap_remove(&(Arc::as_ptr(waiter) as usize));
-        if self.0.is_empty() {
-            self.0 = IndexMap::new();
+    pub(crate) fn unpark(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) {
+        if let Some(waiters) = self.0.get_mut(&key) {
+            waiters.swap_remove(&(Arc::as_ptr(waiter) as usize));
+            if waiters.is_empty() {
+                self.0.remove(&key);
+            }
         }
     }
 
-    /// Wakes all waiters and leaves them parked.
-    pub(crate) fn wake_all(&self, key: PartitionKey) {
-        for waiter in self.0.values() {
-            waiter.wake(key);
+    /// Records a change in the partition's waiters, and leaves them parked.
+    pub(crate) fn mark(&self, key: PartitionKey) {
+        for waiter in self.0.get(&key).into_iter().flat_map(IndexMap::values) {
+            waiter.changed.lock().insert(key);
         }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use chronik_wire::types::{PartitionIndex, TopicId};
-
-    fn key(partition: i32) -> PartitionKey {
-        PartitionKey::new(TopicId(1), PartitionIndex(partition))
-    }
-
-    #[test]
-    fn a_wake_before_the_wait_is_not_lost() {
-        let waiter = Waiter::new();
-        let mut parked = ParkedWaiters::default();
-        assert!(parked.park(&waiter));
-        assert!(parked.park(&waiter), "parking is idempotent");
-        parked.wake_all(key(1));
-        parked.wake_all(key(1));
-        waiter.wake(key(0));
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        assert_eq!(runtime.block_on(waiter.wait_for_changes()), vec![key(0), key(1)]);
-        assert!(waiter.take_changed_partitions().is_empty());
-        parked.unpark(&waiter);
-        parked.wake_all(key(1));
-        assert!(waiter.take_changed_partitions().is_empty(), "an unparked waiter is not woken");
+    /// Records a change in the partition's waiters and wakes them. A waiter is parked again only when its watch
+    /// takes the change, so an abandoned fetch session does not slow down later writes.
+    pub(crate) fn wake(&mut self, key: PartitionKey) {
+        for waiter in self.0.remove(&key).into_iter().flat_map(IndexMap::into_values) {
+            waiter.changed.lock().insert(key);
+            waiter.notify.notify_one();
+        }
     }
 }

@@ -1,13 +1,22 @@
 //! Tests the read gate in complete Raft groups: every replica serves all acknowledged writes, no stale read
-//! passes, and every read ends with a result or an error.
+//! passes, and every read ends with a result or an error. The tests of ReadIndex rounds run at level 5, at which
+//! every read uses them. `statuses` tests the confirmation that level 6 adds.
 
 use chronik_replica::testing::*;
 use chronik_replica::*;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 use raft::eraftpb::MessageType;
 
-fn world_with_gate_mode(gate: GateMode) -> World {
-    let mut world = World::with_config(3, |config| HostConfig { faults: Faults { gate }, ..config });
+const LEVELS: [Level; 2] = [Level::V5, Level::V6];
+
+fn world_with_rounds() -> World {
+    World::with_leader().at_level(Level::V5)
+}
+
+fn world_with_gate_mode(gate: GateMode, level: Level) -> World {
+    let mut world =
+        World::with_config(3, |config| HostConfig { faults: Faults { gate }, ..config }).at_level(level);
     world.create_on_all_nodes(KEY, TopicSettings::default());
     world
 }
@@ -21,8 +30,8 @@ fn raft_type(envelope: &Envelope) -> Option<MessageType> {
 
 /// Reads at node 3 while it still lacks an acknowledged record. Returns the high watermark that the read
 /// sees, and the number of ReadIndex rounds at node 3.
-fn read_at_a_lagging_follower(gate: GateMode) -> (Offset, u64) {
-    let mut world = world_with_gate_mode(gate);
+fn read_at_a_lagging_follower(gate: GateMode, level: Level) -> (Offset, u64) {
+    let mut world = world_with_gate_mode(gate, level);
     world.hold = Some(Box::new(|envelope| {
         envelope.to == NodeId(3) && raft_type(envelope) == Some(MessageType::MsgAppend)
     }));
@@ -39,14 +48,20 @@ fn read_at_a_lagging_follower(gate: GateMode) -> (Offset, u64) {
 
 #[test]
 fn a_lagging_follower_serves_acknowledged_records_only_with_the_read_gate() {
-    assert_eq!(read_at_a_lagging_follower(GateMode::On), (Offset(1), 1));
-    assert_eq!(read_at_a_lagging_follower(GateMode::Off), (Offset(0), 0), "stale without the gate");
+    for level in LEVELS {
+        assert_eq!(read_at_a_lagging_follower(GateMode::On, level), (Offset(1), 1));
+        assert_eq!(
+            read_at_a_lagging_follower(GateMode::Off, level),
+            (Offset(0), 0),
+            "stale without the gate"
+        );
+    }
 }
 
 /// Isolates the leader and lets a new leader acknowledge a record. Returns whether a read then passes the
 /// gate at the old leader.
-fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
-    let mut world = world_with_gate_mode(gate);
+fn read_passes_at_a_deposed_leader(gate: GateMode, level: Level) -> bool {
+    let mut world = world_with_gate_mode(gate, level);
     world.produce(1, batch(&["v1"])).unwrap();
     world.isolate(1);
     world.no_ticks.insert(NodeId(1));
@@ -64,13 +79,15 @@ fn read_passes_at_a_deposed_leader(gate: GateMode) -> bool {
 
 #[test]
 fn a_deposed_leader_never_passes_the_gate() {
-    assert!(!read_passes_at_a_deposed_leader(GateMode::On));
-    assert!(read_passes_at_a_deposed_leader(GateMode::Off), "stale without the gate");
+    for level in LEVELS {
+        assert!(!read_passes_at_a_deposed_leader(GateMode::On, level));
+        assert!(read_passes_at_a_deposed_leader(GateMode::Off, level), "stale without the gate");
+    }
 }
 
 #[test]
 fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     world.produce(1, batch(&["v1"])).unwrap();
     // Start a read at the leader. The periodic heartbeat repeats the read's context, so node 3 responds to it
     // at least twice.
@@ -124,7 +141,7 @@ fn a_delayed_heartbeat_response_confirms_no_read_at_a_deposed_leader() {
 #[test]
 fn a_thousand_readers_need_at_most_two_read_index_rounds() {
     for node in 1..=3 {
-        let mut world = World::with_leader();
+        let mut world = world_with_rounds();
         world.produce(1, batch(&["v1"])).unwrap();
         let before = world.counters(node).read_gate_rounds.get();
         let mut gates: Vec<GateReceiver> = (0..500).map(|_| world.enter_gate(node)).collect();
@@ -142,7 +159,7 @@ fn a_thousand_readers_need_at_most_two_read_index_rounds() {
 
 #[test]
 fn readers_of_all_nodes_in_one_turn_share_one_context_at_the_leader() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     let mut gates: Vec<GateReceiver> = (1..=3).map(|node| world.enter_gate(node)).collect();
     world.turn(NodeId(2));
     world.turn(NodeId(3));
@@ -156,7 +173,7 @@ fn readers_of_all_nodes_in_one_turn_share_one_context_at_the_leader() {
 
 #[test]
 fn without_a_leader_a_read_is_rejected_at_its_deadline() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     for node in 1..=3 {
         world.isolate(node);
     }
@@ -177,7 +194,11 @@ fn without_a_leader_a_read_is_rejected_at_its_deadline() {
 
 #[test]
 fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
-    let mut world = World::with_leader();
+    LEVELS.into_iter().for_each(read_before_the_leader_commits_in_its_own_term);
+}
+
+fn read_before_the_leader_commits_in_its_own_term(level: Level) {
+    let mut world = World::with_leader().at_level(level);
     world.produce(1, batch(&["v1"])).unwrap();
     world.cut_link_one_way(3, 1);
     world.cut_link_one_way(1, 3);
@@ -202,7 +223,7 @@ fn a_reader_waits_for_the_leader_to_commit_in_its_own_term() {
 
 #[test]
 fn a_follower_read_fails_if_the_leader_never_commits_in_its_term() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     world.hold = Some(Box::new(|envelope| {
         envelope.from == NodeId(2) && raft_type(envelope) == Some(MessageType::MsgAppend)
     }));
@@ -214,15 +235,13 @@ fn a_follower_read_fails_if_the_leader_never_commits_in_its_term() {
     let error = world.wait_for_response(&mut gate).unwrap_err();
     assert_eq!(error, GateError { kind: GateErrorKind::Behind, leader: Some(NodeId(2)) });
     assert!(world.counters(2).barriers_parked.get() >= 1, "the leader queued the request");
-    assert!(
-        world.counters(2).barriers_refused.get() >= 1,
-        "the leader rejected the request before the deadline"
-    );
+    world.run_ticks(2);
+    assert!(world.counters(2).barriers_refused.get() >= 1, "the leader keeps no request beyond the deadline");
 }
 
 #[test]
 fn a_leader_change_immediately_starts_a_new_read_index_round() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     // The first leader's ReadIndex response is held until after a leadership transfer.
     world.hold =
         Some(Box::new(|envelope| matches!(envelope.message, ReplicaMessage::ReadIndexResponse { .. })));
@@ -244,7 +263,7 @@ fn a_leader_change_immediately_starts_a_new_read_index_round() {
 
 #[test]
 fn pending_reads_succeed_after_their_node_loses_leadership() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     world.hold = Some(Box::new(|envelope| raft_type(envelope) == Some(MessageType::MsgHeartbeatResponse)));
     let mut gate = world.enter_gate(1);
     world.settle();
@@ -274,7 +293,7 @@ fn a_lost_message_of_any_kind_only_delays_the_read() {
     ];
     for (message_kind, is_lost) in cases {
         for node in [1, 3] {
-            let mut world = World::with_leader();
+            let mut world = world_with_rounds();
             world.hold = Some(Box::new(is_lost));
             let mut gate = world.enter_gate(node);
             world.settle();
@@ -290,7 +309,7 @@ fn a_lost_message_of_any_kind_only_delays_the_read() {
 
 #[test]
 fn duplicated_messages_are_harmless() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     world.duplicate_percent = 100;
     for value in 0..20 {
         world.produce(1, batch(&[&value.to_string()])).unwrap();
@@ -305,7 +324,7 @@ fn duplicated_messages_are_harmless() {
 /// Starts a read at node 3 and holds the leader's ReadIndex response. A second record is then acknowledged
 /// without reaching node 3. Returns the cluster and the pending read.
 fn world_with_a_held_response() -> (World, GateReceiver) {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     world.produce(1, batch(&["v1"])).unwrap();
     world.run_ticks(1);
     world.hold = Some(Box::new(|envelope| {
@@ -343,13 +362,14 @@ fn a_read_that_arrives_during_a_round_waits_for_the_next_round() {
 
 #[test]
 fn a_response_to_a_timed_out_round_releases_no_later_read() {
-    let (mut world, _early) = world_with_a_held_response();
+    let (mut world, mut early) = world_with_a_held_response();
     let response = take_held_response(&mut world);
     let mut late = world.enter_gate(3);
     world.tick_until("a second round", |world| world.counters(3).read_gate_rounds.get() > 1);
     assert!(is_pending(&mut late));
     world.deliver(response);
     world.settle();
+    assert!(early.try_recv().unwrap().is_ok(), "a late response is valid for the reads of its own round");
     assert!(is_pending(&mut late), "the late read belongs to the second round");
     world.release_held_messages();
     assert!(world.wait_for_response(&mut late).is_ok());
@@ -357,7 +377,7 @@ fn a_response_to_a_timed_out_round_releases_no_later_read() {
 
 #[test]
 fn the_read_gate_and_the_leaders_read_index_queue_are_bounded() {
-    let mut world = World::with_leader();
+    let mut world = world_with_rounds();
     world.isolate(2);
     let mut gates: Vec<GateReceiver> = (0..limits::GATE_WAITERS_MAX).map(|_| world.enter_gate(2)).collect();
     let error = world.enter_gate(2).try_recv().unwrap().unwrap_err();
@@ -381,8 +401,8 @@ fn the_read_gate_and_the_leaders_read_index_queue_are_bounded() {
 
 /// Runs one seed with random faults, writes, and reads at every node. Returns the number of stale reads and
 /// the total number of reads that passed the gate.
-fn run_with_random_faults(seed: u64, gate: GateMode) -> (u64, u64) {
-    let mut world = world_with_gate_mode(gate);
+fn run_with_random_faults(seed: u64, gate: GateMode, level: Level) -> (u64, u64) {
+    let mut world = world_with_gate_mode(gate, level);
     world.seed(seed);
     let (mut acked, mut stale, mut passes) = (0, 0, 0);
     let mut writes: Vec<AppendReceiver> = Vec::new();
@@ -443,19 +463,21 @@ fn run_with_random_faults(seed: u64, gate: GateMode) -> (u64, u64) {
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
 fn random_faults_never_release_a_stale_read() {
-    for seed in 1..=12 {
-        let (stale, passes) = run_with_random_faults(seed, GateMode::On);
+    for (seed, level) in (1..=24).zip(LEVELS.into_iter().cycle()) {
+        let (stale, passes) = run_with_random_faults(seed, GateMode::On, level);
         assert_eq!(stale, 0, "seed {seed}");
         assert!(passes > 300, "seed {seed} passed only {passes} readers");
     }
-    let stale: u64 = (1..=4).map(|seed| run_with_random_faults(seed, GateMode::Off).0).sum();
+    let stale: u64 = (1..=4).map(|seed| run_with_random_faults(seed, GateMode::Off, Level::V6).0).sum();
     assert!(stale > 0, "without the gate the same runs show stale reads");
 }
 
 #[test]
 fn one_seed_releases_no_stale_read() {
-    let (stale, passes) = run_with_random_faults(1, GateMode::On);
-    assert!(stale == 0 && passes > 300, "{stale} of {passes} reads were stale");
+    for level in LEVELS {
+        let (stale, passes) = run_with_random_faults(1, GateMode::On, level);
+        assert!(stale == 0 && passes > 300, "{stale} of {passes} reads were stale");
+    }
 }
 
 /// Checks that each of these tests fails with the corresponding mutant enabled.

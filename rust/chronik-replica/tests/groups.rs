@@ -255,36 +255,37 @@ fn a_panic_stops_only_the_affected_replica() {
 }
 
 #[test]
-fn removing_a_replica_fails_pending_reads_and_wakes_parked_waiters() {
+fn removing_a_replica_fails_pending_reads_and_wakes_its_watches() {
     let mut world = World::with_leader();
     world.isolate(2);
     let mut gate = world.enter_gate(2);
-    let waiter = Waiter::new();
-    assert!(world.host(2).park_waiter(KEY, &waiter));
+    let mut watch = Watch::new(world.host(2).status_board());
+    watch.add(KEY);
     world.settle();
     assert!(is_pending(&mut gate));
     assert!(remove_replica_and_data(world.host(2)));
     assert_eq!(gate.try_recv().unwrap().unwrap_err().kind, GateErrorKind::Removed);
-    assert_eq!(waiter.take_changed_partitions(), vec![KEY]);
+    assert_eq!(watch.take_changes(), vec![KEY]);
     assert!(world.host(2).view(KEY).is_err());
-    assert!(!world.host(2).park_waiter(KEY, &waiter));
     let entered = world.enter_gate(2).try_recv().unwrap().unwrap_err();
     assert_eq!(entered.kind, GateErrorKind::Removed);
     assert_eq!(world.counters(2).replicas_removed.get(), 1);
 }
 
 #[test]
-fn parked_waiters_wake_when_the_high_watermark_advances() {
+fn a_watch_reports_every_advance_of_the_high_watermark() {
     let mut world = World::with_leader();
-    let waiter = Waiter::new();
-    assert!(world.host(3).park_waiter(KEY, &waiter));
-    world.produce(1, batch(&["a"])).unwrap();
-    assert_eq!(waiter.take_changed_partitions(), vec![KEY]);
+    let mut watch = Watch::new(world.host(3).status_board());
+    watch.add(KEY);
+    for value in ["a", "b"] {
+        world.produce(1, batch(&[value])).unwrap();
+        assert_eq!(watch.take_changes(), vec![KEY]);
+    }
     world.run_ticks(10);
-    assert!(waiter.take_changed_partitions().is_empty(), "heartbeats must not wake the waiter");
-    world.host(3).unpark_waiter(KEY, &waiter);
-    world.produce(1, batch(&["b"])).unwrap();
-    assert!(waiter.take_changed_partitions().is_empty());
+    assert!(watch.take_changes().is_empty(), "heartbeats are no change");
+    watch.remove(KEY);
+    world.produce(1, batch(&["c"])).unwrap();
+    assert!(watch.take_changes().is_empty());
 }
 
 #[test]

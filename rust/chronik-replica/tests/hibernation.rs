@@ -4,6 +4,7 @@
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::testing::*;
 use chronik_replica::*;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset};
 
 fn are_all_hibernating(world: &World) -> bool {
@@ -125,10 +126,13 @@ fn a_proposal_wakes_the_group() {
 }
 
 #[test]
-fn a_read_at_any_replica_runs_read_index_and_wakes_the_group() {
+fn a_read_at_any_replica_wakes_the_group_only_for_a_read_index_round() {
     for node in 1..=3 {
         let mut world = hibernating_world();
         world.run_ticks(500);
+        world.pass_gate(node).unwrap();
+        assert!(are_all_hibernating(&world));
+        let mut world = world.at_level(Level::V5);
         world.pass_gate(node).unwrap();
         assert!(world.counters(1).read_index_calls.get() > 0, "the leader ran a ReadIndex round");
         assert!(!are_all_hibernating(&world));

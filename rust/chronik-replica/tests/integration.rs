@@ -25,6 +25,7 @@ mod resource_limits;
 mod retention;
 mod scripts;
 mod snapshot_chunks;
+mod statuses;
 mod storage;
 mod throttles;
 mod transaction_chaos;

@@ -143,7 +143,10 @@ impl BrokerParts {
                 Arc::clone(&node.metadata),
                 Rc::clone(&controller),
             ),
-            fetch_sessions: RefCell::new(FetchSessionCache::new(runtime.random_u64())),
+            fetch_sessions: RefCell::new(FetchSessionCache::new(
+                runtime.random_u64(),
+                Arc::clone(&node.statuses),
+            )),
             producer_ids: ProducerIdAllocator::new(Arc::clone(&node.config), Rc::clone(&controller)),
             transactions: TransactionVerifier::new(
                 Arc::clone(&node.config),

@@ -16,6 +16,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
             cluster.on_level_report(from, levels);
             cluster.on_heartbeat(from, incarnation, leadership_version);
+            node.statuses.record_contact(from, runtime.now_ms());
         }
         NodeMessage::VoterStatusRequest { incarnation } => cluster.on_voter_status_request(from, incarnation),
         NodeMessage::VoterStatusReply { incarnation, directory, members, levels } => {

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use chronik_coordinator::groups::TopicFilter;
 use chronik_metadata::MetaImage;
@@ -75,6 +75,11 @@ impl Permissions {
     /// Whether the client bypasses ACLs.
     pub(crate) fn is_unrestricted(&self) -> bool {
         self.0.is_none()
+    }
+
+    /// Returns the metadata whose ACLs apply to the request, or an empty reference if the client bypasses them.
+    pub(crate) fn acl_image(&self) -> Weak<MetaImage> {
+        self.0.as_ref().map_or_else(Weak::new, |client| Arc::downgrade(&client.image))
     }
 
     /// Whether an operation on a resource is allowed. A denial is not logged.

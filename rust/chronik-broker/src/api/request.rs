@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
+use chronik_replica::GateDeadline;
 
 use crate::api::parts::BrokerParts;
 use crate::api::permissions::Permissions;
@@ -70,6 +71,16 @@ impl Context {
     pub(crate) fn metadata_gate_deadline_ms(&self) -> u64 {
         let config = &self.broker.node.config;
         self.arrived_ms + config.gate_cap_ms.min(limits::METADATA_GATE_PEER_TIMEOUTS * config.peer_timeout_ms)
+    }
+
+    /// Returns the deadline at the read gate of a fetch that waits `wait_ms` for records. A replica that is cut off
+    /// fails it within that time, so that the consumer turns to another node.
+    pub(crate) fn fetch_gate_deadline(&self, wait_ms: u64) -> GateDeadline {
+        let at_ms = self.gate_deadline_ms();
+        GateDeadline {
+            at_ms,
+            if_silent_ms: at_ms.min(self.arrived_ms + wait_ms.max(limits::GATE_WAIT_MS_MIN)),
+        }
     }
 
     /// Returns the latest deadline at a read gate, which is `gate_cap_ms` after the request's arrival.

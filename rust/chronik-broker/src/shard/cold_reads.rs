@@ -6,6 +6,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_log::ColdBytes;
 use chronik_log::disk::read_non_blocking;
 use chronik_replica::Host;
 use chronik_wire::types::PartitionKey;
@@ -40,12 +41,16 @@ impl LogReader {
             let (result, miss) =
                 self.hosts.run_on_host(key, move |host| read_non_blocking(|| task(host))).await?;
             let Some(cold_range) = miss else { return Ok(result) };
-            increment(&self.counters.cold_reads);
-            let read_ahead_bytes = limits::COLD_READ_BYTES << attempt;
-            self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
+            self.prefetch(cold_range, limits::COLD_READ_BYTES << attempt).await;
         }
         // Every attempt missed the cache, for example because the prefetched pages were evicted. Fall back to
         // a blocking read, so that the request completes.
         self.hosts.run_on_host(key, read).await
+    }
+
+    /// Loads the data that a non-blocking read has missed into the page cache.
+    pub(crate) async fn prefetch(&self, cold_range: ColdBytes, read_ahead_bytes: usize) {
+        increment(&self.counters.cold_reads);
+        self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
     }
 }

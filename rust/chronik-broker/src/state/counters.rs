@@ -40,6 +40,8 @@ counters! {
     preferred_replica_hints,
     /// Partitions in Fetch responses that were not served because the read gate failed.
     fetches_refused_by_gate,
+    /// Partitions that fetches had to look up and read, because they were new to their session or had changed.
+    fetch_partitions_visited,
     /// Fetches that were parked as long polls.
     fetches_parked,
     /// Attempts to read a log that had to load data from the disk first. One read may need several.

@@ -4,6 +4,7 @@
 //! crosses threads exactly once in each direction.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -90,7 +91,52 @@ impl Hosts {
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Send + 'static,
     {
-        self.run_on_shard(Self::shard_of(key, self.senders.len()), task)
+        self.run_on_shard(self.shard(key), task)
+    }
+
+    /// Runs `task` for each input on the host of its partition, crossing to each shard at most once. Every input has
+    /// a position, which is returned with its result.
+    pub(crate) async fn run_per_shard<T, R, F>(
+        &self,
+        inputs: Vec<(usize, PartitionKey, T)>,
+        task: F,
+    ) -> Vec<(usize, Result<R, ShardGone>)>
+    where
+        T: Send + 'static,
+        R: Send + 'static,
+        F: Fn(&mut Host, T) -> R + Copy + Send + 'static,
+    {
+        let mut results = Vec::with_capacity(inputs.len());
+        let mut remote: BTreeMap<usize, (Vec<usize>, Vec<T>)> = BTreeMap::new();
+        for (position, key, input) in inputs {
+            if self.shard(key) == self.own_shard {
+                results.push((position, Ok(task(&mut self.own.borrow_mut(), input))));
+            } else {
+                let (positions, inputs) = remote.entry(self.shard(key)).or_default();
+                positions.push(position);
+                inputs.push(input);
+            }
+        }
+        let submit = |(shard, (positions, inputs)): (usize, (Vec<usize>, Vec<T>))| {
+            let run_all =
+                move |host: &mut Host| inputs.into_iter().map(|input| task(host, input)).collect::<Vec<R>>();
+            (positions, self.run_on_shard(shard, run_all))
+        };
+        // Submit all before awaiting any, so that the shards work concurrently.
+        for (positions, reply) in remote.into_iter().map(submit).collect::<Vec<_>>() {
+            let mut outputs = reply.await.unwrap_or_default().into_iter();
+            results.extend(positions.into_iter().map(|position| (position, outputs.next().ok_or(ShardGone))));
+        }
+        results
+    }
+
+    /// Returns the index of the shard that holds a partition.
+    pub(crate) fn shard(&self, key: PartitionKey) -> usize {
+        Self::shard_of(key, self.senders.len())
+    }
+
+    pub(crate) fn shard_count(&self) -> usize {
+        self.senders.len().max(1)
     }
 
     fn run_on_shard<R, F>(&self, shard: usize, task: F) -> HostReply<R>
@@ -134,7 +180,7 @@ impl Hosts {
         R: Send + 'static,
         F: FnOnce(&mut Host) -> R + Clone + Send + 'static,
     {
-        (0..self.senders.len().max(1)).map(|shard| self.run_on_shard(shard, task.clone())).collect()
+        (0..self.shard_count()).map(|shard| self.run_on_shard(shard, task.clone())).collect()
     }
 
     /// Returns this shard's own host.

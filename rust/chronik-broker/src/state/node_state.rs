@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, MetaImage};
-use chronik_replica::ReplicationThrottle;
+use chronik_replica::{ReplicationThrottle, StatusBoard};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -64,6 +64,8 @@ pub struct NodeState {
     pub(crate) credentials: CredentialStore,
     pub(crate) quotas: ClientQuotas,
     pub(crate) replication_throttle: Arc<ReplicationThrottle>,
+    /// The statuses by which reads are confirmed, and the watches on partitions.
+    pub(crate) statuses: Arc<StatusBoard>,
     release: Release,
     /// The broker settings, and the latest image that they are known to apply to.
     resolved_settings: Mutex<Option<(Arc<MetaImage>, Arc<BrokerSettings>)>>,
@@ -96,6 +98,7 @@ impl NodeState {
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),
             quotas: ClientQuotas::default(),
             replication_throttle: Arc::default(),
+            statuses: StatusBoard::new(config.incarnation),
             release: Release::from_config(&config.broker_config),
             resolved_settings: Mutex::default(),
             config,

@@ -64,6 +64,8 @@ pub struct Options {
     pub interceptions: Arc<Interceptions>,
     /// The nodes that emulate release 0.1 by supporting only cluster level 1.
     pub old_nodes: BTreeSet<NodeId>,
+    /// Uses the election and peer timeouts of a server, which allow distant nodes.
+    pub server_timeouts: bool,
 }
 
 /// A cluster of nodes 1 to n, in racks `rack-1` to `rack-n`.
@@ -81,6 +83,12 @@ pub struct TestCluster {
     frozen: BTreeSet<NodeId>,
     /// The links on which delivery is paused, with their in-flight messages.
     held_links: BTreeMap<(NodeId, NodeId), VecDeque<PeerMessage>>,
+    /// The round trip time between any two nodes, in milliseconds.
+    pub round_trip_ms: u64,
+    /// The messages that are delayed by that time, each with its arrival time, sender and receiver.
+    in_transit: VecDeque<(u64, NodeId, NodeId, PeerMessage)>,
+    /// The number and the total size of the messages that replicas and the read gate have sent.
+    pub replica_traffic: (usize, usize),
     /// Nodes that are down, with their disks.
     down: BTreeMap<NodeId, MemDisk>,
     options: Options,
@@ -117,6 +125,9 @@ impl TestCluster {
             cut_replicas: BTreeSet::new(),
             frozen: BTreeSet::new(),
             held_links: BTreeMap::new(),
+            round_trip_ms: 0,
+            in_transit: VecDeque::new(),
+            replica_traffic: (0, 0),
             down: absent.iter().map(|id| (*id, MemDisk::new())).collect(),
             options: options.clone(),
             restart_count: 0,
@@ -455,6 +466,13 @@ impl TestCluster {
     /// outgoing messages. Frozen nodes are skipped. Returns whether anything made progress.
     fn run_pass(&mut self) -> bool {
         let mut progressed = self.poll_tasks();
+        while self.in_transit.front().is_some_and(|(arrival_ms, ..)| *arrival_ms <= self.now_ms()) {
+            let (_, from, to, message) = self.in_transit.pop_front().expect("there is a first one");
+            self.nodes
+                .get_mut(&to)
+                .into_iter()
+                .for_each(|peer| peer.inbox.push_back((from, message.clone())));
+        }
         for id in self.unfrozen_nodes() {
             let now_ms = self.now_ms();
             let Some(node) = self.nodes.get_mut(&id) else { continue };
@@ -490,9 +508,14 @@ impl TestCluster {
                 }
                 // Encode and decode each message, as a real link would.
                 let bytes = Bytes::from(message.encode().concat());
+                if matches!(message, PeerMessage::Replica(..)) {
+                    self.replica_traffic = (self.replica_traffic.0 + 1, self.replica_traffic.1 + bytes.len());
+                }
                 let message = PeerMessage::decode(bytes).expect("own messages decode");
                 if let Some(held) = self.held_links.get_mut(&(id, to)) {
                     held.push_back(message);
+                } else if self.round_trip_ms > 0 {
+                    self.in_transit.push_back((now_ms + self.round_trip_ms / 2, id, to, message));
                 } else if let Some(peer) = self.nodes.get_mut(&to) {
                     peer.inbox.push_back((id, message));
                 }
@@ -586,10 +609,14 @@ fn try_start_node(
     if options.gate_off {
         host_config.faults.gate = GateMode::Off;
     }
+    if options.server_timeouts {
+        (host_config.election_ticks, host_config.heartbeat_ticks, host_config.hibernate_after_ticks) =
+            (50, 10, 150);
+    }
     let gate_cap_ms = host_config.gate_cap_ms;
     let host = Host::new(host_config, Arc::new(disk.clone()), Arc::clone(&replica_counters), Arc::new(|| ()));
     let host = Rc::new(RefCell::new(host));
-    let config = BrokerConfig {
+    let mut config = BrokerConfig {
         broker_config: options.config.clone(),
         fetch_from_followers: !options.followers_reject_fetches,
         interceptions: Arc::clone(&options.interceptions),
@@ -597,6 +624,9 @@ fn try_start_node(
         max_level: if options.old_nodes.contains(&id) { Level::V1 } else { Level::LATEST },
         ..broker_config(id, initial_members, incarnation, gate_cap_ms)
     };
+    if options.server_timeouts {
+        config.peer_timeout_ms = 600;
+    }
     let node = NodeState::new(config, Arc::clone(&counters), Arc::new(|| ()));
     let broker = Broker::new(node, 0, time.runtime(id), Hosts::single_shard(Rc::clone(&host)))?;
     Ok(TestNode { id, broker, host, replica_counters, counters, disk, inbox: VecDeque::new() })

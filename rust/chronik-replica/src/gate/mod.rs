@@ -2,42 +2,117 @@
 //!
 //! A replica's own state can be stale: a follower may lag, and a leader may have been deposed without knowing
 //! it. A response that depends on the end of the log, such as a high watermark or an empty fetch, could then
-//! miss records that were already acknowledged. Every such request therefore waits at the read gate until the
-//! replica has applied everything that was committed before the request arrived. This is Raft's ReadIndex
-//! protocol. It uses no leases, so its safety does not depend on clocks.
+//! miss records that were already acknowledged. Every such request therefore waits at the read gate for a *read
+//! index*, which covers everything that was committed before the request arrived, and then until the replica has
+//! applied that index. There are no leases, so safety does not depend on clocks.
 //!
-//! For example, a fetch at a follower:
+//! # Confirmation by statuses
 //!
-//! 1. The fetch enters the follower's [`ReadGate`] and waits for the next *round*.
-//! 2. In its next turn, the follower starts the round: it sends one `ReadIndexRequest` to the leader on
-//!    behalf of all requests that are waiting. Only one round is in flight at a time. Requests that arrive
-//!    later wait for the next round, because the leader may have recorded its commit index before they
-//!    arrived.
-//! 3. The leader adds the request to its [`ReadIndexQueue`]. Once it has committed an entry of its own term,
-//!    it passes one unique *read context* to Raft for all queued requests.
-//! 4. Raft records the commit index, for example 42, and sends heartbeats that carry the context. Responses
-//!    from a majority of the voters prove that no newer leader had been elected when the index was recorded.
-//! 5. The leader sends a `ReadIndexResponse` with index 42.
-//! 6. When the follower has applied entry 42, the fetch gets a [`GatePass`] and reads the local log.
+//! Every replica publishes a [`ReplicaStatus`] on its node's [`StatusBoard`]: its term, its leader and the
+//! voters, and on a leader the commit index. Nodes copy each other's statuses on demand. For a fetch at a follower:
 //!
-//! A read at the leader takes the same steps without the request and response messages. A leader that is the
-//! only voter, and has applied all committed entries including one of its own term, passes reads immediately.
+//! 1. The fetch takes the current [`Ticket`] and enters the follower's [`ReadGate`].
+//! 2. The node sends one [`StatusRequest`] to the leader's node, for all its reads of all partitions. If the
+//!    leader and this replica are no majority, it also sends one to the nodes of the other voters.
+//! 3. Each node responds with the statuses that have changed since the version that the request names. It does
+//!    not involve its replicas, so hibernating groups stay asleep.
+//! 4. The copy of that node's statuses is now *fresh* for the fetch. [`NodeStatuses::decide`] confirms the
+//!    leader's commit index, for example 42, if the leader and a majority of the voters have fresh statuses that
+//!    name the same term, leader and voters as the follower's own.
+//! 5. When the follower has applied entry 42, the fetch gets a [`GatePass`] and reads the local log.
 //!
-//! If a round is rejected, times out or is interrupted by a leader change, its requests move to the next
-//! round. A request that has not passed by its deadline fails with a [`GateError`]; it is never served from
-//! unconfirmed state.
+//! This takes one round trip, at the leader too. A sole voter needs none.
 //!
-//! [`ReadGate`] and [`ReadIndexQueue`] are pure data structures without access to Raft, the clock or the
-//! network. `replica/read_index` connects them to Raft and sends their messages. Tests: `tests/gate.rs`.
+//! # Why this is safe
+//!
+//! Let a read arrive at time t, and let its statuses name leader L, term T and voters V. The claim is that L's
+//! commit index covers every entry that had any effect before t, such as an acknowledgement or another read.
+//!
+//! 1. *Every status that counts was current at some time after t.* The local status is read after t. A copy is
+//!    fresh only if its node responded to a request of this incarnation with the read's ticket or a later one,
+//!    and those were sent after t. Changes are applied only to a copy that they continue, and they include
+//!    withdrawn statuses, so an omitted status is as current as a listed one.
+//! 2. *A status is never behind its replica.* A replica publishes it before it sends, writes or applies anything
+//!    of a Raft `Ready`. A status with term T therefore shows that the replica had not voted in a later term. A
+//!    replica that may have forgotten votes, because its disk was replaced or rolled back, has no status.
+//! 3. *No later leader was elected before t.* The first one needed the votes of a majority of its own voters.
+//!    They are V or differ from V by one member, because L proposes a change only after it has applied the
+//!    previous one, and a candidate has applied all changes but the last in its log (see `replica/members`). That
+//!    majority overlaps the majority of V that was still in term T after t. A leadership transfer is an ordinary
+//!    election in this respect.
+//! 4. *L's commit index covers the rest.* L states it only once it has committed an entry of term T, so it
+//!    includes everything that earlier leaders committed. By 1 and 2, it includes what L committed before t.
+//!
+//! The decision depends only on the statuses. A fetch session therefore need not repeat it for a partition whose
+//! statuses are unchanged, which its [`Watch`] shows, if the same [`Witnesses`] are fresh again. `make model`
+//! checks these rules exhaustively on a small cluster.
+//!
+//! # The ReadIndex round
+//!
+//! In any doubt a read falls back to a ReadIndex round for its partition, which wakes the group. That happens
+//! if a status is missing or disagrees, if a needed peer is down or does not respond, and always below cluster
+//! level 6.
+//!
+//! 1. The follower sends one `ReadIndexRequest` to the leader, on behalf of all requests that are waiting.
+//!    Requests that arrive later wait for the next round.
+//! 2. The leader adds the request to its `ReadIndexQueue`. Once it has committed an entry of its own term, it
+//!    passes one unique *read context* to Raft for all queued requests.
+//! 3. Raft records the commit index and sends heartbeats that carry the context. Responses from a majority of the
+//!    voters prove that no newer leader had been elected when the index was recorded.
+//! 4. The leader sends a `ReadIndexResponse` with that index.
+//!
+//! A round that is rejected, times out or is interrupted by a leader change is repeated. A request that has not
+//! passed by its [`GateDeadline`] fails with a [`GateError`]; it is never served from unconfirmed state.
+//!
+//! Apart from the board, this module has pure data structures without access to Raft, the clock or the network.
+//! `replica/read_index`, `replica/status` and `host/statuses` connect them. Tests: `tests/gate.rs`,
+//! `tests/statuses.rs`.
 
+mod board;
+mod node_statuses;
+mod own_statuses;
+mod peer_statuses;
 mod read_index_queue;
+mod status;
 mod waiters;
 
 use chronik_log::Index;
 use chronik_wire::types::NodeId;
 
+pub(crate) use board::UpdateSignal;
+pub use board::{StatusBoard, Watch};
+pub use node_statuses::{Confirmation, Decision, NodeStatuses, Witnesses};
 pub(crate) use read_index_queue::{ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest};
-pub(crate) use waiters::{GateResults, ReadGate, RoundTarget};
+pub use status::{ReplicaStatus, STATUS_KEY, StatusRequest, StatusResponse, StatusVersion, Ticket};
+pub use waiters::{GateResults, LeaderContact, ReadGate, RoundTarget};
+
+/// When a request fails at the read gate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct GateDeadline {
+    /// The time at which the request fails in any case.
+    pub at_ms: u64,
+    /// The time from which it fails if the replica is not in contact with its leader. A distant replica thus
+    /// responds late, and one that is cut off fails early.
+    pub if_silent_ms: u64,
+}
+
+impl GateDeadline {
+    /// Returns a deadline that does not depend on the contact with the leader.
+    pub fn at(at_ms: u64) -> GateDeadline {
+        GateDeadline { at_ms, if_silent_ms: at_ms }
+    }
+}
+
+/// What the reads at a replica are waiting for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum GateWait {
+    /// Contact with a leader. On the leader, this refers to a majority of the voters.
+    Contact,
+    /// The entries up to their read index.
+    Entries,
+    /// The response of a leader that is in contact.
+    Response,
+}
 
 /// The result of passing the read gate: this replica has applied every entry that was committed before the
 /// request arrived.

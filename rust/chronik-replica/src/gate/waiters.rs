@@ -1,10 +1,10 @@
 //! The requester's side of the read gate: tracks the reads that wait at one replica. The [parent
 //! module](super) describes the protocol.
 //!
-//! A request goes through three stages: it waits for the next round, then for the leader's response to that
-//! round, and then until the replica has applied the returned index. It never joins a round that is already
-//! in flight, because the leader may have recorded its commit index before the request arrived. Moving a
-//! request to a later round is always safe, and is how every failed round is handled.
+//! A request first waits for a read index, and then until the replica has applied that index. It gets the index
+//! from the statuses or, if they are in doubt, from a ReadIndex round. It never joins a round that was already
+//! sent, because the leader may have recorded its commit index before the request arrived. Any later round is
+//! valid for it, so the response to a round also releases the requests of all earlier rounds.
 //!
 //! This module does not access Raft, send messages or read a clock. It is generic over the handle that
 //! identifies a request, so that tests can use integers.
@@ -15,168 +15,231 @@ use chronik_log::Index;
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 
-use super::{GateErrorKind, GatePass};
+use super::{GateDeadline, GateErrorKind, GatePass, Ticket};
 use crate::limits;
 
 /// Where the ReadIndex request of a round is sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RoundTarget {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RoundTarget {
     /// To this replica's own queue, because it is the leader.
     Local,
     /// To the leader on the given node.
     Remote(NodeId),
 }
 
-/// The requests that leave the gate, each with its result.
-pub(crate) type GateResults<W> = Vec<(W, Result<GatePass, GateErrorKind>)>;
-
-#[derive(Debug)]
-struct GateWaiter<W> {
-    handle: W,
-    deadline_ms: u64,
+/// What a replica knows of its leader, which decides when and how its requests fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaderContact {
+    /// No leader is known.
+    NoLeader,
+    /// The leader's node has sent nothing recently. On the leader, this refers to a majority of the voters.
+    Silent,
+    InContact,
 }
 
-#[derive(Debug)]
+/// The requests that leave the gate, each with its result.
+pub type GateResults<W> = Vec<(W, Result<GatePass, GateErrorKind>)>;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct GateWaiter<W> {
+    handle: W,
+    deadline: GateDeadline,
+}
+
+/// The requests with one ticket that wait for statuses.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct StatusWait<W> {
+    /// The time of the first tick after the first of them arrived.
+    since_ms: Option<u64>,
+    waiters: Vec<GateWaiter<W>>,
+}
+
+/// A round without a response, and the requests for which it was the first one.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Round<W> {
     id: u64,
     target: RoundTarget,
-    expires_ms: u64,
     waiters: Vec<GateWaiter<W>>,
 }
 
 /// The read gate of one replica.
-#[derive(Debug)]
-pub(crate) struct ReadGate<W> {
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ReadGate<W> {
+    awaiting_statuses: BTreeMap<Ticket, StatusWait<W>>,
     next_round: Vec<GateWaiter<W>>,
-    round: Option<Round<W>>,
-    /// Requests whose round has succeeded, by the index that must be applied before they pass. That index is
-    /// committed, so it stays valid when the leader or term changes.
+    /// The rounds without a response, oldest first. All but the last have timed out.
+    rounds: Vec<Round<W>>,
+    /// When the last round times out, or `None` if no round is in flight. A round that has timed out allows the
+    /// next one to start, but its response is still accepted.
+    round_expires_ms: Option<u64>,
+    /// Requests that have their read index, by that index. It is committed, so it stays valid when the leader or
+    /// term changes.
     awaiting_apply: BTreeMap<Index, Vec<GateWaiter<W>>>,
     /// After a rejection, no round starts before this time unless the leader changes.
     backoff_until_ms: Option<u64>,
-    /// The number of rounds in a row that timed out. Each one doubles the round timeout, so that a slow
-    /// leader's response eventually arrives in time.
-    consecutive_timeouts: u32,
     round_timeout_ms: u64,
-    earliest_deadline_ms: u64,
 }
 
 impl<W> ReadGate<W> {
     /// Creates an empty gate. `round_timeout_ms` is the initial timeout of a round, and the backoff after a
     /// rejection.
-    pub(crate) fn new(round_timeout_ms: u64) -> Self {
+    pub fn new(round_timeout_ms: u64) -> Self {
         ReadGate {
+            awaiting_statuses: BTreeMap::new(),
             next_round: Vec::new(),
-            round: None,
+            rounds: Vec::new(),
+            round_expires_ms: None,
             awaiting_apply: BTreeMap::new(),
             backoff_until_ms: None,
-            consecutive_timeouts: 0,
             round_timeout_ms,
-            earliest_deadline_ms: u64::MAX,
         }
     }
 
-    /// Adds a request to the next round.
+    /// Adds a request that waits for the statuses with `ticket`, or for the next round if it has no ticket.
     ///
     /// # Errors
     /// Returns the handle if the gate is full.
-    pub(crate) fn enter(&mut self, handle: W, deadline_ms: u64) -> Result<(), W> {
+    pub fn enter(&mut self, handle: W, ticket: Option<Ticket>, deadline: GateDeadline) -> Result<(), W> {
         if self.waiter_count() >= limits::GATE_WAITERS_MAX {
             return Err(handle);
         }
-        self.earliest_deadline_ms = self.earliest_deadline_ms.min(deadline_ms);
-        if is_injected(Mutant::RoundInFlightJoined)
-            && let Some(round) = &mut self.round
-        {
-            round.waiters.push(GateWaiter { handle, deadline_ms });
-            return Ok(());
-        }
-        self.next_round.push(GateWaiter { handle, deadline_ms });
+        let waiters = match (ticket, self.rounds.last_mut()) {
+            (Some(ticket), _) => {
+                let empty = || StatusWait { since_ms: None, waiters: Vec::new() };
+                &mut self.awaiting_statuses.entry(ticket).or_insert_with(empty).waiters
+            }
+            (None, Some(round)) if is_injected(Mutant::RoundInFlightJoined) => &mut round.waiters,
+            (None, _) => &mut self.next_round,
+        };
+        waiters.push(GateWaiter { handle, deadline });
         Ok(())
     }
 
-    /// Caps the deadlines of the requests that wait for the next round at `latest_ms`. This is done in every
-    /// turn and not on entry: a host whose groups all hibernate gets no ticks, so its clock is stale until
-    /// the next turn.
-    pub(crate) fn clamp_deadlines(&mut self, latest_ms: u64) {
-        for waiter in &mut self.next_round {
-            waiter.deadline_ms = waiter.deadline_ms.min(latest_ms);
-        }
-        if !self.next_round.is_empty() {
-            self.earliest_deadline_ms = self.earliest_deadline_ms.min(latest_ms);
+    /// Caps the deadlines of all requests at `latest_ms`. This is not done on entry: a host whose groups all
+    /// hibernate gets no ticks, so its clock is stale until the next turn.
+    pub fn clamp_deadlines(&mut self, latest_ms: u64) {
+        for waiter in self.stages_mut().flatten() {
+            waiter.deadline.at_ms = waiter.deadline.at_ms.min(latest_ms);
         }
     }
 
     /// Returns the number of requests at the gate, in all stages.
-    pub(crate) fn waiter_count(&self) -> usize {
-        let in_round = self.round.as_ref().map_or(0, |round| round.waiters.len());
-        self.next_round.len() + in_round + self.awaiting_apply.values().map(Vec::len).sum::<usize>()
+    pub fn waiter_count(&self) -> usize {
+        let awaiting_statuses = self.awaiting_statuses.values().map(|wait| &wait.waiters);
+        let in_rounds = self.rounds.iter().map(|round| &round.waiters);
+        let stages = awaiting_statuses.chain(in_rounds).chain(self.awaiting_apply.values());
+        self.next_round.len() + stages.map(Vec::len).sum::<usize>()
     }
 
     /// Whether no request is waiting and no round is in flight.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.next_round.is_empty() && self.round.is_none() && self.awaiting_apply.is_empty()
+    pub fn is_idle(&self) -> bool {
+        self.awaiting_statuses.is_empty() && !self.needs_group()
+    }
+
+    /// Whether requests wait for a round or for entries. Those that wait for statuses let the group hibernate.
+    pub fn needs_group(&self) -> bool {
+        !self.next_round.is_empty() || !self.rounds.is_empty() || self.is_awaiting_apply()
+    }
+
+    /// Whether requests have their read index and wait for the replica to apply it.
+    pub fn is_awaiting_apply(&self) -> bool {
+        !self.awaiting_apply.is_empty()
+    }
+
+    /// Returns the lowest ticket above `after` for which requests wait.
+    pub fn next_ticket(&self, after: Ticket) -> Option<Ticket> {
+        self.awaiting_statuses.range(Ticket(after.0 + 1)..).next().map(|(ticket, _)| *ticket)
+    }
+
+    /// Gives the requests with `ticket` the read index that the statuses have confirmed. Returns those that pass
+    /// immediately because it is already applied.
+    pub fn on_confirmed(&mut self, ticket: Ticket, index: Index, applied: Index) -> GateResults<W> {
+        let waiters = self.awaiting_statuses.remove(&ticket).map_or_else(Vec::new, |wait| wait.waiters);
+        self.await_apply(waiters, index, applied)
+    }
+
+    /// Moves the requests with `ticket` to the next round, because the statuses cannot confirm them. Returns their
+    /// number.
+    pub fn fall_back(&mut self, ticket: Ticket) -> usize {
+        let waiters = self.awaiting_statuses.remove(&ticket).map_or_else(Vec::new, |wait| wait.waiters);
+        let count = waiters.len();
+        self.next_round.extend(waiters);
+        count
+    }
+
+    /// Returns the tickets whose requests have waited too long for statuses.
+    pub fn overdue_tickets(&mut self, now_ms: u64) -> Vec<Ticket> {
+        let overdue = |(ticket, wait): (&Ticket, &mut StatusWait<W>)| {
+            (*wait.since_ms.get_or_insert(now_ms) + limits::STATUS_WAIT_MS_MAX <= now_ms).then_some(*ticket)
+        };
+        self.awaiting_statuses.iter_mut().filter_map(overdue).collect()
     }
 
     /// Whether a round should start now, provided that a leader is known.
-    pub(crate) fn should_start_round(&self, now_ms: u64) -> bool {
-        self.round.is_none()
-            && !self.next_round.is_empty()
+    pub fn should_start_round(&self, now_ms: u64) -> bool {
+        self.round_expires_ms.is_none()
+            && (!self.next_round.is_empty() || !self.rounds.is_empty())
             && self.backoff_until_ms.is_none_or(|until| until <= now_ms)
     }
 
     /// Starts a round for all requests that wait for one. `id` must never have been used before. Returns the
-    /// time at which the round times out.
-    pub(crate) fn start_round(&mut self, id: u64, target: RoundTarget, now_ms: u64) -> u64 {
-        assert!(self.round.is_none(), "one round in flight per partition and node");
-        let timeout_ms = self.round_timeout_ms << self.consecutive_timeouts.min(8);
-        let expires_ms = now_ms + timeout_ms.min(limits::ROUND_TIMEOUT_MS_MAX);
-        let waiters = std::mem::take(&mut self.next_round);
+    /// latest deadline of those requests, until which a response is useful.
+    pub fn start_round(&mut self, id: u64, target: RoundTarget, now_ms: u64) -> u64 {
+        assert!(self.round_expires_ms.is_none(), "one round in flight per partition and node");
+        // Each round without a response doubles the timeout, so that retries do not overload a slow leader.
+        let timeout_ms = self.round_timeout_ms << self.rounds.len().min(8);
+        self.round_expires_ms = Some(now_ms + timeout_ms.min(limits::ROUND_TIMEOUT_MS_MAX));
         self.backoff_until_ms = None;
-        self.round = Some(Round { id, target, expires_ms, waiters });
-        expires_ms
-    }
-
-    /// Returns the target of the round in flight, if there is one.
-    pub(crate) fn round_target(&self) -> Option<RoundTarget> {
-        self.round.as_ref().map(|round| round.target)
-    }
-
-    /// Handles the leader's successful response to round `id`. Returns the requests that pass immediately
-    /// because `index` is already applied, or `None` if that round is not in flight.
-    pub(crate) fn on_response(&mut self, id: u64, index: Index, applied: Index) -> Option<GateResults<W>> {
-        let round =
-            self.round.take_if(|round| round.id == id || is_injected(Mutant::ResponseMatchesAnyRound))?;
-        self.consecutive_timeouts = 0;
-        if index <= applied || is_injected(Mutant::ApplyNotAwaited) {
-            let pass = GatePass { waited: false, index };
-            return Some(round.waiters.into_iter().map(|waiter| (waiter.handle, Ok(pass))).collect());
+        self.rounds.push(Round { id, target, waiters: std::mem::take(&mut self.next_round) });
+        if self.rounds.len() > limits::UNANSWERED_ROUNDS_MAX {
+            self.abandon_round(0);
         }
-        self.awaiting_apply.entry(index).or_default().extend(round.waiters);
-        Some(Vec::new())
+        let waiters = self.rounds.iter().flat_map(|round| &round.waiters);
+        waiters.map(|waiter| waiter.deadline.at_ms).fold(now_ms, u64::max)
+    }
+
+    /// Handles the leader's successful response to round `id`, which releases the requests of that round and of
+    /// earlier ones. Returns the requests that pass immediately because `index` is already applied, or `None` if
+    /// no such round was sent to `from`.
+    pub fn on_response(
+        &mut self,
+        (id, from): (u64, RoundTarget),
+        index: Index,
+        applied: Index,
+    ) -> Option<GateResults<W>> {
+        let mut position = self.find_round(id, from);
+        if is_injected(Mutant::ResponseMatchesAnyRound) {
+            position = self.rounds.len().checked_sub(1);
+        }
+        let waiters = self.rounds.drain(..=position?).flat_map(|round| round.waiters).collect();
+        self.drop_rounds_if_unneeded();
+        Some(self.await_apply(waiters, index, applied))
     }
 
     /// Handles a rejection of round `id`. Its requests move to the next round, which starts after a backoff
-    /// or a leader change. Returns false if that round is not in flight.
-    pub(crate) fn on_rejection(&mut self, id: u64, now_ms: u64) -> bool {
-        let is_in_flight = self.round.as_ref().is_some_and(|round| round.id == id);
-        if is_in_flight {
-            self.fail_round();
+    /// or a leader change. Returns false if no such round was sent to `from`.
+    pub fn on_rejection(&mut self, (id, from): (u64, RoundTarget), now_ms: u64) -> bool {
+        let Some(position) = self.find_round(id, from) else { return false };
+        self.abandon_round(position);
+        if position == self.rounds.len() {
+            self.round_expires_ms = None;
             self.backoff_until_ms = Some(now_ms + self.round_timeout_ms);
         }
-        is_in_flight
+        self.drop_rounds_if_unneeded();
+        true
     }
 
-    /// Cancels the round in flight after a change of role, leader or term. The next round may start
-    /// immediately. Returns whether a round was in flight.
-    pub(crate) fn on_leader_change(&mut self) -> bool {
-        self.consecutive_timeouts = 0;
-        self.backoff_until_ms = None;
-        self.fail_round()
+    /// Cancels all rounds after a change of role, leader or term. The next round may start immediately. Returns
+    /// whether there was a round.
+    pub fn on_leader_change(&mut self) -> bool {
+        let had_rounds = !self.rounds.is_empty();
+        (self.round_expires_ms, self.backoff_until_ms) = (None, None);
+        self.next_round.extend(std::mem::take(&mut self.rounds).into_iter().flat_map(|round| round.waiters));
+        had_rounds
     }
 
     /// Returns the requests that pass now that this replica has applied up to `applied`.
-    pub(crate) fn on_applied(&mut self, applied: Index) -> GateResults<W> {
+    pub fn on_applied(&mut self, applied: Index) -> GateResults<W> {
         let mut passed = Vec::new();
         while let Some(entry) = self.awaiting_apply.first_entry() {
             if *entry.key() > applied {
@@ -189,57 +252,84 @@ impl<W> ReadGate<W> {
         passed
     }
 
-    /// Fails the round in flight if it has timed out, and removes the requests whose deadline has passed.
-    /// Returns those requests, and whether the round timed out.
-    pub(crate) fn on_tick(&mut self, now_ms: u64, leader_known: bool) -> (GateResults<W>, bool) {
-        let round_timed_out = self.round.as_ref().is_some_and(|round| round.expires_ms <= now_ms);
-        if round_timed_out {
-            self.consecutive_timeouts += 1;
-            self.fail_round();
-        }
-        if now_ms < self.earliest_deadline_ms {
-            return (Vec::new(), round_timed_out);
-        }
-        let no_response_error = if leader_known { GateErrorKind::Behind } else { GateErrorKind::NoLeader };
-        let mut expired = Vec::new();
-        let mut earliest = u64::MAX;
-        let mut remove_expired = |waiters: &mut Vec<GateWaiter<W>>, kind| {
-            for waiter in std::mem::take(waiters) {
-                if waiter.deadline_ms <= now_ms {
-                    expired.push((waiter.handle, Err(kind)));
-                } else {
-                    earliest = earliest.min(waiter.deadline_ms);
-                    waiters.push(waiter);
-                }
-            }
+    /// Lets the next round start if the one in flight has timed out. Returns whether it has.
+    pub fn time_out_round(&mut self, now_ms: u64) -> bool {
+        self.round_expires_ms.take_if(|expires_ms| *expires_ms <= now_ms).is_some()
+    }
+
+    /// Removes and returns the requests whose deadline has passed, and those that `is_abandoned` selects.
+    pub fn take_expired(
+        &mut self,
+        now_ms: u64,
+        contact: LeaderContact,
+        is_abandoned: impl Fn(&W) -> bool,
+    ) -> GateResults<W> {
+        let is_expired = |waiter: &mut GateWaiter<W>| {
+            waiter.deadline.at_ms <= now_ms
+                || (contact != LeaderContact::InContact && waiter.deadline.if_silent_ms <= now_ms)
+                || is_abandoned(&waiter.handle)
         };
-        remove_expired(&mut self.next_round, no_response_error);
-        if let Some(round) = &mut self.round {
-            remove_expired(&mut round.waiters, no_response_error);
-        }
-        for waiters in self.awaiting_apply.values_mut() {
-            remove_expired(waiters, GateErrorKind::Behind);
-        }
+        let mut expired = Vec::new();
+        let mut expire = |waiters: &mut Vec<GateWaiter<W>>, kind| {
+            expired.extend(waiters.extract_if(.., is_expired).map(|waiter| (waiter.handle, Err(kind))));
+        };
+        self.awaiting_apply.values_mut().for_each(|waiters| expire(waiters, GateErrorKind::Behind));
+        let kind =
+            if contact == LeaderContact::NoLeader { GateErrorKind::NoLeader } else { GateErrorKind::Behind };
+        self.stages_mut().for_each(|waiters| expire(waiters, kind));
+        self.awaiting_statuses.retain(|_, wait| !wait.waiters.is_empty());
         self.awaiting_apply.retain(|_, waiters| !waiters.is_empty());
-        self.earliest_deadline_ms = earliest;
-        (expired, round_timed_out)
+        self.drop_rounds_if_unneeded();
+        expired
     }
 
     /// Removes all requests and returns them with the error `kind`. Called when the replica can no longer
     /// serve reads.
-    pub(crate) fn fail_all(&mut self, kind: GateErrorKind) -> GateResults<W> {
-        self.fail_round();
-        let awaiting_apply = std::mem::take(&mut self.awaiting_apply).into_values().flatten();
-        let all = std::mem::take(&mut self.next_round).into_iter().chain(awaiting_apply);
-        all.map(|waiter| (waiter.handle, Err(kind))).collect()
+    pub fn fail_all(&mut self, kind: GateErrorKind) -> GateResults<W> {
+        let failed =
+            self.stages_mut().flat_map(std::mem::take).map(|waiter| (waiter.handle, Err(kind))).collect();
+        *self = ReadGate::new(self.round_timeout_ms);
+        failed
     }
 
-    /// Moves the requests of the round in flight to the next round. Returns whether a round was in flight.
-    fn fail_round(&mut self) -> bool {
-        let Some(round) = self.round.take() else { return false };
-        let arrived_later = std::mem::replace(&mut self.next_round, round.waiters);
-        self.next_round.extend(arrived_later);
-        true
+    fn stages_mut(&mut self) -> impl Iterator<Item = &mut Vec<GateWaiter<W>>> {
+        let awaiting_statuses = self.awaiting_statuses.values_mut().map(|wait| &mut wait.waiters);
+        let in_rounds = self.rounds.iter_mut().map(|round| &mut round.waiters);
+        awaiting_statuses
+            .chain([&mut self.next_round])
+            .chain(in_rounds)
+            .chain(self.awaiting_apply.values_mut())
+    }
+
+    fn await_apply(&mut self, waiters: Vec<GateWaiter<W>>, index: Index, applied: Index) -> GateResults<W> {
+        if index <= applied || is_injected(Mutant::ApplyNotAwaited) {
+            let pass = GatePass { waited: false, index };
+            return waiters.into_iter().map(|waiter| (waiter.handle, Ok(pass))).collect();
+        }
+        if !waiters.is_empty() {
+            self.awaiting_apply.entry(index).or_default().extend(waiters);
+        }
+        Vec::new()
+    }
+
+    fn find_round(&self, id: u64, target: RoundTarget) -> Option<usize> {
+        self.rounds.iter().rposition(|round| (round.id, round.target) == (id, target))
+    }
+
+    /// Forgets a round, and moves its requests to the following one.
+    fn abandon_round(&mut self, position: usize) {
+        let waiters = self.rounds.remove(position).waiters;
+        self.rounds
+            .get_mut(position)
+            .map_or(&mut self.next_round, |round| &mut round.waiters)
+            .extend(waiters);
+    }
+
+    /// Forgets the rounds if no request waits for them, so that they do not delay the next one.
+    fn drop_rounds_if_unneeded(&mut self) {
+        if self.rounds.iter().all(|round| round.waiters.is_empty()) {
+            (self.rounds, self.round_expires_ms) = (Vec::new(), None);
+        }
     }
 }
 
@@ -247,43 +337,44 @@ impl<W> ReadGate<W> {
 mod tests {
     use super::*;
 
-    fn gate() -> ReadGate<u32> {
-        ReadGate::new(100)
+    const LEADER: RoundTarget = RoundTarget::Remote(NodeId(1));
+
+    fn gate_with(readers: &[u32]) -> ReadGate<u32> {
+        let mut gate = ReadGate::new(100);
+        readers.iter().for_each(|reader| enter(&mut gate, *reader));
+        gate
+    }
+
+    fn enter(gate: &mut ReadGate<u32>, reader: u32) {
+        gate.enter(reader, None, GateDeadline::at(1_000)).unwrap();
+    }
+
+    /// Returns the readers that a response to round `id` releases.
+    fn respond(gate: &mut ReadGate<u32>, id: u64) -> Option<Vec<u32>> {
+        let passed = gate.on_response((id, LEADER), Index(1), Index(1))?;
+        Some(passed.into_iter().map(|(reader, _)| reader).collect())
     }
 
     #[test]
     fn a_request_never_joins_a_round_in_flight() {
-        let mut gate = gate();
-        gate.enter(1, 1_000).unwrap();
+        let mut gate = gate_with(&[1]);
         assert!(gate.should_start_round(0));
-        gate.start_round(10, RoundTarget::Remote(NodeId(1)), 0);
-        gate.enter(2, 1_000).unwrap();
+        gate.start_round(10, LEADER, 0);
+        enter(&mut gate, 2);
+        enter(&mut gate, 3);
         assert!(!gate.should_start_round(0), "one round in flight");
-        let passed = gate.on_response(10, Index(5), Index(5)).unwrap();
-        assert_eq!(passed, vec![(1, Ok(GatePass { waited: false, index: Index(5) }))]);
-        assert!(gate.should_start_round(0), "the later request needs its own round");
-    }
-
-    #[test]
-    fn a_thousand_requests_share_two_rounds() {
-        let mut gate = gate();
-        gate.enter(0, 1_000).unwrap();
-        gate.start_round(1, RoundTarget::Local, 0);
-        for waiter in 1..1_000 {
-            gate.enter(waiter, 1_000).unwrap();
-        }
-        assert_eq!(gate.on_response(1, Index(1), Index(1)).unwrap().len(), 1);
-        gate.start_round(2, RoundTarget::Local, 0);
-        assert_eq!(gate.on_response(2, Index(1), Index(1)).unwrap().len(), 999);
+        assert_eq!(respond(&mut gate, 10), Some(vec![1]));
+        assert!(gate.should_start_round(0), "the later requests need their own round");
+        gate.start_round(11, LEADER, 0);
+        assert_eq!(respond(&mut gate, 11), Some(vec![2, 3]));
         assert!(gate.is_idle());
     }
 
     #[test]
     fn request_waits_only_for_apply_after_the_leaders_response() {
-        let mut gate = gate();
-        gate.enter(1, 1_000).unwrap();
-        gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
-        assert!(gate.on_response(1, Index(7), Index(5)).unwrap().is_empty());
+        let mut gate = gate_with(&[1]);
+        gate.start_round(1, LEADER, 0);
+        assert!(gate.on_response((1, LEADER), Index(7), Index(5)).unwrap().is_empty());
         assert!(gate.on_applied(Index(6)).is_empty());
         gate.on_leader_change();
         assert!(!gate.should_start_round(0), "a response stays valid after a leader change");
@@ -291,54 +382,64 @@ mod tests {
     }
 
     #[test]
-    fn failed_round_is_retried_and_its_late_response_is_ignored() {
-        let mut gate = gate();
-        gate.enter(1, 1_000).unwrap();
-        gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
-        assert!(gate.on_leader_change());
-        assert_eq!(gate.on_response(1, Index(1), Index(1)), None);
-        assert!(gate.should_start_round(0), "no backoff after a leader change");
-        gate.start_round(2, RoundTarget::Remote(NodeId(2)), 0);
-        assert!(gate.on_rejection(2, 50));
-        assert!(!gate.on_rejection(2, 50));
-        assert!(!gate.should_start_round(149));
-        assert!(gate.should_start_round(150), "the backoff is over");
-        gate.start_round(3, RoundTarget::Remote(NodeId(2)), 150);
-        assert!(!gate.on_tick(249, true).1);
-        assert!(gate.on_tick(250, true).1, "the round timed out");
-        gate.start_round(4, RoundTarget::Remote(NodeId(2)), 250);
-        assert!(!gate.on_tick(449, true).1, "the timeout doubles");
-        assert!(gate.on_tick(450, true).1);
-        assert_eq!(gate.waiter_count(), 1);
+    fn a_late_response_releases_the_requests_that_were_waiting_when_its_round_began() {
+        let mut gate = gate_with(&[1]);
+        gate.start_round(1, LEADER, 0);
+        enter(&mut gate, 2);
+        assert!(!gate.time_out_round(99) && gate.time_out_round(100));
+        gate.start_round(2, LEADER, 100);
+        enter(&mut gate, 3);
+        assert!(!gate.time_out_round(299) && gate.time_out_round(300), "the timeout doubles");
+        gate.start_round(3, LEADER, 300);
+        assert_eq!(respond(&mut gate.clone(), 1), Some(vec![1]));
+        assert_eq!(respond(&mut gate, 2), Some(vec![1, 2]));
+        assert_eq!(respond(&mut gate, 1), None);
+        assert_eq!(gate.on_response((3, RoundTarget::Local), Index(1), Index(1)), None, "wrong sender");
+        assert_eq!(respond(&mut gate, 3), Some(vec![3]));
     }
 
     #[test]
-    fn each_request_expires_at_its_own_deadline_with_the_right_error() {
-        let mut gate = gate();
-        gate.enter(1, 50).unwrap();
-        gate.start_round(1, RoundTarget::Remote(NodeId(1)), 0);
-        gate.enter(2, 60).unwrap();
-        assert!(gate.on_tick(49, true).0.is_empty());
-        assert_eq!(gate.on_tick(50, true).0, vec![(1, Err(GateErrorKind::Behind))]);
-        assert_eq!(gate.on_tick(60, false).0, vec![(2, Err(GateErrorKind::NoLeader))]);
-        gate.on_leader_change();
-        gate.enter(3, 70).unwrap();
-        gate.start_round(2, RoundTarget::Remote(NodeId(1)), 60);
-        gate.on_response(2, Index(9), Index(1)).unwrap();
-        assert_eq!(gate.on_tick(70, false).0, vec![(3, Err(GateErrorKind::Behind))]);
+    fn a_cancelled_or_rejected_round_is_repeated() {
+        let mut gate = gate_with(&[1]);
+        gate.start_round(1, LEADER, 0);
+        assert!(gate.on_leader_change());
+        assert_eq!(respond(&mut gate, 1), None);
+        assert!(gate.should_start_round(0), "no backoff after a leader change");
+        gate.start_round(2, LEADER, 0);
+        assert!(gate.on_rejection((2, LEADER), 50));
+        assert!(!gate.on_rejection((2, LEADER), 50));
+        assert!(!gate.should_start_round(149));
+        assert!(gate.should_start_round(150), "the backoff is over");
+        gate.start_round(3, LEADER, 150);
+        assert_eq!(respond(&mut gate, 3), Some(vec![1]));
+    }
+
+    #[test]
+    fn a_request_waits_for_its_full_deadline_only_while_the_leader_is_in_contact() {
+        let mut gate = gate_with(&[]);
+        gate.enter(1, Some(Ticket(1)), GateDeadline { at_ms: 900, if_silent_ms: 50 }).unwrap();
+        let expire = |now_ms, contact| gate.clone().take_expired(now_ms, contact, |_| false);
+        assert_eq!(expire(49, LeaderContact::NoLeader), []);
+        assert_eq!(expire(50, LeaderContact::NoLeader), [(1, Err(GateErrorKind::NoLeader))]);
+        assert_eq!(expire(50, LeaderContact::Silent), [(1, Err(GateErrorKind::Behind))]);
+        assert_eq!(expire(899, LeaderContact::InContact), []);
+        assert_eq!(expire(900, LeaderContact::InContact), [(1, Err(GateErrorKind::Behind))]);
+        gate.on_confirmed(Ticket(1), Index(9), Index(1));
+        let expired = gate.take_expired(50, LeaderContact::NoLeader, |_| false);
+        assert_eq!(expired, [(1, Err(GateErrorKind::Behind))], "the replica is behind a known index");
         assert!(gate.is_idle());
     }
 
     #[test]
-    fn the_gate_is_bounded_and_empties_on_removal() {
-        let mut gate = gate();
-        for waiter in 0..limits::GATE_WAITERS_MAX as u32 {
-            gate.enter(waiter, 10).unwrap();
+    fn the_gate_is_bounded_in_requests_and_rounds_and_empties_on_removal() {
+        let mut gate = gate_with(&Vec::from_iter(0..limits::GATE_WAITERS_MAX as u32));
+        assert_eq!(gate.enter(9, None, GateDeadline::at(10)), Err(9));
+        for id in 0..100 {
+            gate.start_round(id, LEADER, 0);
+            gate.time_out_round(u64::MAX);
         }
-        assert_eq!(gate.enter(9, 10), Err(9));
-        gate.start_round(1, RoundTarget::Local, 0);
-        let failed = gate.fail_all(GateErrorKind::Removed);
-        assert_eq!(failed.len(), limits::GATE_WAITERS_MAX);
+        assert_eq!(gate.rounds.len(), limits::UNANSWERED_ROUNDS_MAX);
+        assert_eq!(gate.fail_all(GateErrorKind::Removed).len(), limits::GATE_WAITERS_MAX);
         assert!(gate.is_idle());
     }
 }

@@ -9,6 +9,7 @@ use super::peer_events::PeerEvent;
 use super::sync::SyncReport;
 use crate::config::VoterStatus;
 use crate::disk_space::DiskSpace;
+use crate::gate::STATUS_KEY;
 use crate::message::ReplicaMessage;
 
 impl Host {
@@ -17,6 +18,7 @@ impl Host {
     pub fn on_tick(&mut self, now_ms: u64) {
         self.check_disk_space(now_ms);
         self.release_unused_tails(now_ms);
+        self.tick_reads();
         let shared = &mut self.replicas.shared;
         self.early.drop_expired(now_ms, &shared.env.counters);
         // Skip the tick while the replicas have a backlog. Otherwise Raft's timers would expire before the
@@ -68,6 +70,10 @@ impl Host {
     /// buffered briefly if its group does not exist here yet. A message for a replica that could not be
     /// opened is dropped, as if this node were down.
     pub fn on_message(&mut self, from: NodeId, key: PartitionKey, message: ReplicaMessage) {
+        // Statuses need no rollback check: a replica has one only after it has processed its leader's messages.
+        if key == STATUS_KEY {
+            return self.on_status_message(from, message);
+        }
         if let Some(held) = self.held.as_mut().filter(|held| held.should_hold(from)) {
             return held.push(from, key, message);
         }
@@ -97,6 +103,7 @@ impl Host {
     pub fn on_peer_down(&mut self, node: NodeId, certain: bool) {
         let shared = &mut self.replicas.shared;
         shared.env.down.insert(node);
+        shared.env.board.on_peer_down(node);
         shared.queues.catch_up.forget_node(node);
         self.pending_peer_events.deliver_or_queue(node, PeerEvent::Down { certain }, &mut self.replicas);
     }
@@ -104,6 +111,7 @@ impl Host {
     /// Notifies the replicas that another node is up, or up again.
     pub fn on_peer_up(&mut self, node: NodeId) {
         self.replicas.shared.env.down.remove(&node);
+        self.replicas.shared.env.board.on_peer_up(node);
         self.pending_peer_events.deliver_or_queue(node, PeerEvent::Up, &mut self.replicas);
     }
 

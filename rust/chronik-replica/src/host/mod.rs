@@ -17,13 +17,14 @@ mod replicas;
 mod requests;
 mod rollback;
 mod scrub;
+mod statuses;
 mod sync;
 mod tails;
 mod unclean_elections;
 mod unopened;
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
@@ -35,6 +36,7 @@ use crate::config::{HostConfig, ReplicaSpec};
 use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpace;
 use crate::error::ReplicaError;
+use crate::gate::StatusRequest;
 use crate::message::ReplicaMessage;
 use crate::replica::Replica;
 use crate::shared::{LeaderChange, Shared};
@@ -72,6 +74,8 @@ pub struct Host {
     log_tasks: log_tasks::LogTaskScheduler,
     tails: tails::TailBudget,
     pending_peer_events: peer_events::PendingPeerEvents,
+    /// The status requests that the next turn responds to.
+    status_requests: BTreeMap<NodeId, StatusRequest>,
     /// The disk space state that the replicas were last notified of.
     published_space: DiskSpace,
     is_stopping: bool,
@@ -95,6 +99,7 @@ impl Host {
             log_tasks: log_tasks::LogTaskScheduler::default(),
             tails: tails::TailBudget::default(),
             pending_peer_events: peer_events::PendingPeerEvents::default(),
+            status_requests: BTreeMap::new(),
             published_space: DiskSpace::default(),
             is_stopping: false,
         }
@@ -241,6 +246,7 @@ impl Host {
     /// input.
     pub fn needs_ticks(&self) -> bool {
         !self.replicas.shared.queues.awake.is_empty()
+            || !self.replicas.shared.queues.reading.is_empty()
             || !self.early.is_empty()
             || !self.pending_peer_events.is_empty()
             || self.replicas.shared.queues.catch_up.has_waiting_followers()
@@ -251,6 +257,7 @@ impl Host {
     pub fn turn(&mut self, now_ms: u64) -> TurnOutput {
         self.replicas.shared.env.advance_clock(now_ms);
         self.grant_catch_up_slots();
+        self.decide_reads_if_updated();
         let mut cold_reads = Vec::new();
         for key in self.replicas.shared.queues.begin_turn() {
             self.replicas.with_replica(key, |replica, shared| replica.turn(shared));
@@ -262,6 +269,7 @@ impl Host {
         }
         self.tails.evict_if_over_budget(&mut self.replicas);
         let sync = self.sync.start_next_job(&mut self.replicas);
+        self.send_status_messages();
         TurnOutput { messages: self.replicas.shared.end_turn(), sync, cold_reads }
     }
 

@@ -49,8 +49,9 @@ impl Replicas {
         Some(replica)
     }
 
-    /// Runs `f` on a replica. Returns `None` if there is no such replica or if `f` panics. A panic stops only
-    /// that replica: Raft asserts its invariants, and one broken group must not take down the others.
+    /// Runs `f` on a replica and publishes its status. Returns `None` if there is no such replica or if `f`
+    /// panics. A panic stops only that replica: Raft asserts its invariants, and one broken group must not take
+    /// down the others.
     pub(super) fn with_replica<R>(
         &mut self,
         key: PartitionKey,
@@ -58,11 +59,19 @@ impl Replicas {
     ) -> Option<R> {
         let replica = self.by_key.get_mut(&key)?;
         let shared = &mut self.shared;
-        match catch_unwind(AssertUnwindSafe(|| f(replica, shared))) {
+        let run = || {
+            let result = f(replica, shared);
+            replica.refresh_status(shared);
+            result
+        };
+        match catch_unwind(AssertUnwindSafe(run)) {
             Ok(result) => Some(result),
             Err(panic) => {
                 let reason = panic_stop_reason(panic.as_ref());
-                let stopped = catch_unwind(AssertUnwindSafe(|| replica.stop(reason, shared)));
+                let stopped = catch_unwind(AssertUnwindSafe(|| {
+                    replica.stop(reason, shared);
+                    replica.refresh_status(shared);
+                }));
                 if stopped.is_err() {
                     // Stopping panicked too. Dropping the replica closes the channels of its pending
                     // requests, which fails them.

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::Host;
 use crate::config::TopicSettings;
 use crate::error::{AppendError, ReadError, ReplicaError};
-use crate::gate::{GateError, GateErrorKind, GatePass};
+use crate::gate::{GateDeadline, GateError, GateErrorKind, GatePass, GateWait, Ticket};
 use crate::members::TargetMember;
 use crate::producers::VerificationGuard;
 use crate::replica::{
@@ -20,7 +20,6 @@ use crate::replica::{
     ProducerState, ReadView, Replica, TimestampedOffset,
 };
 use crate::shared::Shared;
-use crate::waiter::Waiter;
 
 impl Host {
     /// Queues one record batch for appending; its base offset and leader epoch are set when it is proposed.
@@ -121,9 +120,19 @@ impl Host {
         key: PartitionKey,
         deadline_ms: u64,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
-        let entered = self.replicas.with_replica(key, |replica, shared| {
-            replica.enter_gate(deadline_ms, &shared.env, &mut shared.queues)
-        });
+        self.enter_gate_with_ticket(key, self.status_board().ticket(), GateDeadline::at(deadline_ms))
+    }
+
+    /// Like [`Host::enter_gate`], but for everything that was committed before `ticket` was taken. The reads of one
+    /// request thus share a round trip even if they enter at different times.
+    pub fn enter_gate_with_ticket(
+        &mut self,
+        key: PartitionKey,
+        ticket: Ticket,
+        deadline: GateDeadline,
+    ) -> oneshot::Receiver<Result<GatePass, GateError>> {
+        let entered =
+            self.replicas.with_replica(key, |replica, shared| replica.enter_gate(ticket, deadline, shared));
         entered.unwrap_or_else(|| {
             let stopped = self.unopened.contains(key);
             let kind = if stopped { GateErrorKind::Stopped } else { GateErrorKind::Removed };
@@ -132,6 +141,19 @@ impl Host {
                 leader: self.replicas.get(key).and_then(Replica::leader),
             }))
         })
+    }
+
+    /// Returns what the reads at a replica are waiting for, or `None` if there are none.
+    pub fn gate_wait(&self, key: PartitionKey) -> Option<GateWait> {
+        let replica = self.replica(key).filter(|replica| replica.has_waiting_reads())?;
+        Some(replica.gate_wait(&self.replicas.shared.env))
+    }
+
+    /// Notifies the leader of a partition that the follower here has failed a read, so that the leader serves its
+    /// consumers itself for a while. Requires cluster level 6.
+    pub fn report_failed_read(&mut self, key: PartitionKey) {
+        self.replicas
+            .with_replica(key, |replica, shared| replica.report_failed_read(&shared.env, &mut shared.outbox));
     }
 
     /// Whether a replica is running here, and its votes and acknowledgements count toward a quorum.
@@ -266,18 +288,6 @@ impl Host {
         epoch: LeaderEpoch,
     ) -> Result<Option<EpochEnd>, ReadError> {
         self.replica_for_read(key)?.epoch_end_offset(epoch)
-    }
-
-    /// Registers a long poll on a partition. The waiter is woken when the high watermark, log start offset,
-    /// role or leader changes, and when the replica stops or is removed. Returns false if the replica is not
-    /// open here or has too many waiters.
-    pub fn park_waiter(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) -> bool {
-        self.replicas.with_replica(key, |replica, _| replica.park_waiter(waiter)).unwrap_or(false)
-    }
-
-    /// Removes a parked waiter.
-    pub fn unpark_waiter(&mut self, key: PartitionKey, waiter: &Arc<Waiter>) {
-        self.replicas.with_replica(key, |replica, _| replica.unpark_waiter(waiter));
     }
 
     /// Starts a leadership transfer to the voter `to`, unless that is this node. Appends are rejected until

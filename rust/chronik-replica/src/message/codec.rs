@@ -1,19 +1,23 @@
 //! Declares the wire format of a [`ReplicaMessage`].
 
 use bytes::Bytes;
-use chronik_log::Index;
 use chronik_log::limits::{PREFIX_CHUNK_BYTES_MAX, SENT_SNAPSHOT_BYTES_MAX};
+use chronik_log::{Index, Term};
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Absent, Bounded, Present, Varint};
-use chronik_wire::coded::{Coded, check_size, coded_enum, coded_struct, encode_chunks};
+use chronik_wire::coded::{Coded, Format, check_size, coded_enum, coded_struct, encode_chunks};
+use chronik_wire::types::PartitionKey;
 use raft::eraftpb::MessageType;
+use smallvec::SmallVec;
 
 use super::raft_format::{RaftFormat, RaftHeader};
 use super::{ChecksumComparison, ReadIndexOutcome, ReplicaMessage};
 use crate::checksum::Checkpoint;
-use crate::limits::{MESSAGE_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX};
+use crate::gate::{ReplicaStatus, StatusRequest, StatusResponse, StatusVersion, Ticket};
+use crate::limits::{MESSAGE_BYTES_MAX, RAFT_MEMBERS_MAX, SNAPSHOT_CHUNK_BYTES_MAX};
 use crate::snapshot_transfer::SnapshotId;
 
+type MemberCount = Bounded<RAFT_MEMBERS_MAX>;
 type SnapshotBytes = Bounded<{ SENT_SNAPSHOT_BYTES_MAX as usize }>;
 
 coded_enum!(ReplicaMessage, "replica message" {
@@ -31,6 +35,9 @@ coded_enum!(ReplicaMessage, "replica message" {
     12 => SnapshotRequest { id, position as SnapshotBytes, length as Bounded<SNAPSHOT_CHUNK_BYTES_MAX> },
     13 => SnapshotChunk { id, position as SnapshotBytes, bytes as Bounded<SNAPSHOT_CHUNK_BYTES_MAX> },
     14 => Hibernate { term as Varint, index as Varint, checksum as Present },
+    15 => StatusRequest(request),
+    16 => StatusResponse(response),
+    17 => ReadsFailed,
 });
 
 coded_enum!(ReadIndexOutcome, "ReadIndex outcome" {
@@ -43,6 +50,68 @@ coded_enum!(ReadIndexOutcome, "ReadIndex outcome" {
 coded_enum!(ChecksumComparison, "checksum comparison" { 0 => Match, 1 => Mismatch, 2 => Unknown });
 coded_struct!(Checkpoint { index: Index as Varint, checksum: u64 });
 coded_struct!(SnapshotId { index: Index as Varint, length: usize as SnapshotBytes, crc: u32 });
+coded_struct!(StatusVersion { incarnation: u64, number: u64 as Varint });
+coded_struct!(StatusRequest { incarnation: u64, ticket: Ticket as Varint, known: StatusVersion });
+coded_struct!(StatusResponse {
+    incarnation: u64,
+    ticket: Ticket as Varint,
+    version: StatusVersion,
+    since: u64 as Varint,
+    changes: Vec<(PartitionKey, Option<ReplicaStatus>)>,
+});
+coded_struct!(ReplicaStatus {
+    member: u64 as Varint,
+    term: Term as Varint,
+    leader: u64 as Varint,
+    voters: SmallVec<[u64; 3]> as RaftIds,
+    commit: Option<Index> as Optional,
+    checkpoint: Option<Checkpoint>,
+});
+
+impl Format<Ticket> for Varint {
+    const BYTES_MIN: usize = 1;
+
+    fn put(ticket: &Ticket, out: &mut Vec<u8>) {
+        Varint::put(&ticket.0, out);
+    }
+
+    fn get(from: &mut Reader) -> Result<Ticket, DecodeError> {
+        Varint::get(from).map(Ticket)
+    }
+}
+
+/// A count, followed by that many Raft ids as varints.
+struct RaftIds;
+
+impl Format<SmallVec<[u64; 3]>> for RaftIds {
+    const BYTES_MIN: usize = 1;
+
+    fn put(ids: &SmallVec<[u64; 3]>, out: &mut Vec<u8>) {
+        MemberCount::put(&ids.len(), out);
+        ids.iter().for_each(|id| Varint::put(id, out));
+    }
+
+    fn get(from: &mut Reader) -> Result<SmallVec<[u64; 3]>, DecodeError> {
+        let count: usize = MemberCount::get(from)?;
+        (0..count).map(|_| <Varint as Format<u64>>::get(from)).collect()
+    }
+}
+
+/// A flag, followed by the index as a varint if there is one.
+struct Optional;
+
+impl Format<Option<Index>> for Optional {
+    const BYTES_MIN: usize = 1;
+
+    fn put(index: &Option<Index>, out: &mut Vec<u8>) {
+        index.is_some().put(out);
+        index.iter().for_each(|index| Varint::put(index, out));
+    }
+
+    fn get(from: &mut Reader) -> Result<Option<Index>, DecodeError> {
+        bool::get(from)?.then(|| Varint::get(from)).transpose()
+    }
+}
 
 impl ReplicaMessage {
     /// Encodes the message as a list of buffers: the header, followed by the payloads, which are not copied.
@@ -81,6 +150,14 @@ impl ReplicaMessage {
             | ReplicaMessage::SnapshotChunk { id, position, .. } => {
                 check_size("snapshot chunk", *position, id.length)
             }
+            ReplicaMessage::StatusResponse(response) => {
+                let mut statuses = response.changes.iter().filter_map(|(_, status)| status.as_ref());
+                let is_consistent = statuses.all(|status| {
+                    (status.commit.is_none() || status.member == status.leader)
+                        && status.checkpoint.is_none_or(|checkpoint| Some(checkpoint.index) <= status.commit)
+                });
+                is_consistent.then_some(()).ok_or(DecodeError::inconsistent("a status contradicts itself"))
+            }
             _ => Ok(()),
         }
     }
@@ -88,7 +165,6 @@ impl ReplicaMessage {
 
 #[cfg(test)]
 mod tests {
-    use chronik_log::Term;
     use chronik_log::compaction::PrefixPosition;
     use chronik_wire::types::{NodeId, Offset};
     use proptest::prelude::*;

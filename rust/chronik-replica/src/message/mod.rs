@@ -24,6 +24,7 @@ use raft::eraftpb::{Message, MessageType};
 use crate::snapshot_transfer::SnapshotId;
 
 use crate::checksum::Checkpoint;
+use crate::gate::{StatusRequest, StatusResponse};
 
 /// The result of a ReadIndex request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,6 +76,12 @@ pub enum ReplicaMessage {
     },
     /// The response to a `ReadIndexRequest`.
     ReadIndexResponse { request_id: u64, outcome: ReadIndexOutcome },
+    /// Requests the statuses of the receiving node's replicas. Sent under [`STATUS_KEY`](crate::gate::STATUS_KEY).
+    StatusRequest(StatusRequest),
+    /// The response to a `StatusRequest`, under the same key.
+    StatusResponse(StatusResponse),
+    /// A follower's notice to its leader that it could not serve a consumer that the leader may have redirected.
+    ReadsFailed,
     /// Requests the next chunk of the leader's compacted prefix, which a follower needs before it can install
     /// a snapshot.
     PrefixRequest {
@@ -179,6 +186,10 @@ impl ReplicaMessage {
             // it, and the follower may need the offered snapshot to learn that the level was raised.
             ReplicaMessage::SnapshotRequest { .. } => Level::V1,
             ReplicaMessage::SnapshotOffer { .. } | ReplicaMessage::SnapshotChunk { .. } => Level::V2,
+            ReplicaMessage::StatusRequest(_) | ReplicaMessage::ReadsFailed => Level::V6,
+            // The receiver sent a `StatusRequest`, so it understands the response. It may have activated level 6
+            // before this node, and its reads should not wait for that.
+            ReplicaMessage::StatusResponse(_) => Level::V1,
         }
     }
 
@@ -221,6 +232,9 @@ impl ReplicaMessage {
             | ReplicaMessage::ReadIndexRequest { .. }
             | ReplicaMessage::ChecksumReply { .. }
             | ReplicaMessage::Diverged { .. }
+            | ReplicaMessage::StatusRequest(_)
+            | ReplicaMessage::StatusResponse(_)
+            | ReplicaMessage::ReadsFailed
             | ReplicaMessage::ReadIndexResponse { .. } => true,
             ReplicaMessage::PrefixRequest { .. }
             | ReplicaMessage::SnapshotOffer { .. }
@@ -256,6 +270,7 @@ impl ReplicaMessage {
             ReplicaMessage::PrefixChunk { bytes, .. } | ReplicaMessage::SnapshotChunk { bytes, .. } => {
                 HEADER_BYTES + bytes.len()
             }
+            ReplicaMessage::StatusResponse(response) => HEADER_BYTES * (1 + response.changes.len()),
             _ => HEADER_BYTES,
         }
     }

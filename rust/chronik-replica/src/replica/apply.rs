@@ -24,12 +24,21 @@ use crate::members::{MemberChange, Members};
 use crate::producers::{AbortedRange, TransactionMarker};
 use crate::shared::{Environment, Shared, WorkQueues};
 
+/// The part of a replica's state that determines the result of a fetch at the end of the log.
+#[derive(Clone, Copy)]
+struct VisibleState {
+    high_watermark: Offset,
+    log_start: Offset,
+    /// The term of the last applied entry, which is the leader epoch.
+    term: Term,
+}
+
 impl Replica {
     /// Applies committed entries and completes the appends and reads that waited for them.
     pub(super) fn apply_entries(&mut self, entries: Vec<Entry>, shared: &mut Shared) {
         let Some(last) = entries.last().map(|entry| entry.index) else { return };
         shared.env.counters.entries_applied.add(entries.len() as u64);
-        let visible_before = (self.high_watermark, self.log().log_start());
+        let before = self.visible_state();
         for entry in entries {
             assert_eq!(
                 entry.index,
@@ -51,7 +60,7 @@ impl Replica {
             return self.stop_on_log_error("cannot save snapshot", &error, shared);
         }
         self.member.advance_apply(Index(last));
-        self.after_apply(visible_before, shared);
+        self.after_apply(before, shared);
     }
 
     fn apply_entry(&mut self, raft_entry: &Entry, shared: &mut Shared) -> Result<(), String> {
@@ -225,7 +234,7 @@ impl Replica {
         shared: &mut Shared,
     ) -> Result<(), LogError> {
         let stored = Snapshot::decode(&snapshot.data).expect("snapshots are checked before raft sees them");
-        let visible_before = (self.high_watermark, self.log().log_start());
+        let before = self.visible_state();
         let member = &mut self.member;
         member.log_mut().install_snapshot(&stored)?;
         match self.state.restore(stored.state_machine.clone()) {
@@ -246,19 +255,27 @@ impl Replica {
         self.appends.on_snapshot_applied(stored.index, &shared.env);
         self.request_compaction_job(&mut shared.queues);
         self.request_snapshot_job(shared);
-        self.after_apply(visible_before, shared);
+        self.after_apply(before, shared);
         Ok(())
+    }
+
+    fn visible_state(&self) -> VisibleState {
+        let (log_start, term) = (self.log().log_start(), self.member.applied_term());
+        VisibleState { high_watermark: self.high_watermark, log_start, term }
     }
 
     /// Reacts to a new applied index: releases the reads that waited for it, wakes long polls if the readable
     /// offsets changed, and announces a leader that has just applied the first entry of its term.
-    fn after_apply(&mut self, visible_before: (Offset, Offset), shared: &mut Shared) {
+    fn after_apply(&mut self, before: VisibleState, shared: &mut Shared) {
         self.debug_assert_invariants();
-        debug_assert!(self.high_watermark >= visible_before.0, "the high watermark must not decrease");
-        debug_assert!(self.log().log_start() >= visible_before.1, "the log start offset must not decrease");
+        let after = self.visible_state();
+        debug_assert!(after.high_watermark >= before.high_watermark, "the high watermark must not decrease");
+        debug_assert!(after.log_start >= before.log_start, "the log start offset must not decrease");
         self.read_index.on_applied(&self.member, &shared.env);
-        if visible_before != (self.high_watermark, self.log().log_start()) {
-            self.wake_parked_fetches();
+        if (before.high_watermark, before.log_start) != (after.high_watermark, after.log_start) {
+            shared.env.board.wake_watches(self.key());
+        } else if before.term != after.term {
+            shared.env.board.mark_watches(self.key());
         }
         let lag_max_ms = self.settings.replica_lag_max_ms;
         self.followers.announce_if_newly_established(

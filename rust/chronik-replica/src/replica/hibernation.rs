@@ -18,9 +18,8 @@
 //! heartbeats, hibernating followers depend on that notification to replace a failed leader. A follower that
 //! is down keeps the group awake only until it is expelled from the ISR or its allowed lag has passed.
 //!
-//! Reads never rely on hibernation as proof that nothing has changed. For example, a fetch at a hibernating
-//! follower wakes it and sends a ReadIndex request. That wakes the leader, whose heartbeats wake the other
-//! followers, and the read is confirmed as usual (see `read_index`).
+//! Reads never rely on hibernation as proof that nothing has changed. They are confirmed by the statuses that the
+//! nodes exchange on behalf of their replicas, which wakes none of them (see `gate`).
 
 use chronik_log::{Index, Term};
 use chronik_wire::level::Level;
@@ -169,7 +168,7 @@ impl Replica {
             && member.commit_index() == last
             && member.applied_index() == last
             && self.readies.is_idle()
-            && self.read_index.is_idle()
+            && !self.read_index.needs_group()
             && self.appends.is_idle()
             && !self.divergence.is_undecided()
     }
@@ -180,7 +179,7 @@ impl Replica {
         self.member.voter_status(env) == VoterStatus::Learner
             && self.member.last_index() < index
             && self.readies.is_idle()
-            && self.read_index.is_gate_idle()
+            && !self.read_index.needs_group()
     }
 
     /// Handles the leader's `Hibernate` message. The follower hibernates only if it has no pending work and

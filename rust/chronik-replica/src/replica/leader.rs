@@ -13,6 +13,8 @@ use super::raft_member::RaftMember;
 use crate::error::ReplicaError;
 use crate::ids::epoch_of;
 use crate::isr::IsrTracker;
+use crate::limits;
+use crate::read_failures::ReadFailures;
 use crate::shared::{Environment, LeaderChange, Outbox, WorkQueues};
 
 /// The replication progress of one follower, as its leader sees it.
@@ -28,6 +30,9 @@ pub struct FollowerProgress {
     pub active: bool,
     /// Whether the follower is in the ISR.
     pub in_sync: bool,
+    /// Whether the follower lags little and has failed no read recently, so that it can be expected to pass the
+    /// read gate.
+    pub can_serve_reads: bool,
     /// The time since the follower last responded and the time since it was last known to be caught up, in
     /// milliseconds. `None` for a member that is not a voter.
     pub last_contact_and_lag_ms: Option<(u64, u64)>,
@@ -39,6 +44,7 @@ pub(super) struct Followers {
     pub(super) isr: IsrTracker,
     /// The followers whose responses count toward no quorum.
     pub(super) learners: Learners,
+    pub(super) read_failures: ReadFailures,
     /// The ISR that was last announced. `None` until the leader has applied an entry of its own term.
     announced_isr: Option<Vec<NodeId>>,
     /// The earliest time for the next attempt to transfer leadership because of a full disk.
@@ -87,6 +93,9 @@ impl Followers {
                 lag_entries: last.0.saturating_sub(matched.0),
                 active: is_active && !env.down.contains(&node),
                 in_sync: self.isr.contains(node, lag_max_ms, now_ms),
+                can_serve_reads: self.isr.contains(node, limits::REDIRECT_LAG_MS_MAX, now_ms)
+                    && (!self.read_failures.is_paused(node, now_ms)
+                        || is_injected(Mutant::FailedReadsIgnored)),
                 last_contact_and_lag_ms: self.isr.last_contact_and_lag_ms(node, now_ms),
             }
         };

@@ -60,6 +60,13 @@ impl Replica {
                 self.on_checksum_reply((from, term), (member, index), result, shared);
             }
             ReplicaMessage::Diverged { member } => self.on_diverged(from, member, shared),
+            ReplicaMessage::ReadsFailed => {
+                if member.is_leader() && member.raft_id_of(from) != raft::INVALID_ID {
+                    self.followers.read_failures.record(from, shared.env.now_ms);
+                }
+            }
+            // The host handles these, because they belong to no partition.
+            ReplicaMessage::StatusRequest(_) | ReplicaMessage::StatusResponse(_) => {}
             // Ignore the request, because a follower whose log differs must not serve reads.
             ReplicaMessage::ReadIndexRequest { .. }
                 if self.divergence.differs_from(member.raft_id_of(from)) => {}

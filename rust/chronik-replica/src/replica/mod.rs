@@ -5,7 +5,7 @@
 //! - [`raft_member`]: the Raft state machine, its log, and the rules for votes and elections.
 //! - [`persist`]: writes each `Ready`, and holds back votes and acknowledgements until it is synced.
 //! - [`appends`]: record batches from the append request to its result.
-//! - [`read_index`]: the read gate and the ReadIndex exchange.
+//! - [`read_index`] and [`status`]: the read gate, the ReadIndex exchange and the published status.
 //! - [`leader`] and [`learners`]: a leader's view of its followers, including the ISR.
 //! - [`members`] and [`reassignment`]: membership changes.
 //! - [`throttling`]: which lagging followers the replication throttles apply to.
@@ -53,6 +53,7 @@ mod rebuild;
 mod role;
 mod segments;
 mod snapshots;
+mod status;
 mod stop;
 mod suspension;
 mod throttling;
@@ -69,13 +70,12 @@ use tokio::sync::oneshot;
 use crate::config::{TopicSettings, VoterStatus};
 use crate::error::ReplicaError;
 use crate::fence::Rebuild;
-use crate::gate::{GateError, GatePass};
+use crate::gate::{GateDeadline, GateError, GatePass, Ticket};
 use crate::ids::{MemberId, epoch_of};
 use crate::members::Membership;
 use crate::producers::VerificationGuard;
 use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot::ReplicatedState;
-use crate::waiter::{ParkedWaiters, Waiter};
 use raft_member::RaftMember;
 
 pub use appends::{Acks, AppendReceiver, Appended};
@@ -109,7 +109,7 @@ pub struct Replica {
     divergence: divergence::Divergence,
     /// A rebuild that the next turn performs.
     pending_rebuild: Option<Rebuild>,
-    parked: ParkedWaiters,
+    published: status::PublishedStatus,
     /// A log start offset that is applied, but could not be written because the disk was full.
     unwritten_log_start: Option<Offset>,
     /// How many more times this stopped replica will wake the rest of its group (see `repeat_stop_notice`).
@@ -279,17 +279,27 @@ impl Replica {
         self.appends.is_transaction_verified((producer, epoch), guard, &self.state.producers)
     }
 
-    /// Adds a read to the read gate. The receiver always gets a result, at the latest at `deadline_ms`.
+    /// Adds a read to the read gate. The receiver always gets a result, at the latest at the deadline.
     pub(crate) fn enter_gate(
         &mut self,
-        deadline_ms: u64,
-        env: &Environment,
-        queues: &mut WorkQueues,
+        ticket: Ticket,
+        deadline: GateDeadline,
+        shared: &mut Shared,
     ) -> oneshot::Receiver<Result<GatePass, GateError>> {
         if self.divergence.is_in_conflict() {
-            return read_index::reject_read(&self.member, env);
+            return read_index::reject_read(&self.member, &shared.env);
         }
-        self.read_index.enter_gate(deadline_ms, &mut self.member, env, queues)
+        let receiver =
+            self.read_index.enter_gate(ticket, deadline, &mut self.member, &shared.env, &mut shared.queues);
+        self.decide_reads(Ticket(ticket.0.saturating_sub(1)), shared);
+        if self.has_waiting_reads() {
+            shared.queues.add_reading(self.key());
+        }
+        receiver
+    }
+
+    pub(crate) fn has_waiting_reads(&self) -> bool {
+        !self.read_index.is_gate_idle()
     }
 
     /// Starts a leadership transfer to another voter.
@@ -310,18 +320,6 @@ impl Replica {
         queues: &mut WorkQueues,
     ) -> Result<(), ReplicaError> {
         self.followers.step_down(&mut self.member, env, queues)
-    }
-
-    pub(crate) fn park_waiter(&mut self, waiter: &Arc<Waiter>) -> bool {
-        self.parked.park(waiter)
-    }
-
-    pub(crate) fn unpark_waiter(&mut self, waiter: &Arc<Waiter>) {
-        self.parked.unpark(waiter);
-    }
-
-    fn wake_parked_fetches(&self) {
-        self.parked.wake_all(self.key());
     }
 
     pub(crate) fn set_topic_settings(&mut self, settings: TopicSettings, shared: &mut Shared) {

@@ -20,6 +20,7 @@ use super::reassignment::Reassignment;
 use super::role::Leadership;
 use super::segments::{self, LastIndexSample};
 use super::snapshots;
+use super::status::PublishedStatus;
 use crate::checksum::LogChecksum;
 use crate::config::{ReplicaSpec, VoterStatus};
 use crate::counters::ReplicaCounters;
@@ -31,7 +32,6 @@ use crate::producers::AppliedProducers;
 use crate::shared::{Environment, WorkQueues};
 use crate::snapshot::{ReplicatedState, RestoreError};
 use crate::storage::{LogStorage, term_of};
-use crate::waiter::ParkedWaiters;
 
 impl Replica {
     /// Creates the replica for `spec` on an opened log. The designated leader and a sole voter campaign
@@ -111,7 +111,7 @@ impl Replica {
             last_index_sample: LastIndexSample::at_open(&mut member, env),
             divergence: Divergence::default(),
             pending_rebuild: None,
-            parked: ParkedWaiters::default(),
+            published: PublishedStatus::default(),
             unwritten_log_start: None,
             stop_notices_left: 0,
             member,

@@ -1,33 +1,8 @@
-//! The ReadIndex exchange, which makes reads linearizable on every replica (section 6.4 of the Raft
-//! dissertation).
+//! Connects a replica's read gate and ReadIndex queue to Raft and to the other replicas. The header of
+//! [`crate::gate`] describes the protocol, which follows section 6.4 of the Raft dissertation.
 //!
-//! A replica cannot tell from its own state whether it is up to date: a follower may lag, and a leader may
-//! have been deposed without noticing. A request that reports the end of the log therefore waits in the read
-//! gate until the replica has applied everything that was committed when the request arrived. This module
-//! connects the gate and the request queue of [`crate::gate`] to Raft and to the other replicas.
-//!
-//! For a fetch at a follower:
-//!
-//! 1. The fetch enters the follower's [`ReadGate`].
-//! 2. In its next turn, the follower starts a *round*: one ReadIndex request to the leader, with a new id,
-//!    for all reads that wait by then. Reads that arrive later wait for the next round, because the leader
-//!    may already have recorded its commit index.
-//! 3. The leader adds the request to its [`ReadIndexQueue`]. Once an entry of its own term is committed, it
-//!    opens one Raft read context for all queued requests. Raft records the commit index, for example 42, and
-//!    sends heartbeats.
-//! 4. A majority acknowledges the heartbeats, which proves that the leader had not been deposed. The leader
-//!    responds with index 42.
-//! 5. When the follower has applied entry 42, the reads of that round pass the gate.
-//!
-//! A read at the leader takes the same steps, but its request goes directly into the local queue. Only an
-//! up-to-date leader that is the sole voter skips the exchange. Leases are not used, so correctness does not
-//! depend on clocks.
-//!
-//! If a round is rejected, times out or is interrupted by a leader change, its reads move to the next round.
-//! A read that has not passed by its deadline fails with a [`GateError`]; it is never served from stale
-//! state.
-//!
-//! Followers do not use Raft's own `MsgReadIndex`, because Raft may drop such a request without a response.
+//! A read at the leader takes the same steps as one at a follower, but its request goes directly into the local
+//! queue. Followers do not use Raft's own `MsgReadIndex`, because Raft may drop such a request without a response.
 
 use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, is_injected};
@@ -39,8 +14,8 @@ use tokio::sync::oneshot;
 use super::raft_member::RaftMember;
 use crate::config::GateMode;
 use crate::gate::{
-    GateError, GateErrorKind, GatePass, GateResults, ReadGate, ReadIndexOrigin, ReadIndexQueue,
-    ReadIndexRequest, RoundTarget,
+    Confirmation, GateDeadline, GateError, GateErrorKind, GatePass, GateResults, LeaderContact, ReadGate,
+    ReadIndexOrigin, ReadIndexQueue, ReadIndexRequest, RoundTarget, Ticket,
 };
 use crate::ids::{decode_read_context, encode_read_context};
 use crate::limits;
@@ -54,16 +29,26 @@ type GateSender = oneshot::Sender<Result<GatePass, GateError>>;
 pub(super) struct ReadIndexExchange {
     gate: ReadGate<GateSender>,
     queue: ReadIndexQueue,
+    /// When to request the entries that reads are waiting for. `None` until a tick has found such reads.
+    request_entries_ms: Option<u64>,
 }
 
 impl ReadIndexExchange {
     pub(super) fn new(round_timeout_ms: u64) -> ReadIndexExchange {
-        ReadIndexExchange { gate: ReadGate::new(round_timeout_ms), queue: ReadIndexQueue::default() }
+        ReadIndexExchange {
+            gate: ReadGate::new(round_timeout_ms),
+            queue: ReadIndexQueue::default(),
+            request_entries_ms: None,
+        }
     }
 
-    /// Whether no local read and no ReadIndex request is pending.
-    pub(super) fn is_idle(&self) -> bool {
-        self.is_gate_idle() && self.queue.is_idle()
+    /// Whether a local read or a ReadIndex request needs the group to be awake.
+    pub(super) fn needs_group(&self) -> bool {
+        self.gate.needs_group() || !self.queue.is_idle()
+    }
+
+    pub(super) fn is_awaiting_apply(&self) -> bool {
+        self.gate.is_awaiting_apply()
     }
 
     /// Whether no local read is pending.
@@ -76,10 +61,11 @@ impl ReadIndexExchange {
         self.gate.waiter_count()
     }
 
-    /// Adds a read to the gate. The receiver always gets a result, at the latest at `deadline_ms`.
+    /// Adds a read to the gate. The receiver always gets a result, at the latest at the deadline.
     pub(super) fn enter_gate(
         &mut self,
-        deadline_ms: u64,
+        ticket: Ticket,
+        deadline: GateDeadline,
         member: &mut RaftMember,
         env: &Environment,
         queues: &mut WorkQueues,
@@ -97,14 +83,47 @@ impl ReadIndexExchange {
             env.counters.read_gate_rounds.increment();
             complete_read(sender, Ok(GatePass { waited: false, index: member.applied_index() }), member, env);
         } else {
-            member.wake_for_client(env, queues);
             env.counters.read_gate_waits.increment();
-            match self.gate.enter(sender, deadline_ms) {
-                Ok(()) => member.mark_dirty(queues),
-                Err(sender) => complete_read(sender, Err(GateErrorKind::Behind), member, env),
+            let ticket = (env.level >= Level::V6).then_some(ticket);
+            if let Err(sender) = self.gate.enter(sender, ticket, deadline) {
+                complete_read(sender, Err(GateErrorKind::Behind), member, env);
+            } else if ticket.is_none() {
+                member.wake_for_client(env, queues);
+                member.mark_dirty(queues);
             }
         }
         receiver
+    }
+
+    /// Returns the lowest ticket above `after` for which reads wait.
+    pub(super) fn next_ticket(&self, after: Ticket) -> Option<Ticket> {
+        self.gate.next_ticket(after)
+    }
+
+    /// Gives the reads with `ticket` the read index that the statuses have confirmed.
+    pub(super) fn on_confirmed(
+        &mut self,
+        ticket: Ticket,
+        Confirmation { index, term, .. }: Confirmation,
+        member: &RaftMember,
+        env: &Environment,
+    ) {
+        tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), ticket = ticket.0, index = index.0, term = term.0, "round answered");
+        complete_reads(self.gate.on_confirmed(ticket, index, reached_index(member)), member, env);
+    }
+
+    /// Makes the reads with `ticket` wait for a ReadIndex round, and wakes the group for it.
+    pub(super) fn fall_back(
+        &mut self,
+        ticket: Ticket,
+        member: &mut RaftMember,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), ticket = ticket.0, "falling back to a round for this partition");
+        env.counters.read_gate_fallbacks.add(self.gate.fall_back(ticket) as u64);
+        member.wake_for_client(env, queues);
+        member.mark_dirty(queues);
     }
 
     /// Handles a change of role, leader or term: abandons the round in flight and rejects all queued
@@ -126,10 +145,9 @@ impl ReadIndexExchange {
         outbox: &mut Outbox,
         queues: &mut WorkQueues,
     ) {
-        let cap_ms = env.config.gate_cap_ms.min(limits::READ_INDEX_WAIT_MS_MAX);
-        self.gate.clamp_deadlines(env.now_ms + cap_ms);
         self.queue.start_timeouts(env.now_ms);
         if self.gate.should_start_round(env.now_ms) {
+            self.clamp_deadlines(env);
             self.start_round(member, env, outbox);
         }
         if self.queue.needs_context() && member.is_leader() && member.has_committed_in_own_term() {
@@ -169,10 +187,10 @@ impl ReadIndexExchange {
             }
         };
         let id = env.ids.next();
-        let expires_ms = self.gate.start_round(id, target, env.now_ms);
+        let deadline_ms = self.gate.start_round(id, target, env.now_ms);
         env.counters.read_gate_rounds.increment();
         tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, ?target, "round started");
-        let wait_ms = expires_ms.saturating_sub(env.now_ms);
+        let wait_ms = deadline_ms.saturating_sub(env.now_ms);
         match target {
             RoundTarget::Remote(leader) => {
                 let wait_ms = wait_ms.min(limits::READ_INDEX_WAIT_MS_MAX) as u32;
@@ -186,7 +204,7 @@ impl ReadIndexExchange {
             RoundTarget::Local => {
                 let request = ReadIndexRequest { origin: ReadIndexOrigin::Local, request_id: id, wait_ms };
                 if self.queue.submit(request).is_err() {
-                    self.gate.on_rejection(id, env.now_ms);
+                    self.gate.on_rejection((id, target), env.now_ms);
                 }
             }
         }
@@ -226,8 +244,7 @@ impl ReadIndexExchange {
         }
     }
 
-    /// Handles the leader's ReadIndex response. A response that does not belong to the round in flight is
-    /// ignored.
+    /// Handles the leader's ReadIndex response. A response that belongs to no unanswered round is ignored.
     pub(super) fn on_response(
         &mut self,
         from: NodeId,
@@ -236,15 +253,13 @@ impl ReadIndexExchange {
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        if self.gate.round_target() != Some(RoundTarget::Remote(from)) {
-            return env.counters.barrier_answers_ignored.increment();
-        }
+        let round = (request_id, RoundTarget::Remote(from));
         match outcome {
             ReadIndexOutcome::Ok { index, term, .. } => {
-                self.on_round_confirmed(request_id, index, term, member, env, queues);
+                self.on_round_confirmed(round, index, term, member, env, queues);
             }
             ReadIndexOutcome::NotLeader { .. } | ReadIndexOutcome::NotReady => {
-                if self.gate.on_rejection(request_id, env.now_ms) {
+                if self.gate.on_rejection(round, env.now_ms) {
                     env.counters.read_gate_retries.increment();
                     tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id = request_id, ?outcome, "round rejected");
                 } else {
@@ -256,18 +271,14 @@ impl ReadIndexExchange {
 
     fn on_round_confirmed(
         &mut self,
-        id: u64,
+        (id, target): (u64, RoundTarget),
         index: Index,
         term: Term,
         member: &RaftMember,
         env: &Environment,
         queues: &mut WorkQueues,
     ) {
-        let mut reached = member.applied_index();
-        if is_injected(Mutant::CommittedNotApplied) {
-            reached = member.commit_index();
-        }
-        match self.gate.on_response(id, index, reached) {
+        match self.gate.on_response((id, target), index, reached_index(member)) {
             Some(passed) => {
                 tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), id, index = index.0, term = term.0, "round answered");
                 complete_reads(passed, member, env);
@@ -296,7 +307,14 @@ impl ReadIndexExchange {
         for request in requests {
             match request.origin {
                 ReadIndexOrigin::Local => {
-                    self.on_round_confirmed(request.request_id, index, term, member, env, queues);
+                    self.on_round_confirmed(
+                        (request.request_id, RoundTarget::Local),
+                        index,
+                        term,
+                        member,
+                        env,
+                        queues,
+                    );
                 }
                 ReadIndexOrigin::Remote(node) => {
                     env.counters.barriers_served.increment();
@@ -313,29 +331,53 @@ impl ReadIndexExchange {
     /// Releases the reads whose read index is now applied.
     pub(super) fn on_applied(&mut self, member: &RaftMember, env: &Environment) {
         complete_reads(self.gate.on_applied(member.applied_index()), member, env);
+        self.request_entries_ms.take_if(|_| !self.gate.is_awaiting_apply());
     }
 
-    /// Expires queued requests, the round in flight and waiting reads, and schedules a turn if a new round is
-    /// due.
-    pub(super) fn tick(
-        &mut self,
-        member: &RaftMember,
-        env: &Environment,
-        outbox: &mut Outbox,
-        queues: &mut WorkQueues,
-    ) {
+    /// Rejects the queued ReadIndex requests that have expired.
+    pub(super) fn tick_queue(&mut self, member: &RaftMember, env: &Environment, outbox: &mut Outbox) {
         for request in self.queue.take_expired(env.now_ms) {
             reject_request(request, ReadIndexOutcome::NotReady, member, env, outbox);
         }
-        let (expired, round_timed_out) = self.gate.on_tick(env.now_ms, member.leader().is_some());
-        if round_timed_out {
+    }
+
+    /// Expires waiting reads, their wait for statuses and the round in flight, and schedules a turn if a new round
+    /// is due.
+    pub(super) fn tick_gate(
+        &mut self,
+        contact: LeaderContact,
+        member: &mut RaftMember,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        self.clamp_deadlines(env);
+        complete_reads(self.gate.take_expired(env.now_ms, contact, GateSender::is_closed), member, env);
+        for ticket in self.gate.overdue_tickets(env.now_ms) {
+            self.fall_back(ticket, member, env, queues);
+        }
+        if self.gate.time_out_round(env.now_ms) {
             env.counters.read_gate_retries.increment();
             tracing::debug!(target: "chronik_raft::read_index", key = ?member.key(), "round timed out");
         }
-        complete_reads(expired, member, env);
         if self.gate.should_start_round(env.now_ms) {
             member.mark_dirty(queues);
         }
+    }
+
+    /// Whether reads have been waiting for entries since the previous tick, and these were not requested within
+    /// the last round timeout.
+    pub(super) fn should_request_entries(&mut self, env: &Environment) -> bool {
+        let is_due = self.request_entries_ms.is_some_and(|due_ms| due_ms <= env.now_ms);
+        self.request_entries_ms = match self.request_entries_ms {
+            _ if !self.gate.is_awaiting_apply() => None,
+            _ if is_due => Some(env.now_ms + env.config.round_trip_timeout_ms()),
+            due_ms => due_ms.or(Some(env.now_ms)),
+        };
+        is_due && self.gate.is_awaiting_apply()
+    }
+
+    fn clamp_deadlines(&mut self, env: &Environment) {
+        self.gate.clamp_deadlines(env.now_ms + env.config.gate_cap_ms.min(limits::READ_INDEX_WAIT_MS_MAX));
     }
 
     /// Fails all reads that wait in the gate.
@@ -355,6 +397,11 @@ impl ReadIndexExchange {
             reject_request(request, ReadIndexOutcome::NotLeader { hint }, member, env, outbox);
         }
     }
+}
+
+/// Returns the index up to which reads may pass: the applied index, unless a mutant is active.
+fn reached_index(member: &RaftMember) -> Index {
+    if is_injected(Mutant::CommittedNotApplied) { member.commit_index() } else { member.applied_index() }
 }
 
 /// Whether a mutant (injected bug) lets reads skip the gate on this replica.
@@ -428,10 +475,10 @@ fn complete_read(
             );
             env.counters.read_gate_passes.increment();
         }
-        Err(GateErrorKind::Behind | GateErrorKind::NoLeader) => {
+        Err(GateErrorKind::Behind | GateErrorKind::NoLeader) if !sender.is_closed() => {
             env.counters.read_gate_timeouts.increment();
         }
-        Err(GateErrorKind::Removed | GateErrorKind::Stopped) => {}
+        Err(_) => {}
     }
     // The result is discarded if the caller no longer waits.
     let _ = sender.send(outcome.map_err(|kind| GateError { kind, leader: member.leader() }));

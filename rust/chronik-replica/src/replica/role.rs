@@ -56,7 +56,7 @@ impl Replica {
             self.member.on_leader_known();
         }
         self.member.wake_up(&shared.env, &mut shared.queues);
-        self.wake_parked_fetches();
+        shared.env.board.wake_watches(self.key());
     }
 
     fn begin_leadership(&mut self, env: &Environment) {

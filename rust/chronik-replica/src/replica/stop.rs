@@ -72,7 +72,7 @@ impl Replica {
         read_index.fail_all_reads(gate_error, member, env);
         read_index.reject_all_requests(hint, member, env, outbox);
         appends.fail_all(queued_error, &state.producers, env);
-        self.wake_parked_fetches();
+        env.board.wake_watches(self.key());
     }
 
     /// Handles this replica's removal from the group: fails the waiting reads, so that clients retry
@@ -87,6 +87,6 @@ impl Replica {
             // new leader.
             member.forget_leader(env);
         }
-        self.wake_parked_fetches();
+        env.board.wake_watches(self.key());
     }
 }

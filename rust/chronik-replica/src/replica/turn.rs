@@ -8,7 +8,8 @@
 //!    ReadIndex results from an old leadership cannot release a read.
 //! 3. Start a ReadIndex round and open a read context, if reads are waiting (see `read_index`).
 //! 4. Propose the queued batches, the control entries and at most one membership change.
-//! 5. Take a `Ready` from Raft, and respond to the ReadIndex requests that it confirms.
+//! 5. Take a `Ready` from Raft, publish the status (see `status`), and respond to the ReadIndex requests that
+//!    the `Ready` confirms.
 //! 6. Send the leader's messages. They need not wait for the local sync, so the followers write in parallel
 //!    with the leader. Raft counts the leader's own copy only once it is persisted.
 //! 7. Write the snapshot, the entries and the hard state, and sync them or request a sync job. Votes and
@@ -61,8 +62,8 @@ impl Replica {
         if self.readies.is_stalled() || self.member.storage().has_postponed_read() {
             self.member.mark_dirty(&mut shared.queues);
         }
-        // Raft is paused until the stalled `Ready` is written. Only the timeouts of transfers, reads and
-        // appends continue to expire.
+        // Raft is paused until the stalled `Ready` is written. Only the timeouts of transfers, ReadIndex
+        // requests and appends continue to expire.
         if !self.readies.is_stalled() {
             // Without a leader, pause the election timer during a sync. A vote or vote request that waits for
             // the sync has not been sent yet, so no response is overdue.
@@ -77,7 +78,7 @@ impl Replica {
         }
         self.prefix_transfer.tick(&self.member, &shared.env, &mut shared.outbox);
         self.incoming_snapshot.tick(&self.member, &shared.env, &mut shared.outbox);
-        self.read_index.tick(&self.member, &shared.env, &mut shared.outbox, &mut shared.queues);
+        self.read_index.tick_queue(&self.member, &shared.env, &mut shared.outbox);
         self.appends.fail_expired(&self.member, &shared.env);
         self.tick_hibernation(&shared.env, &mut shared.queues);
     }
@@ -201,6 +202,10 @@ impl Replica {
         let mut ready = self.member.take_ready();
         if self.stop_if_unreadable(shared) {
             return;
+        }
+        // Other shards respond to status requests at any time, so this cannot wait for the end of the turn.
+        if !is_injected(Mutant::StatusPublishedLate) {
+            self.publish_status(&shared.env);
         }
         for state in ready.take_read_states() {
             self.read_index.on_read_state(

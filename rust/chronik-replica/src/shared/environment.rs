@@ -11,6 +11,7 @@ use chronik_wire::types::NodeId;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpaceMonitor;
+use crate::gate::{StatusBoard, UpdateSignal};
 use crate::ids::IdGenerator;
 use crate::limits;
 use crate::snapshot_transfer::TransferBudget;
@@ -52,6 +53,10 @@ pub(crate) struct Environment {
     pub(crate) snapshots_in: TransferBudget,
     /// The limits on what leaders send to lagging followers.
     pub(crate) throttle: Arc<ReplicationThrottle>,
+    /// The statuses of this node's replicas on all shards, and those of its peers.
+    pub(crate) board: Arc<StatusBoard>,
+    /// Set by the board when reads of this host may be decided.
+    pub(crate) status_signal: Arc<UpdateSignal>,
     /// The earliest time for the next log line about a limit.
     next_limit_log_ms: Cell<u64>,
     pub(crate) disk_space: DiskSpaceMonitor,
@@ -65,11 +70,14 @@ impl Environment {
         config: HostConfig,
         disk: Arc<dyn Disk>,
         counters: Arc<ReplicaCounters>,
+        status_signal: Arc<UpdateSignal>,
     ) -> Environment {
         let ids = IdGenerator::for_incarnation(config.incarnation);
         let mut disk_space = DiskSpaceMonitor::default();
         disk_space.measure_if_due(&*disk, config.disk_reserve_bytes, 0);
         Environment {
+            board: StatusBoard::new(config.incarnation),
+            status_signal,
             config,
             disk,
             counters,

@@ -14,6 +14,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 
 use crate::config::HostConfig;
 use crate::counters::ReplicaCounters;
+use crate::gate::UpdateSignal;
 use crate::message::ReplicaMessage;
 use turn_signal::TurnSignal;
 
@@ -37,17 +38,20 @@ impl Shared {
         counters: Arc<ReplicaCounters>,
         wake: Arc<dyn Fn() + Send + Sync>,
     ) -> Shared {
-        let signal = Arc::new(TurnSignal::new(wake));
+        let signal = Arc::new(TurnSignal::new(Arc::clone(&wake)));
         Shared {
-            env: Environment::new(config, disk, counters),
+            env: Environment::new(config, disk, counters, UpdateSignal::new(wake)),
             outbox: Outbox::new(Arc::clone(&signal)),
             queues: WorkQueues::new(signal),
         }
     }
 
-    /// Whether a replica is dirty or a message is waiting to be sent.
+    /// Whether a replica is dirty, a message is waiting to be sent, or reads may be decided.
     pub(crate) fn needs_turn(&self) -> bool {
-        !self.queues.dirty.is_empty() || self.outbox.has_messages()
+        !self.queues.dirty.is_empty()
+            || self.outbox.has_messages()
+            || self.queues.has_status_work
+            || self.env.status_signal.is_set()
     }
 
     /// Ends a turn and returns its outgoing messages. Wakes the I/O layer again if work is left.
@@ -57,8 +61,9 @@ impl Shared {
         messages
     }
 
-    /// Drops the queued work and the pending reports of a removed replica.
+    /// Drops the status, the queued work and the pending reports of a removed replica.
     pub(crate) fn forget_replica(&mut self, key: PartitionKey) {
+        self.env.board.publish(key, None, &[]);
         self.queues.forget_replica(key);
         self.outbox.drop_reports_of(key);
     }

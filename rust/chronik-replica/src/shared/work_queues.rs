@@ -19,6 +19,10 @@ pub(crate) struct WorkQueues {
     pub(crate) dirty: DirtyReplicas,
     /// The replicas that need ticks.
     pub(crate) awake: AwakeReplicas,
+    /// The replicas at which reads may be waiting. These reads need ticks even if the replica hibernates.
+    pub(crate) reading: BTreeSet<PartitionKey>,
+    /// Whether the next turn may have status requests or responses to send.
+    pub(crate) has_status_work: bool,
     /// The times of the most recent ticks, at most one election timeout's worth. Cleared when no replica is
     /// awake.
     recent_ticks_ms: VecDeque<u64>,
@@ -44,6 +48,8 @@ impl WorkQueues {
         WorkQueues {
             dirty: DirtyReplicas::new(),
             awake: AwakeReplicas::default(),
+            reading: BTreeSet::new(),
+            has_status_work: false,
             recent_ticks_ms: VecDeque::new(),
             new_member_slots: NewMemberSlots::default(),
             catch_up: CatchUp::default(),
@@ -56,8 +62,12 @@ impl WorkQueues {
         }
     }
 
-    /// Records the time of a tick.
+    /// Records the time of a tick. One that only reads needed is ignored, because the pause before the next tick
+    /// must not be mistaken for overload.
     pub(crate) fn record_tick(&mut self, env: &Environment) {
+        if self.awake.is_empty() {
+            return;
+        }
         if self.recent_ticks_ms.len() >= env.config.election_ticks {
             self.recent_ticks_ms.pop_front();
         }
@@ -87,6 +97,18 @@ impl WorkQueues {
     /// Schedules the replica for a turn.
     pub(crate) fn mark_dirty(&mut self, key: PartitionKey) {
         self.dirty.insert(key);
+        self.signal.request_turn();
+    }
+
+    /// Starts the ticks for the reads of a replica. The turn lets the I/O layer notice that the host needs ticks.
+    pub(crate) fn add_reading(&mut self, key: PartitionKey) {
+        self.reading.insert(key);
+        self.request_statuses();
+    }
+
+    /// Schedules a turn that sends the status messages that are due.
+    pub(crate) fn request_statuses(&mut self) {
+        self.has_status_work = true;
         self.signal.request_turn();
     }
 

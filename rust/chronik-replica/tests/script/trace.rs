@@ -46,6 +46,19 @@ impl MessageFormatter {
                 };
                 format!("answer to {}: {outcome}", self.request_label(envelope.to, *request_id))
             }
+            ReplicaMessage::StatusRequest(request) => format!("status request {}", request.ticket.0),
+            ReplicaMessage::StatusResponse(response) => {
+                let status = match response.changes.first() {
+                    None if response.since > 0 => "unchanged".to_owned(),
+                    None | Some((_, None)) => "none".to_owned(),
+                    Some((_, Some(status))) => match status.commit {
+                        Some(commit) => format!("commit {commit}, term {}", status.term),
+                        None => format!("term {}", status.term),
+                    },
+                };
+                format!("status for request {}: {status}", response.ticket.0)
+            }
+            ReplicaMessage::ReadsFailed => "reads have failed".to_owned(),
             ReplicaMessage::SnapshotOffer { id, .. } => format!("offers the snapshot at {}", id.index),
             ReplicaMessage::SnapshotRequest { position, .. } => format!("requests the chunk at {position}"),
             ReplicaMessage::SnapshotChunk { position, .. } => format!("the chunk at {position}"),

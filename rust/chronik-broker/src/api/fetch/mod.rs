@@ -1,11 +1,11 @@
-//! The parts of the fetch path: fetch sessions, the per-partition state machine and log read, long polling,
-//! leader hints and the choice of a preferred read replica.
+//! The parts of the fetch path that outlive a request or concern one partition: fetch sessions and their
+//! subscriptions, the per-partition state machine and log read, leader hints and the choice of a preferred read replica.
 //!
 //! The header of `handlers::fetch` explains how they work together.
 
 pub(crate) mod leader_hint;
-pub(crate) mod parked;
 pub(crate) mod partition;
-mod preferred_replica;
+pub(crate) mod preferred_replica;
 pub(crate) mod progress;
 pub(crate) mod session;
+pub(crate) mod subscription;

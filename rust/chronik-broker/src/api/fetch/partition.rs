@@ -7,18 +7,19 @@
 //! 2. The handler waits until the gate opens.
 //! 3. [`read_partition`] takes one [`ReadView`] of the replica and builds the result from it, so that the records, the
 //!    watermarks and the leader epoch are consistent with each other. If the gate fails,
-//!    [`serve_after_gate_failure`] builds the result instead.
+//!    [`result_after_gate_failure`] builds the result instead.
 //!
 //! Checks that a lagging replica could get wrong, such as OFFSET_OUT_OF_RANGE and UNKNOWN_LEADER_EPOCH,
 //! belong to step 3.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_metadata::ReadConsistency;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{GateError, GatePass, Host, Index, ReadError, ReadView, Role};
+use chronik_replica::{
+    GateDeadline, GateError, GateErrorKind, GatePass, Host, Index, ReadError, ReadView, Role, Ticket,
+};
 use chronik_wire::batch::{BatchHeader, assert_batches_in_range};
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
@@ -27,7 +28,7 @@ use chronik_wire::messages::fetch::{AbortedTransaction, EpochEndOffset, FetchPar
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
-use crate::api::fetch::preferred_replica::select_preferred_replica;
+use super::preferred_replica::{RackInfo, followers_in_rack, select_preferred_replica};
 use crate::shard::errors;
 
 /// A requested partition that was found in the metadata.
@@ -38,8 +39,28 @@ pub(crate) struct FetchTarget {
     pub(crate) consistency: ReadConsistency,
 }
 
+/// The admission of a partition. It permits a read once the partition has passed the read gate, or if it does not
+/// need to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReadPermit {
+    pub(crate) target: FetchTarget,
+    /// The replica's role at admission. The read fails if the role has changed since.
+    pub(crate) role: Role,
+    /// The Raft index at which the read gate opened, or `None` if the gate has not been passed.
+    pub(crate) gate_index: Option<Index>,
+    /// Whether the consumer has a follower in its rack, to which a later request may be redirected.
+    pub(crate) may_redirect: bool,
+}
+
+impl ReadPermit {
+    /// Whether the topic's read consistency requires confirmation at the end of the log.
+    pub(crate) fn needs_confirmation(&self) -> bool {
+        self.target.consistency != ReadConsistency::Local
+    }
+}
+
 /// The options that all partitions of one request share.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct ReadOptions {
     /// The API version of the request.
     pub(crate) version: i16,
@@ -58,26 +79,22 @@ pub(crate) struct FetchSpec {
     target: FetchTarget,
     request: FetchPartition,
     options: ReadOptions,
-    /// The Raft index at which the read gate opened, or zero if the gate has not been passed.
-    gate_index: Index,
 }
 
 impl FetchSpec {
-    /// Creates the spec of a read that has not passed the read gate.
     pub(crate) fn new(target: FetchTarget, request: &FetchPartition, options: &ReadOptions) -> FetchSpec {
-        FetchSpec { target, request: request.clone(), options: options.clone(), gate_index: Index::ZERO }
+        FetchSpec { target, request: request.clone(), options: options.clone() }
     }
 
-    /// Returns the spec with the index at which the read gate opened.
-    pub(crate) fn with_gate_index(self, gate_index: Index) -> FetchSpec {
-        FetchSpec { gate_index, ..self }
+    pub(crate) fn request(&self) -> &FetchPartition {
+        &self.request
     }
 }
 
 /// How many bytes of records one read may return.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReadLimit {
-    max_bytes: usize,
+    pub(crate) max_bytes: usize,
     /// Return the first batch even if it exceeds `max_bytes`, so that the consumer makes progress (KIP-74).
     at_least_one: bool,
 }
@@ -94,26 +111,15 @@ impl ReadLimit {
     }
 }
 
-/// The rack ids from which a preferred read replica is chosen (KIP-392).
-#[derive(Debug)]
-pub(crate) struct RackInfo {
-    /// The `rack_id` of the Fetch request.
-    pub(crate) client_rack: String,
-    /// This node's `broker.rack`.
-    pub(crate) local_rack: Option<String>,
-    /// The rack of each live node that has one.
-    pub(crate) live_node_racks: BTreeMap<NodeId, String>,
-}
-
 /// The result of [`admit`] for one partition.
 #[derive(Debug)]
 pub(crate) enum Admission {
     /// The partition's result is already known: an error, or a redirect to a preferred read replica.
     Finished(Box<PartitionData>),
     /// The topic's read consistency allows this read to skip the read gate.
-    Ungated(Role),
+    Ungated(ReadPermit),
     /// The read has entered the read gate. The receiver delivers the gate's result.
-    Gated(Role, oneshot::Receiver<Result<GatePass, GateError>>),
+    Gated(ReadPermit, oneshot::Receiver<Result<GatePass, GateError>>),
 }
 
 /// The result of reading one partition.
@@ -122,6 +128,57 @@ pub(crate) struct PartitionReadResult {
     pub(crate) data: PartitionData,
     /// Whether the result ends the long poll, as an error or a diverging epoch does.
     pub(crate) is_final: bool,
+    /// Whether the log has no records that the consumer may read at its fetch offset.
+    pub(crate) is_at_end: bool,
+}
+
+impl PartitionReadResult {
+    /// Drops the batches that exceed a limit which is lower than the one of the read.
+    pub(crate) fn cut_to(mut self, limit: ReadLimit) -> PartitionReadResult {
+        if self.data.records.len() > limit.max_bytes {
+            let mut kept = Records::EMPTY;
+            for batch in self.data.records.chunks() {
+                if kept.len() + batch.len() > limit.max_bytes && !(kept.is_empty() && limit.at_least_one) {
+                    break;
+                }
+                kept.push(batch.clone());
+            }
+            let end = end_offset_of(kept.chunks()).unwrap_or(Offset::ZERO);
+            self.data
+                .aborted_transactions
+                .iter_mut()
+                .for_each(|list| list.retain(|aborted| aborted.first_offset < end.0));
+            self.data.records = kept;
+        }
+        self
+    }
+}
+
+/// The offsets that every successful result reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Watermarks {
+    high_watermark: i64,
+    last_stable_offset: i64,
+    log_start_offset: i64,
+}
+
+impl Watermarks {
+    pub(crate) fn of(data: &PartitionData) -> Watermarks {
+        let PartitionData { high_watermark, last_stable_offset, log_start_offset, .. } = *data;
+        Watermarks { high_watermark, last_stable_offset, log_start_offset }
+    }
+
+    /// Builds a successful result without records.
+    pub(crate) fn to_data(self, partition: i32, options: &ReadOptions) -> PartitionData {
+        PartitionData {
+            partition_index: partition,
+            high_watermark: self.high_watermark,
+            last_stable_offset: self.last_stable_offset,
+            log_start_offset: self.log_start_offset,
+            aborted_transactions: options.committed_only.then(Vec::new),
+            ..PartitionData::default()
+        }
+    }
 }
 
 /// Decides whether a fetch is rejected, redirected, served immediately or must wait, and enters the read gate
@@ -129,7 +186,7 @@ pub(crate) struct PartitionReadResult {
 ///
 /// Only checks that do not depend on the end of the log are made here, because the replica may still be
 /// behind.
-pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) -> Admission {
+pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, ticket: Ticket, deadline: GateDeadline) -> Admission {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
         Err(error) => {
@@ -140,10 +197,15 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
             )));
         }
     };
-    if let Some(code) = find_rejection(spec, &view, view.role) {
+    let may_redirect =
+        spec.options.racks.as_ref().is_some_and(|racks| followers_in_rack(&view, racks).next().is_some());
+    let permit = ReadPermit { target: spec.target, role: view.role, gate_index: None, may_redirect };
+    if let Some(code) = find_rejection(spec, &view, permit) {
         return Admission::Finished(Box::new(error_with_leader_hint(spec, code, Some(&view))));
     }
-    if let Some(replica) = find_preferred_replica(spec, &view) {
+    if let Some(replica) =
+        spec.options.racks.as_ref().and_then(|racks| select_preferred_replica(&view, racks))
+    {
         return Admission::Finished(Box::new(redirect_data(spec.request.partition, replica)));
     }
     if is_injected(Mutant::OutOfRangeWhenBehind) && spec.request.fetch_offset > view.high_watermark.0 {
@@ -157,58 +219,61 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, gate_deadline_ms: u64) ->
     let mut needs_gate = match spec.target.consistency {
         ReadConsistency::Linearizable => true,
         ReadConsistency::Tail => is_at_end,
-        ReadConsistency::Local => false,
+        // The offset may be committed although this replica lacks it. OFFSET_OUT_OF_RANGE would make the consumer
+        // reset its position and skip records.
+        ReadConsistency::Local => {
+            spec.request.fetch_offset > view.high_watermark.0 && !is_injected(Mutant::LocalOutOfRangeUngated)
+        }
     };
     if is_injected(Mutant::CommittedReadsUngated) && spec.options.committed_only {
         needs_gate = false;
     }
     if needs_gate {
-        Admission::Gated(view.role, host.enter_gate(spec.target.key, gate_deadline_ms))
+        Admission::Gated(permit, host.enter_gate_with_ticket(spec.target.key, ticket, deadline))
     } else {
-        Admission::Ungated(view.role)
+        Admission::Ungated(permit)
     }
 }
 
-/// Builds the result of a fetch that did not pass the read gate.
+/// Builds the result of a fetch that did not pass the read gate: an error, or a redirect if `redirect_to` is set.
+/// Returns `None` if the partition can be read nevertheless.
 ///
 /// The result is never an empty success, which the consumer would interpret as having reached the end of the
 /// log.
-pub(crate) fn serve_after_gate_failure(
+pub(crate) fn result_after_gate_failure(
     host: &mut Host,
     spec: &FetchSpec,
-    error: &GateError,
-    role: Role,
-    limit: ReadLimit,
-) -> PartitionReadResult {
-    if spec.target.consistency == ReadConsistency::Tail {
-        // With `tail` consistency, records that are already applied may be served without passing the gate.
-        let result = read_partition(host, spec, role, limit);
-        if !result.data.records.is_empty() {
-            return result;
-        }
-    }
+    error: GateErrorKind,
+    redirect_to: Option<NodeId>,
+) -> Option<PartitionData> {
     let view = host.view(spec.target.key).ok();
+    // The weaker modes may serve the records that have been applied in the meantime.
+    let has_records =
+        view.as_ref().is_some_and(|view| spec.request.fetch_offset < visible_end_offset(spec, view).0);
+    if has_records && spec.target.consistency != ReadConsistency::Linearizable {
+        return None;
+    }
     if is_injected(Mutant::EmptyOnTimeout)
         && let Some(view) = &view
     {
-        return final_result(data_with_watermarks(spec, view));
+        return Some(data_with_watermarks(spec, view));
     }
-    let mut data = error_with_leader_hint(
+    if let Some(leader) = redirect_to {
+        host.report_failed_read(spec.target.key);
+        return Some(redirect_data(spec.request.partition, leader));
+    }
+    Some(error_with_leader_hint(
         spec,
-        errors::from_fetch_gate_error(error.kind, spec.options.version),
+        errors::from_fetch_gate_error(error, spec.options.version),
         view.as_ref(),
-    );
-    if let Some(leader) = error.leader {
-        data.current_leader.leader_id = leader.0;
-    }
-    PartitionReadResult { data, is_final: true }
+    ))
 }
 
 /// Reads the partition and builds its result from a single [`ReadView`] of the replica.
 pub(crate) fn read_partition(
     host: &mut Host,
     spec: &FetchSpec,
-    role_at_admission: Role,
+    permit: ReadPermit,
     limit: ReadLimit,
 ) -> PartitionReadResult {
     let view = match host.view(spec.target.key) {
@@ -217,7 +282,7 @@ pub(crate) fn read_partition(
             return final_result(error_with_leader_hint(spec, errors::from_replica_error(&error), None));
         }
     };
-    if let Some(code) = find_rejection(spec, &view, role_at_admission) {
+    if let Some(code) = find_rejection(spec, &view, permit) {
         return final_result(error_with_leader_hint(spec, code, Some(&view)));
     }
     if spec.request.current_leader_epoch > view.leader_epoch.0 {
@@ -266,7 +331,7 @@ pub(crate) fn read_partition(
             }
         }
     }
-    PartitionReadResult { data, is_final: false }
+    PartitionReadResult { data, is_final: false, is_at_end: from >= end }
 }
 
 /// Builds an error result. Its watermarks are -1, because clients would treat any other value as the current
@@ -289,12 +354,12 @@ fn error_with_leader_hint(spec: &FetchSpec, code: ErrorCode, view: Option<&ReadV
 }
 
 fn final_result(data: PartitionData) -> PartitionReadResult {
-    PartitionReadResult { data, is_final: true }
+    PartitionReadResult { data, is_final: true, is_at_end: false }
 }
 
 /// Returns the error code if this replica must not serve the fetch. It is checked at admission and again
 /// before every read, because the replica can stop or change its role or epoch while the request waits.
-fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_admission: Role) -> Option<ErrorCode> {
+fn find_rejection(spec: &FetchSpec, view: &ReadView, permit: ReadPermit) -> Option<ErrorCode> {
     if view.stopped {
         return Some(ErrorCode::KAFKA_STORAGE_ERROR);
     }
@@ -305,22 +370,15 @@ fn find_rejection(spec: &FetchSpec, view: &ReadView, role_at_admission: Role) ->
     if client_epoch != LeaderEpoch::NONE.0 && client_epoch < view.leader_epoch.0 {
         return Some(ErrorCode::FENCED_LEADER_EPOCH);
     }
-    if view.role != role_at_admission {
+    if view.role != permit.role {
         return Some(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     }
-    errors::check_gate_index_applied(spec.gate_index, view).err()
-}
-
-fn find_preferred_replica(spec: &FetchSpec, view: &ReadView) -> Option<NodeId> {
-    let racks = spec.options.racks.as_ref()?;
-    select_preferred_replica(view, &racks.client_rack, racks.local_rack.as_deref(), |node| {
-        racks.live_node_racks.get(&node).cloned()
-    })
+    errors::check_gate_index_applied(permit.gate_index.unwrap_or_default(), view).err()
 }
 
 /// Builds a result that redirects the client to `replica` through `preferred_read_replica`. It has no records
 /// and no watermarks, so it does not need to pass the read gate.
-pub(crate) fn redirect_data(partition: i32, replica: NodeId) -> PartitionData {
+fn redirect_data(partition: i32, replica: NodeId) -> PartitionData {
     PartitionData {
         partition_index: partition,
         preferred_read_replica: replica.0,
@@ -335,14 +393,12 @@ fn visible_end_offset(spec: &FetchSpec, view: &ReadView) -> Offset {
 
 /// Builds a successful result with the watermarks and log start offset of `view`, and no records yet.
 fn data_with_watermarks(spec: &FetchSpec, view: &ReadView) -> PartitionData {
-    PartitionData {
-        partition_index: spec.request.partition,
+    let watermarks = Watermarks {
         high_watermark: view.high_watermark.0,
         last_stable_offset: view.last_stable_offset.0,
         log_start_offset: view.log_start.0,
-        aborted_transactions: spec.options.committed_only.then(Vec::new),
-        ..PartitionData::default()
-    }
+    };
+    watermarks.to_data(spec.request.partition, &spec.options)
 }
 
 /// Returns the aborted transactions that overlap `batches`. A `read_committed` consumer uses them to skip
@@ -353,13 +409,17 @@ fn aborted_transactions_in(
     from: Offset,
     batches: &[Bytes],
 ) -> Result<Vec<AbortedTransaction>, ReadError> {
-    let end = batches.last().and_then(|last| BatchHeader::parse(last).ok()).map(|last| last.next_offset());
-    let aborted = end.map_or(Ok(Vec::new()), |end| host.aborted_transactions(key, from, end))?;
+    let aborted =
+        end_offset_of(batches).map_or(Ok(Vec::new()), |end| host.aborted_transactions(key, from, end))?;
     let to_wire = |aborted: chronik_replica::AbortedTransaction| AbortedTransaction {
         producer_id: aborted.producer,
         first_offset: aborted.first_offset.0,
     };
     Ok(aborted.into_iter().map(to_wire).collect())
+}
+
+fn end_offset_of(batches: &[Bytes]) -> Option<Offset> {
+    batches.last().and_then(|last| BatchHeader::parse(last).ok()).map(|last| last.next_offset())
 }
 
 /// Returns the epoch and end offset at which the client's view of the log diverges from this log (KIP-595).

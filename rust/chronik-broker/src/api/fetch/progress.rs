@@ -9,20 +9,21 @@
 //! ```
 //!
 //! Every state can end in `Done`. Records are read in `Readable`, so a read that needs the gate cannot skip it. The
-//! transitions are here and do not wait; `handlers/fetch` does the waiting and calls the replicas.
+//! transitions are here and do not wait; `ActiveFetch` does the waiting and calls the replicas.
 
 use std::future::Future;
 use std::pin::Pin;
+use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use chronik_replica::{GateError, GateErrorKind, GatePass, Index, Role};
+use chronik_replica::{GateError, GateErrorKind, GatePass, Role};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, PartitionData};
 use chronik_wire::types::PartitionKey;
 use tokio::sync::oneshot;
 
-use crate::api::fetch::partition::{Admission, FetchTarget, PartitionReadResult, error_data};
+use crate::api::fetch::partition::{Admission, FetchTarget, PartitionReadResult, ReadPermit, error_data};
 
 /// The progress of one partition within a Fetch request.
 pub(crate) enum FetchState {
@@ -31,9 +32,9 @@ pub(crate) enum FetchState {
     /// The partition exists. Its replica has not seen the request yet.
     Resolved(FetchTarget),
     /// Waiting at the replica's read gate.
-    Gated { target: FetchTarget, role: Role, gate: oneshot::Receiver<Result<GatePass, GateError>> },
+    Gated { permit: ReadPermit, gate: oneshot::Receiver<Result<GatePass, GateError>> },
     /// The read gate did not open. The response has yet to be built.
-    GateFailed { target: FetchTarget, role: Role, error: GateError },
+    GateFailed { permit: ReadPermit, error: GateErrorKind },
     /// The log is to be read, for the first time or because it may have changed.
     Readable(ReadPermit),
     /// The log has been read. A long poll may read it again and replace the result.
@@ -42,21 +43,9 @@ pub(crate) enum FetchState {
     Done,
 }
 
-/// Permission to read a partition: it has passed the read gate, or does not need to.
-#[derive(Clone, Copy)]
-pub(crate) struct ReadPermit {
-    pub(crate) target: FetchTarget,
-    /// The replica's role at admission. The read fails if the role has changed since.
-    pub(crate) role: Role,
-    /// The Raft index at which the read gate opened, or zero if no gate was needed.
-    pub(crate) gate_index: Index,
-}
-
 /// Details of a partition's fetch for the log line and the counters. The response does not depend on them.
 #[derive(Default)]
 pub(crate) struct FetchDiagnostics {
-    /// `None` if the partition was never resolved.
-    pub(crate) key: Option<PartitionKey>,
     /// The replica's role, once its gate has responded or its log has been read.
     pub(crate) role: Option<Role>,
     /// Whether the replica had to apply more entries before its gate opened.
@@ -65,18 +54,30 @@ pub(crate) struct FetchDiagnostics {
 
 /// One partition of a Fetch request, and its part of the response so far.
 pub(crate) struct PartitionFetch {
-    pub(crate) topic: TopicNameOrId,
+    pub(crate) topic: Rc<TopicNameOrId>,
     pub(crate) request: FetchPartition,
+    /// The position in the order of the response.
+    pub(crate) rank: u64,
     pub(crate) result: PartitionData,
+    /// `None` until the partition is resolved.
+    key: Option<PartitionKey>,
     state: FetchState,
+    /// Whether the last read found the fetch offset at the end of the log.
+    is_at_end: bool,
+    /// Whether the replica or a status of its group has changed since the partition was admitted.
+    has_changed: bool,
     diagnostics: FetchDiagnostics,
 }
 
 impl PartitionFetch {
-    pub(crate) fn new(topic: TopicNameOrId, request: FetchPartition) -> PartitionFetch {
+    pub(crate) fn new(topic: Rc<TopicNameOrId>, request: FetchPartition, rank: u64) -> PartitionFetch {
         PartitionFetch {
             topic,
             request,
+            rank,
+            key: None,
+            is_at_end: false,
+            has_changed: false,
             result: PartitionData::default(),
             state: FetchState::Unresolved,
             diagnostics: FetchDiagnostics::default(),
@@ -95,6 +96,10 @@ impl PartitionFetch {
         matches!(self.state, FetchState::Unresolved)
     }
 
+    pub(crate) fn is_resolved(&self) -> bool {
+        matches!(self.state, FetchState::Resolved(_))
+    }
+
     pub(crate) fn is_waiting_at_gate(&self) -> bool {
         matches!(self.state, FetchState::Gated { .. })
     }
@@ -103,12 +108,16 @@ impl PartitionFetch {
         matches!(self.state, FetchState::Done)
     }
 
-    /// Returns the partition's key if its log has been read and a long poll can wait for it to change.
-    pub(crate) fn long_poll_key(&self) -> Option<PartitionKey> {
-        match self.state {
-            FetchState::Served(permit) => Some(permit.target.key),
-            _ => None,
-        }
+    pub(crate) fn key(&self) -> Option<PartitionKey> {
+        self.key
+    }
+
+    /// Returns the permit if the next request gets the same empty result, provided that nothing changes and the
+    /// partition is confirmed again.
+    pub(crate) fn quiet_permit(&self) -> Option<ReadPermit> {
+        let FetchState::Served(permit) = self.state else { return None };
+        let is_confirmed = permit.gate_index.is_some() || !permit.needs_confirmation();
+        (is_confirmed && self.is_at_end && !self.has_changed && !permit.may_redirect).then_some(permit)
     }
 
     /// Returns the size of the records in the result, in bytes.
@@ -118,47 +127,69 @@ impl PartitionFetch {
 
     /// Moves from `Unresolved` to `Resolved`.
     pub(crate) fn on_resolved(&mut self, target: FetchTarget) {
-        self.diagnostics.key = Some(target.key);
+        self.key = Some(target.key);
         self.state = FetchState::Resolved(target);
     }
 
     /// Moves from `Resolved` to `Gated`, `Readable` or `Done`, according to the replica's admission result.
-    pub(crate) fn on_admission(&mut self, target: FetchTarget, admission: Admission) {
+    pub(crate) fn on_admission(&mut self, admission: Admission) {
         match admission {
             Admission::Finished(data) => self.finish(*data),
-            Admission::Ungated(role) => self.skip_gate(target, role),
-            Admission::Gated(role, gate) => self.state = FetchState::Gated { target, role, gate },
+            Admission::Ungated(permit) => self.state = FetchState::Readable(permit),
+            Admission::Gated(permit, gate) => self.state = FetchState::Gated { permit, gate },
         }
     }
 
-    /// Moves to `Readable` without passing the read gate.
-    pub(crate) fn skip_gate(&mut self, target: FetchTarget, role: Role) {
-        self.state = FetchState::Readable(ReadPermit { target, role, gate_index: Index::ZERO });
+    /// Moves a quiet partition, which has been confirmed together with the others, to `Readable`.
+    pub(crate) fn resume(&mut self, permit: ReadPermit) {
+        self.key = Some(permit.target.key);
+        self.diagnostics.role = Some(permit.role);
+        self.state = FetchState::Readable(permit);
     }
 
-    /// Moves from `Gated` to `Readable` or `GateFailed` if the read gate has responded. Returns whether the
-    /// state changed.
+    /// Moves from `Gated` or `GateFailed` to `Readable` without passing the read gate.
+    pub(crate) fn skip_gate(&mut self) {
+        if let FetchState::Gated { permit, .. } | FetchState::GateFailed { permit, .. } = self.state {
+            self.state = FetchState::Readable(permit);
+        }
+    }
+
+    /// Moves from `Gated` to `Readable` or `GateFailed` if the read gate has responded. Returns false if the
+    /// partition is still `Gated`.
     pub(crate) fn poll_gate(&mut self, task: &mut Context<'_>) -> bool {
-        let FetchState::Gated { target, role, ref mut gate } = self.state else { return false };
+        let FetchState::Gated { permit, ref mut gate } = self.state else { return true };
         let Poll::Ready(reply) = Pin::new(gate).poll(task) else { return false };
-        // The channel closes without a reply when the replica is removed.
-        let removed = GateError { kind: GateErrorKind::Removed, leader: None };
-        self.diagnostics.role = Some(role);
-        self.state = match reply.unwrap_or(Err(removed)) {
-            Ok(pass) => {
+        self.diagnostics.role = Some(permit.role);
+        self.state = match reply {
+            Ok(Ok(pass)) => {
                 self.diagnostics.gate_waited = pass.waited;
-                FetchState::Readable(ReadPermit { target, role, gate_index: pass.index })
+                FetchState::Readable(ReadPermit { gate_index: Some(pass.index), ..permit })
             }
-            Err(error) => FetchState::GateFailed { target, role, error },
+            Ok(Err(error)) => FetchState::GateFailed { permit, error: error.kind },
+            // The channel closes without a reply when the replica is removed.
+            Err(_) => FetchState::GateFailed { permit, error: GateErrorKind::Removed },
         };
         true
+    }
+
+    /// Moves from `Gated` to `GateFailed`; does nothing in other states.
+    pub(crate) fn give_up_at_gate(&mut self) {
+        if let FetchState::Gated { permit, .. } = self.state {
+            self.state = FetchState::GateFailed { permit, error: GateErrorKind::Behind };
+        }
+    }
+
+    /// Handles a change of the replica or of a status of its group.
+    pub(crate) fn on_changed(&mut self) {
+        self.has_changed = true;
+        self.mark_for_reread();
     }
 
     /// Stores the result of a read, and moves from `Readable` to `Served`, or to `Done` if the result is
     /// final.
     pub(crate) fn on_read(&mut self, permit: ReadPermit, result: PartitionReadResult) {
         self.diagnostics.role = Some(permit.role);
-        self.result = result.data;
+        (self.result, self.is_at_end) = (result.data, result.is_at_end);
         self.state = if result.is_final { FetchState::Done } else { FetchState::Served(permit) };
     }
 

@@ -21,7 +21,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
-use chronik_replica::{GateError, GatePass, Host, ReplicaError, Role};
+use chronik_replica::{GateError, GatePass, Host, ReplicaError, Role, Watch};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::delete_records::{
@@ -32,7 +32,6 @@ use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use tokio::sync::oneshot;
 
 use super::{Context, HandlerResult};
-use crate::api::fetch::parked::ParkedWaiter;
 use crate::limits;
 use crate::shard::internal_rpc::peer_requests::PeerRequest;
 use crate::shard::metadata::lookup::{PartitionLookupError, ResolvedPartition};
@@ -230,7 +229,8 @@ async fn wait_for_deletion(
             return low_watermark_from_response(response);
         }
     };
-    let parked = ParkedWaiter::new(broker.hosts.clone(), vec![key]).await;
+    let mut watch = Watch::new(&broker.node.statuses);
+    watch.add(key);
     loop {
         let view = broker.hosts.run_on_host(key, move |host| host.view(key)).await;
         let view =
@@ -241,7 +241,7 @@ async fn wait_for_deletion(
         if view.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        let woken = timeout_at(&*broker.runtime, deadline_ms, parked.waiter.wait_for_changes()).await;
+        let woken = timeout_at(&*broker.runtime, deadline_ms, watch.wait_for_changes()).await;
         woken.ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
     }
 }

@@ -1,8 +1,9 @@
 //! ListOffsets (key 2), versions 1-11.
 //!
-//! Any replica serves the request. Every lookup first passes the read gate and then uses one view of the
-//! replica's state. A lookup by timestamp returns the exact record, not just its batch, and ignores records
-//! below the log start offset.
+//! Any replica serves the request. A lookup first passes the read gate and then uses one view of the replica's state.
+//! With consistency `tail` or `local`, the log start offset needs no gate, so that a replica that is cut off can still
+//! serve its history. A lookup by timestamp returns the exact record, not just its batch, and ignores records below the
+//! log start offset.
 //!
 //! Special timestamps:
 //!
@@ -27,8 +28,9 @@
 use std::collections::{HashMap, HashSet};
 
 use chronik_log::FoundBatch;
+use chronik_metadata::ReadConsistency;
 use chronik_mutants::{Mutant, is_injected};
-use chronik_replica::{Host, Index};
+use chronik_replica::{GateDeadline, Host, Index};
 use chronik_wire::batch::{BatchView, find_first_record_since};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
@@ -79,9 +81,22 @@ pub(crate) async fn handle(
         .map(|(partition, _)| partition.clone())
         .collect();
     // Enter all read gates before awaiting any, so that they proceed concurrently.
-    let gates = context.broker.lookup.resolve_partitions(deadline_ms, &requested, |_, _, target| {
+    let broker = &context.broker;
+    let (ticket, deadline) = (broker.node.statuses.ticket(), GateDeadline::at(deadline_ms));
+    let timestamps: Vec<i64> = request
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .map(|requested| requested.timestamp)
+        .collect();
+    let gates = broker.lookup.resolve_partitions(deadline_ms, &requested, |position, image, target| {
         let key = target.key;
-        (key, context.broker.hosts.run_on_host(key, move |host| host.enter_gate(key, deadline_ms)))
+        let consistency =
+            broker.topic_configs.get(image, &target.topic, &broker.node.config).read_consistency;
+        let is_earliest = matches!(timestamps[position], EARLIEST_TIMESTAMP | EARLIEST_LOCAL_TIMESTAMP);
+        let needs_gate = consistency == ReadConsistency::Linearizable || !is_earliest;
+        let enter = move |host: &mut Host| host.enter_gate_with_ticket(key, ticket, deadline);
+        (key, needs_gate.then(|| broker.hosts.run_on_host(key, enter)))
     });
     let gates = gates.await;
     let mut gates = gates.into_iter();
@@ -122,7 +137,7 @@ type PendingGate = crate::state::hosts::HostReply<
 
 async fn read_after_gate(
     context: &Context,
-    (key, gate): (PartitionKey, PendingGate),
+    (key, gate): (PartitionKey, Option<PendingGate>),
     requested: &ListOffsetsPartition,
     committed_only: bool,
 ) -> Result<FoundOffset, ErrorCode> {
@@ -131,12 +146,12 @@ async fn read_after_gate(
     if version < min_version_for_timestamp(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
-    let gate = gate.await.map_err(|_| not_hosted)?;
-    let pass = if is_injected(Mutant::ListOffsetsUngated) {
-        Index::ZERO
-    } else {
-        let pass = gate.await.map_err(|_| not_hosted)?;
-        pass.map_err(|error| errors::from_list_offsets_gate_error(error.kind, version))?.index
+    let pass = match gate.filter(|_| !is_injected(Mutant::ListOffsetsUngated)) {
+        Some(gate) => {
+            let pass = gate.await.map_err(|_| not_hosted)?.await.map_err(|_| not_hosted)?;
+            pass.map_err(|error| errors::from_list_offsets_gate_error(error.kind, version))?.index
+        }
+        None => Index::ZERO,
     };
     let requested = requested.clone();
     context

@@ -7,7 +7,8 @@
 //!
 //! If the gate fails, the requested topics get LEADER_NOT_AVAILABLE, and the response lists the other brokers
 //! so that the client can try one of them. A request for all topics closes the connection instead, because
-//! the response has no field for that error.
+//! the response has no field for that error. A client of the pinned address has no other broker, so it is still sent
+//! the known topics with consistency `tail` or `local`, whose history this node can serve.
 //!
 //! Versions:
 //!
@@ -27,7 +28,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use chronik_metadata::Topic;
+use chronik_metadata::{ReadConsistency, Topic};
 use chronik_wire::api::ApiKey;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::{RequestedTopics, TopicNameOrId};
@@ -280,8 +281,15 @@ fn describe_requested_topic(
         RequestedTopic::Id(id) => (metadata.image.topic_by_id(*id), ErrorCode::UNKNOWN_TOPIC_ID),
         RequestedTopic::Invalid => (None, ErrorCode::INVALID_REQUEST),
     };
+    let allows_stale_reads = |topic| {
+        let broker = &context.broker;
+        let config = broker.topic_configs.get(&metadata.image, topic, &broker.node.config);
+        context.connection.pinned && config.read_consistency != ReadConsistency::Linearizable
+    };
     match found {
-        Some(topic) if metadata.has_passed_gate => describe_topic(context, request, metadata, topic),
+        Some(topic) if metadata.has_passed_gate || allows_stale_reads(topic) => {
+            describe_topic(context, request, metadata, topic)
+        }
         _ => {
             let code = if metadata.has_passed_gate { absent_code } else { ErrorCode::LEADER_NOT_AVAILABLE };
             topic_error(context, request, requested, code)

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use chronik_coordinator::share::{AcquireMode, AcquireRequest, AcquiredRange};
+use chronik_replica::{GateDeadline, Watch};
 use chronik_wire::codec::Records;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
@@ -34,7 +35,6 @@ use tokio::sync::{oneshot, watch};
 use super::share_acknowledge::submit_acknowledgements;
 use super::{Context, HandlerResult};
 use crate::api::admin::throttling::{charge_and_throttle, find_quota};
-use crate::api::fetch::parked::ParkedWaiter;
 use crate::api::share_groups::partitions::{confirm_leadership, leader_hints};
 use crate::limits;
 use crate::shard::share_groups::acknowledgements::PartitionAcknowledgements;
@@ -132,7 +132,9 @@ struct ActiveShareFetch {
     batch_records: i64,
     bytes_max: usize,
     quota: Option<Quota>,
-    gate_deadline_ms: u64,
+    gate_deadline: GateDeadline,
+    /// Until when a share-partition leader may take to respond.
+    acquire_deadline_ms: u64,
     long_poll_deadline_ms: u64,
 }
 
@@ -150,9 +152,6 @@ impl ActiveShareFetch {
         let strict =
             context.version >= RENEWALS_FROM && request.share_acquire_mode == ACQUIRE_MODE_RECORD_LIMIT;
         let long_poll_deadline_ms = wait_deadline_ms(context, request);
-        let gate_cap_ms = context.broker.node.config.gate_cap_ms;
-        let gate_ms =
-            (long_poll_deadline_ms - context.arrived_ms).max(limits::GATE_WAIT_MS_MIN).min(gate_cap_ms);
         ActiveShareFetch {
             context: context.clone(),
             member: member.clone(),
@@ -161,14 +160,18 @@ impl ActiveShareFetch {
             batch_records: request.batch_size.max(1).into(),
             bytes_max: bytes_max.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes),
             quota,
-            gate_deadline_ms: context.arrived_ms + gate_ms,
+            gate_deadline: context.fetch_gate_deadline(long_poll_deadline_ms - context.arrived_ms),
+            acquire_deadline_ms: long_poll_deadline_ms,
             long_poll_deadline_ms,
         }
     }
 
-    async fn run(self, partitions: Vec<SharePartitionId>) -> ShareFetchResult {
+    async fn run(mut self, partitions: Vec<SharePartitionId>) -> ShareFetchResult {
         let broker = &self.context.broker;
-        let led = confirm_leadership(&self.context, &partitions, self.gate_deadline_ms).await;
+        let led = confirm_leadership(&self.context, &partitions, self.gate_deadline).await;
+        // With distant followers, the gate may have taken the whole wait.
+        self.acquire_deadline_ms =
+            self.acquire_deadline_ms.max(broker.runtime.now_ms() + limits::GATE_WAIT_MS_MIN);
         let part = |(partition, led): (SharePartitionId, Result<_, ErrorCode>)| {
             let allowed =
                 self.context.permissions.authorize_topic_name_or_id(&TopicNameOrId::Id(partition.0));
@@ -214,7 +217,7 @@ impl ActiveShareFetch {
                 handle.inbox.send(message).await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
                 receiver.await.map_err(|_| ErrorCode::NOT_LEADER_OR_FOLLOWER)?
             };
-            let deadline_ms = self.gate_deadline_ms.max(self.long_poll_deadline_ms);
+            let deadline_ms = self.acquire_deadline_ms;
             match timeout_at(&*self.context.broker.runtime, deadline_ms, result).await {
                 Some(Ok(acquired)) => {
                     records += acquired.ranges.iter().map(record_count).sum::<i64>();
@@ -233,15 +236,14 @@ impl ActiveShareFetch {
     /// available when they are appended or released.
     async fn long_poll(&self, parts: &mut [SharePartitionFetch]) {
         let broker = &self.context.broker;
-        let keys: Vec<PartitionKey> =
-            parts.iter().filter_map(|part| part.leader.as_ref()).map(|(key, _)| *key).collect();
         if broker.runtime.now_ms() >= self.long_poll_deadline_ms {
             return;
         }
         increment(&broker.node.counters.share_fetches_parked);
-        let parked = ParkedWaiter::new(broker.hosts.clone(), keys).await;
+        let mut watch = Watch::new(&broker.node.statuses);
+        parts.iter().filter_map(|part| part.leader.as_ref()).for_each(|(key, _)| watch.add(*key));
         loop {
-            // Records may have arrived before the waiter was registered, so try first. Any later change wakes
+            // Records may have arrived before the watch began, so try first. Any later change wakes
             // the request.
             self.acquire_records(parts).await;
             if has_records_or_error(parts) {
@@ -252,7 +254,7 @@ impl ActiveShareFetch {
             let change = async {
                 tokio::select! {
                     biased;
-                    _ = parked.waiter.wait_for_changes() => {}
+                    _ = watch.wait_for_changes() => {}
                     () = released => {}
                 }
             };

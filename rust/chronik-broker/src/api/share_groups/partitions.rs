@@ -1,7 +1,7 @@
 //! Confirms at the read gate that this node leads the partitions of a share request, and builds leader hints
 //! for those that it does not lead.
 
-use chronik_replica::{GateError, GatePass, Role};
+use chronik_replica::{GateDeadline, GateError, GatePass, Role, Ticket};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::common::{LeaderIdAndEpoch, NodeEndpoint};
@@ -26,15 +26,16 @@ type EnteredGate = HostReply<Result<oneshot::Receiver<Result<GatePass, GateError
 pub(crate) async fn confirm_leadership(
     context: &Context,
     partitions: &[SessionPartition],
-    deadline_ms: u64,
+    deadline: GateDeadline,
 ) -> Vec<Result<(PartitionKey, LeaderEpoch), ErrorCode>> {
     let requested: Vec<(TopicNameOrId, i32)> =
         partitions.iter().map(|(topic, partition)| (TopicNameOrId::Id(*topic), *partition)).collect();
     let broker = &context.broker;
+    let ticket = broker.node.statuses.ticket();
     let enter = |_, _: &_, target: crate::shard::metadata::lookup::ResolvedPartition| {
-        (target.key, enter_gate(&broker.hosts, target.key, deadline_ms))
+        (target.key, enter_gate(&broker.hosts, target.key, ticket, deadline))
     };
-    let gates = broker.lookup.resolve_partitions(deadline_ms, &requested, enter).await;
+    let gates = broker.lookup.resolve_partitions(deadline.if_silent_ms, &requested, enter).await;
     let mut led = Vec::with_capacity(gates.len());
     for gate in gates {
         led.push(match gate {
@@ -79,13 +80,13 @@ pub(crate) fn leader_hints(
     )
 }
 
-fn enter_gate(hosts: &Hosts, key: PartitionKey, deadline_ms: u64) -> EnteredGate {
+fn enter_gate(hosts: &Hosts, key: PartitionKey, ticket: Ticket, deadline: GateDeadline) -> EnteredGate {
     hosts.run_on_host(key, move |host| {
         let view = host.view(key).map_err(|error| errors::from_replica_error(&error))?;
         if view.role != Role::Leader {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        Ok(host.enter_gate(key, deadline_ms))
+        Ok(host.enter_gate_with_ticket(key, ticket, deadline))
     })
 }
 

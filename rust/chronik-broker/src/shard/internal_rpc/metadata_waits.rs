@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use chronik_mutants::{Mutant, is_injected};
 use chronik_replica::GateError;
+use chronik_replica::{GateDeadline, Host};
 use chronik_wire::types::{NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 use tokio::sync::watch;
 
@@ -18,13 +19,21 @@ impl ControllerClient {
     /// Passes the read gate of the metadata group. Afterwards, the image contains every command that was
     /// acknowledged before this call.
     pub(crate) async fn pass_metadata_gate(&self, deadline_ms: u64) -> Result<(), MetadataGateError> {
+        self.pass_metadata_gate_by(GateDeadline::at(deadline_ms)).await
+    }
+
+    /// Like [`pass_metadata_gate`](Self::pass_metadata_gate), but can fail earlier on a node that is cut off.
+    pub(crate) async fn pass_metadata_gate_by(
+        &self,
+        deadline: GateDeadline,
+    ) -> Result<(), MetadataGateError> {
         if is_injected(Mutant::MetadataUngated) {
             return Ok(());
         }
-        let gate = self
-            .hosts
-            .run_on_host(PartitionKey::META, move |host| host.enter_gate(PartitionKey::META, deadline_ms))
-            .await?;
+        let enter = move |host: &mut Host| {
+            host.enter_gate_with_ticket(PartitionKey::META, host.status_board().ticket(), deadline)
+        };
+        let gate = self.hosts.run_on_host(PartitionKey::META, enter).await?;
         gate.await.map_err(|_| MetadataGateError::ShuttingDown)??;
         Ok(())
     }

@@ -139,15 +139,17 @@ impl RequestTrace {
     }
 
     /// Records the current result and the fetch offset of each partition of a Fetch. The messages are not
-    /// sufficient for this, because within a fetch session they omit unchanged partitions.
+    /// sufficient for this, because within a fetch session they omit unchanged partitions. `total` includes
+    /// the partitions that the caller leaves out.
     pub(crate) fn record_fetch_results<'p>(
         &self,
         image: &MetaImage,
         partitions: impl Iterator<Item = (&'p TopicNameOrId, i32, i64, &'p PartitionData)> + Clone,
+        total: usize,
     ) {
         self.update(|Request { details, .. }| {
             details.partitions.clear();
-            details.partitions_left_out = 0;
+            details.numbers.retain(|(name, _)| *name != "preferred_read_replica");
             // Partitions with records or an error come first, so that the others are omitted if the list is
             // full.
             let has_records_or_error =
@@ -158,6 +160,7 @@ impl RequestTrace {
             {
                 messages::record_fetched_partition(details, image, (topic, index, offset), data);
             }
+            details.partitions_left_out = total.saturating_sub(details.partitions.len());
         });
     }
 }

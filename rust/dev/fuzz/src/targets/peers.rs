@@ -5,7 +5,7 @@ use chronik_broker::{NodeMessage, PeerMessage};
 use chronik_metadata::unclean_election::{ReplicaStatus, RunningReplica, Survey};
 use chronik_replica::{
     Checkpoint, ChecksumComparison, Index, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
-    Term,
+    Term, gate,
 };
 use chronik_wire::types::{LeaderEpoch, NodeId, Offset, PartitionIndex, PartitionKey, TopicId};
 
@@ -88,7 +88,26 @@ pub fn seeds() -> Vec<Vec<u8>> {
         PrefixPosition { up_to: Offset(300), tombstones_below: Offset(7), file: 1, position: 1 << 20 };
     let snapshot = chronik_replica::SnapshotId { index: Index(9), length: 300, crc: 7 };
     let checkpoint = Checkpoint { index: Index(9), checksum: 77 };
+    let (incarnation, ticket, version) =
+        (7, gate::Ticket(300), gate::StatusVersion { incarnation: 8, number: 9 });
+    let status = gate::ReplicaStatus {
+        member: 1,
+        term: Term(2),
+        leader: 1,
+        voters: (1..=3).collect(),
+        commit: Some(Index(9)),
+        checkpoint: Some(checkpoint),
+    };
+    let changes = vec![(key, Some(status)), (key, None)];
     let replicas = [
+        ReplicaMessage::StatusRequest(gate::StatusRequest { incarnation, ticket, known: version }),
+        ReplicaMessage::StatusResponse(gate::StatusResponse {
+            incarnation,
+            ticket,
+            version,
+            since: 3,
+            changes,
+        }),
         ReplicaMessage::Checksum { term: Term(2), checkpoint, wants_reply: true },
         ReplicaMessage::ChecksumReply {
             term: Term(2),

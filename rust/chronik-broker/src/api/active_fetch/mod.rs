@@ -1,0 +1,299 @@
+//! A Fetch request in progress: which partitions it visits, their admission, and the long poll. Its waits at the
+//! read gate are in `gates`, its log reads in `reads`, and its response in `response`.
+
+mod gates;
+mod reads;
+mod response;
+
+use std::collections::HashSet;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chronik_replica::{GateDeadline, Host, Ticket};
+use chronik_wire::error_code::ErrorCode;
+use chronik_wire::messages::fetch::FetchRequest;
+use chronik_wire::types::PartitionKey;
+
+use crate::api::admin::throttling::find_quota;
+use crate::api::fetch::partition::{self, FetchSpec, FetchTarget, ReadOptions};
+use crate::api::fetch::preferred_replica::RackInfo;
+use crate::api::fetch::progress::{FetchState, PartitionFetch};
+use crate::api::fetch::subscription::{Basis, Subscription};
+use crate::api::request::Context;
+use crate::limits;
+use crate::shard::metadata::lookup::find_partition;
+use crate::state::counters::{add, increment};
+use crate::state::interception::faults::Faults;
+use crate::state::interception::subject::topic_name;
+use crate::state::quotas::{Quota, QuotaType};
+use crate::state::runtime::timeout_at;
+
+const RACK_FROM: i16 = 11;
+const READ_COMMITTED: i8 = 1;
+
+/// A Fetch request in progress.
+pub(crate) struct ActiveFetch {
+    pub(crate) context: Context,
+    subscription: Subscription,
+    /// The partitions that this request visits, in response order. The others are quiet.
+    partitions: Vec<PartitionFetch>,
+    options: ReadOptions,
+    quota: Option<Quota>,
+    max_bytes: usize,
+    min_bytes: usize,
+    ticket: Ticket,
+    gate_deadline: GateDeadline,
+    long_poll_deadline_ms: u64,
+}
+
+impl ActiveFetch {
+    pub(crate) fn new(context: Context, request: &FetchRequest, subscription: Subscription) -> ActiveFetch {
+        let broker = &context.broker;
+        let config = &broker.node.config;
+        let wait_ms = u64::try_from(request.max_wait_ms).unwrap_or(0).min(limits::FETCH_WAIT_MS_MAX);
+        let quota = find_quota(&context, QuotaType::Fetch);
+        // Limit the response to the quota's burst size. A larger one could throttle the client for longer
+        // than its request timeout.
+        let quota_bytes = quota.as_ref().map_or(limits::FETCH_RESPONSE_BYTES_MAX, Quota::burst_bytes);
+        let settings = broker.topic_configs.broker_settings(&broker.node.image(), config);
+        let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(settings.fetch_max_bytes);
+        let max_bytes = max_bytes.min(limits::FETCH_RESPONSE_BYTES_MAX).min(quota_bytes);
+        ActiveFetch {
+            subscription,
+            partitions: Vec::new(),
+            options: ReadOptions {
+                version: context.version,
+                committed_only: request.isolation_level == READ_COMMITTED,
+                fetch_from_followers: config.fetch_from_followers,
+                racks: rack_info_for_redirect(&context, &request.rack_id),
+            },
+            quota,
+            max_bytes,
+            min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(max_bytes),
+            ticket: broker.node.statuses.ticket(),
+            gate_deadline: context.fetch_gate_deadline(wait_ms),
+            long_poll_deadline_ms: context.arrived_ms + wait_ms,
+            context,
+        }
+    }
+
+    /// Ends the quiet state of all partitions if the metadata, the client or the options differ from those of the
+    /// previous request, or if a test injects errors.
+    pub(crate) fn check_basis(&mut self, faults: &Faults) {
+        let Context { broker, connection, permissions, .. } = &self.context;
+        self.subscription.set_basis(Basis {
+            image: Arc::downgrade(&broker.node.image()),
+            acl_image: permissions.acl_image(),
+            client: Arc::downgrade(&connection.auth),
+            options: self.options.clone(),
+        });
+        if faults.has_errors() {
+            self.subscription.end_quiet_where(|_| true);
+        }
+    }
+
+    /// Finds the pending and the changed partitions in this node's metadata, authorizes the client, and submits them
+    /// to their replicas.
+    pub(crate) async fn admit_changed_partitions(&mut self, faults: &Faults) {
+        let changed = self.subscription.changes().take_changes();
+        self.record_changes(&changed);
+        changed.into_iter().for_each(|key| self.subscription.end_quiet(key));
+        let pending = self.subscription.take_pending();
+        if pending.is_empty() {
+            return;
+        }
+        self.add_partitions(pending);
+        self.resolve_partitions();
+        self.inject_errors(faults, false);
+        self.fail_unauthorized_partitions();
+        self.submit_to_replicas().await;
+        self.retry_unresolved().await;
+    }
+
+    fn add_partitions(&mut self, partitions: Vec<PartitionFetch>) {
+        add(&self.context.broker.node.counters.fetch_partitions_visited, partitions.len());
+        self.partitions.extend(partitions);
+        self.partitions.sort_by_key(|part| part.rank);
+    }
+
+    /// Notifies the visited partitions among `changed`.
+    fn record_changes(&mut self, changed: &[PartitionKey]) {
+        if !changed.is_empty() && !self.partitions.is_empty() {
+            let changed: HashSet<&PartitionKey> = changed.iter().collect();
+            let is_changed =
+                |part: &&mut PartitionFetch| part.key().is_some_and(|key| changed.contains(&key));
+            self.partitions.iter_mut().filter(is_changed).for_each(PartitionFetch::on_changed);
+        }
+    }
+
+    /// Looks up the `Unresolved` partitions in the current metadata image.
+    fn resolve_partitions(&mut self) {
+        let broker = &self.context.broker;
+        let image = broker.node.image();
+        for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {
+            if let Some(found) = find_partition(&image, &part.topic, part.request.partition) {
+                let settings = broker.topic_configs.get(&image, &found.topic, &broker.node.config);
+                self.subscription.watch(part, found.key);
+                part.on_resolved(FetchTarget { key: found.key, consistency: settings.read_consistency });
+            }
+        }
+    }
+
+    /// Fails the partitions that the client may not read, before they are submitted.
+    fn fail_unauthorized_partitions(&mut self) {
+        let is_new =
+            |part: &&mut PartitionFetch| part.is_unresolved() || part.is_resolved() || part.is_done();
+        for part in self.partitions.iter_mut().filter(is_new) {
+            match self.context.permissions.authorize_topic_name_or_id(&part.topic) {
+                Ok(()) => {}
+                // The metadata may be stale: `retry_unresolved` authorizes this partition again.
+                Err(ErrorCode::UNKNOWN_TOPIC_ID) if part.is_unresolved() => {}
+                Err(code) => part.fail(code),
+            }
+        }
+    }
+
+    /// Submits the `Resolved` partitions to their replicas, where they enter the read gate if they need to.
+    async fn submit_to_replicas(&mut self) {
+        let (ticket, deadline) = (self.ticket, self.gate_deadline);
+        let select = |part: &PartitionFetch| match *part.state() {
+            FetchState::Resolved(target) => {
+                Some((target.key, FetchSpec::new(target, &part.request, &self.options)))
+            }
+            _ => None,
+        };
+        let specs = self.select_partitions(select);
+        let admit = move |host: &mut Host, spec| partition::admit(host, &spec, ticket, deadline);
+        for (position, admission) in self.context.broker.hosts.run_per_shard(specs, admit).await {
+            match admission {
+                Ok(admission) => self.partitions[position].on_admission(admission),
+                Err(_) => self.partitions[position].fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            }
+        }
+    }
+
+    /// Returns the position, the key and the task's input for each partition that `select` chooses.
+    fn select_partitions<T>(
+        &self,
+        select: impl Fn(&PartitionFetch) -> Option<(PartitionKey, T)>,
+    ) -> Vec<(usize, PartitionKey, T)> {
+        let select = |(position, part)| select(part).map(|(key, input)| (position, key, input));
+        self.partitions.iter().enumerate().filter_map(select).collect()
+    }
+
+    /// Looks up the `Unresolved` partitions again after passing the metadata read gate, because a node with
+    /// stale metadata must not report a new topic as unknown. If the request also has other partitions, the wait is
+    /// limited as for a straggler (see `gates`).
+    async fn retry_unresolved(&mut self) {
+        let unresolved = self.partitions.iter().filter(|part| part.is_unresolved()).count();
+        if unresolved == 0 {
+            return;
+        }
+        let deadline = if unresolved == self.subscription.len() {
+            self.gate_deadline
+        } else {
+            self.straggler_deadline()
+        };
+        let is_current = self.context.broker.controller.pass_metadata_gate_by(deadline).await.is_ok();
+        self.resolve_partitions();
+        self.fail_unauthorized_partitions();
+        for part in self.partitions.iter_mut().filter(|part| part.is_unresolved()) {
+            part.fail(if is_current {
+                part.topic.unknown_topic_error()
+            } else {
+                ErrorCode::NOT_LEADER_OR_FOLLOWER
+            });
+        }
+        self.submit_to_replicas().await;
+    }
+
+    /// Reads the partitions again whenever they change, until the response can be sent or `max_wait_ms` has passed.
+    pub(crate) async fn long_poll(&mut self) {
+        let broker = Rc::clone(&self.context.broker);
+        if self.can_respond() || broker.runtime.now_ms() >= self.long_poll_deadline_ms {
+            return;
+        }
+        increment(&broker.node.counters.fetches_parked);
+        self.context.add_trace_step("waits for records");
+        while !self.can_respond() {
+            let changes = self.subscription.changes().wait_for_changes();
+            let Some(changed) = timeout_at(&*broker.runtime, self.long_poll_deadline_ms, changes).await
+            else {
+                return;
+            };
+            let woken = changed.iter().filter_map(|key| self.subscription.take_quiet(*key)).collect();
+            self.add_partitions(woken);
+            self.record_changes(&changed);
+            self.read_partitions().await;
+        }
+    }
+
+    /// Whether the response can be sent without waiting for more records.
+    fn can_respond(&self) -> bool {
+        self.has_result() || self.min_bytes == 0 || self.subscription.len() == 0
+    }
+
+    /// Whether there is something to return: enough records, an error, a redirect or a diverging epoch.
+    fn has_result(&self) -> bool {
+        self.record_bytes() >= self.min_bytes.max(1) || self.partitions.iter().any(PartitionFetch::is_done)
+    }
+
+    fn record_bytes(&self) -> usize {
+        self.partitions.iter().map(PartitionFetch::record_bytes).sum()
+    }
+}
+
+/// Test support: interceptions and timelines.
+impl ActiveFetch {
+    /// Applies the errors that interceptions inject. `after_serving` selects those that replace a served
+    /// result; otherwise it applies those that reject a partition before it is read.
+    pub(crate) fn inject_errors(&mut self, faults: &Faults, after_serving: bool) {
+        if !faults.has_errors() {
+            return;
+        }
+        let image = self.context.broker.node.image();
+        for part in &mut self.partitions {
+            let (topic, partition) = (topic_name(&image, &part.topic), Some(part.request.partition));
+            if let Some(code) = faults.error_for(topic, partition)
+                && faults.rejects(topic, partition) != after_serving
+            {
+                part.fail(code);
+            }
+        }
+    }
+
+    pub(crate) fn update_timeline(&self) {
+        let Some(trace) = &self.context.trace else { return };
+        let quiet: Vec<_> =
+            self.subscription.quiet_results(&self.options).take(limits::TIMELINE_PARTITIONS_MAX).collect();
+        let partitions =
+            self.partitions.iter().chain(&quiet).map(|PartitionFetch { topic, request, result, .. }| {
+                (&**topic, request.partition, request.fetch_offset, result)
+            });
+        trace.record_fetch_results(&self.context.broker.node.image(), partitions, self.subscription.len());
+    }
+}
+
+/// Returns the racks from which a preferred read replica is chosen. Returns `None` if the client must not be
+/// redirected: it has sent no rack id, it uses the pinned address, or follower fetches are disabled.
+fn rack_info_for_redirect(context: &Context, client_rack: &str) -> Option<Arc<RackInfo>> {
+    let config = &context.broker.node.config;
+    if client_rack.is_empty()
+        || context.version < RACK_FROM
+        || context.connection.pinned
+        || !config.fetch_from_followers
+    {
+        return None;
+    }
+    let image = context.broker.node.image();
+    let live_node_racks = context.broker.node.with_cluster_view(|view| view.live_nodes());
+    let live_node_racks = live_node_racks
+        .into_iter()
+        .filter_map(|node| Some((node, image.brokers.get(&node)?.rack.clone()?)))
+        .collect();
+    Some(Arc::new(RackInfo {
+        client_rack: client_rack.to_owned(),
+        local_rack: config.rack.clone(),
+        live_node_racks,
+    }))
+}

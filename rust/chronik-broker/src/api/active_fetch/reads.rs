@@ -1,0 +1,98 @@
+//! Reads the logs of a Fetch request, and shares out `max_bytes` in request order (KIP-74).
+//!
+//! One task per shard would not know how much the partitions on other shards use, and one task per partition would
+//! cross threads for each. A task therefore reads ahead on its shard until it has its share of the remaining bytes,
+//! and each result is cut to its exact limit when its partition's turn comes.
+
+use std::collections::VecDeque;
+
+use chronik_log::ColdBytes;
+use chronik_log::disk::read_non_blocking;
+use chronik_replica::Host;
+use chronik_wire::error_code::ErrorCode;
+
+use super::ActiveFetch;
+use crate::api::fetch::partition::{FetchSpec, PartitionReadResult, ReadLimit, ReadPermit, read_partition};
+use crate::api::fetch::progress::{FetchState, PartitionFetch};
+use crate::limits;
+use crate::state::hosts::ShardGone;
+
+/// The `Readable` partitions of one shard whose turn has not come yet.
+#[derive(Default)]
+struct ShardReads {
+    /// The results for the first of them. An error is a range that is not in the page cache.
+    ahead: VecDeque<Result<PartitionReadResult, ColdBytes>>,
+    unread: VecDeque<(FetchSpec, ReadPermit)>,
+}
+
+impl ActiveFetch {
+    /// Reads the `Readable` partitions.
+    pub(crate) async fn read_partitions(&mut self) {
+        let broker = &self.context.broker;
+        let mut shards: Vec<ShardReads> =
+            (0..broker.hosts.shard_count()).map(|_| ShardReads::default()).collect();
+        let mut used_bytes = 0;
+        for part in &self.partitions {
+            match readable(part) {
+                Some(permit) => {
+                    let spec = FetchSpec::new(permit.target, &part.request, &self.options);
+                    shards[broker.hosts.shard(permit.target.key)].unread.push_back((spec, permit));
+                }
+                // A read replaces the result of an earlier one, so only the other partitions count.
+                None => used_bytes += part.record_bytes(),
+            }
+        }
+        let (max_bytes, shard_count) =
+            (self.max_bytes, shards.iter().filter(|shard| !shard.unread.is_empty()).count());
+        for part in &mut self.partitions {
+            let Some(permit) = readable(part) else { continue };
+            let key = permit.target.key;
+            let shard = &mut shards[broker.hosts.shard(key)];
+            if shard.ahead.is_empty() {
+                let unread = std::mem::take(&mut shard.unread);
+                let share = max_bytes.saturating_sub(used_bytes) / shard_count;
+                let read = move |host: &mut Host| read_ahead(host, unread, (max_bytes, used_bytes), share);
+                *shard = broker.hosts.run_on_host(key, read).await.unwrap_or_default();
+            }
+            let limit = ReadLimit::new(&part.request, max_bytes, used_bytes);
+            let result = match shard.ahead.pop_front() {
+                None => Err(ShardGone),
+                Some(Ok(result)) => Ok(result.cut_to(limit)),
+                Some(Err(cold_range)) => {
+                    broker.logs.prefetch(cold_range, limits::COLD_READ_BYTES).await;
+                    let spec = FetchSpec::new(permit.target, &part.request, &self.options);
+                    broker.logs.read(key, move |host| read_partition(host, &spec, permit, limit)).await
+                }
+            };
+            match result {
+                Ok(result) => part.on_read(permit, result),
+                Err(_) => part.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            }
+            used_bytes += part.record_bytes();
+        }
+    }
+}
+
+fn readable(part: &PartitionFetch) -> Option<ReadPermit> {
+    if let FetchState::Readable(permit) = part.state() { Some(*permit) } else { None }
+}
+
+/// Reads partitions in order, as if no other shard had records, until they have more than `share` bytes.
+fn read_ahead(
+    host: &mut Host,
+    mut unread: VecDeque<(FetchSpec, ReadPermit)>,
+    (max_bytes, used_bytes): (usize, usize),
+    share: usize,
+) -> ShardReads {
+    let (mut ahead, mut read_bytes) = (VecDeque::new(), 0);
+    while read_bytes <= share
+        && let Some((spec, permit)) = unread.pop_front()
+    {
+        let limit = ReadLimit::new(spec.request(), max_bytes, used_bytes + read_bytes);
+        let (result, miss) = read_non_blocking(|| read_partition(host, &spec, permit, limit));
+        // A cold partition has a backlog, which probably fills its limit.
+        read_bytes += if miss.is_some() { limit.max_bytes } else { result.data.records.len() };
+        ahead.push_back(miss.map_or(Ok(result), Err));
+    }
+    ShardReads { ahead, unread }
+}
