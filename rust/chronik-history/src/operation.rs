@@ -166,9 +166,10 @@ pub enum Consistency {
     #[default]
     Linearizable,
     /// A fetch never implies that there are no records at its offset if readable ones exist, but its
-    /// watermarks may be stale. ListOffsets and OffsetForLeaderEpoch are still linearizable.
+    /// watermarks may be stale, and so may the earliest offset from ListOffsets. All other ListOffsets
+    /// requests, OffsetForLeaderEpoch and `OFFSET_OUT_OF_RANGE` are still linearizable.
     Tail,
-    /// Any read may be stale.
+    /// Like [`Consistency::Tail`], but a fetch may also return no records because the replica is behind.
     Local,
 }
 
@@ -308,6 +309,10 @@ pub struct FetchResult {
     /// client; it does not imply that the fetch offset is the end of the log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preferred: Option<i32>,
+    /// Whether the records of other partitions may have left too little of the request's size limits for this
+    /// partition's next batch (KIP-74). If so, only the watermarks report the end of the log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub size_limited: bool,
 }
 
 /// The ListOffsets `timestamp` that requests the end offset.

@@ -46,6 +46,7 @@ impl OffsetBounds {
         for &id in &partition.lists {
             proofs.add_list_offsets(history, id);
         }
+        proofs.add_final_log_start(history);
         let mut bounds = Self {
             acknowledged: MaxRegister::new(proofs.acknowledged),
             seen_hw: MaxRegister::new(proofs.seen_hw),
@@ -239,12 +240,23 @@ impl Proofs {
         match (args.timestamp, args.isolation) {
             (LATEST, Isolation::ReadUncommitted) => self.seen_hw.push(proof),
             (LATEST, Isolation::ReadCommitted) => self.seen_lso.push(proof),
-            (EARLIEST, _) if args.consistency == Consistency::Local => self.seen_log_start.push(proof),
+            (EARLIEST, _) if args.consistency != Consistency::Linearizable => self.seen_log_start.push(proof),
             (EARLIEST, _) => {
                 self.seen_log_start.push(proof);
                 self.readable.push(Proof { at_ns: history.event(id).invoked_ns, ..proof });
             }
             _ => {}
+        }
+    }
+
+    /// Adds the only proof of a readable offset that the weaker modes provide. Any one of their reads may be
+    /// stale, but the final phase reads every replica. The highest log start offset that it shows is therefore
+    /// at least the one at its beginning.
+    fn add_final_log_start(&mut self, history: &IndexedHistory<'_>) {
+        let Some(final_ns) = history.final_phase_ns else { return };
+        let highest = self.seen_log_start.iter().max_by_key(|proof| (proof.number, proof.at_ns));
+        if let Some(proof) = highest.filter(|proof| history.event(proof.event).invoked_ns > final_ns) {
+            self.readable.push(Proof { at_ns: final_ns, ..*proof });
         }
     }
 }

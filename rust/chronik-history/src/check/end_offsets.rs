@@ -10,8 +10,9 @@
 //! 3. A high watermark of 8 in the response is a `stale-read`, and a response without records is a
 //!    `false-empty`.
 //!
-//! The weaker read consistency modes are checked only for what they guarantee: a `tail` fetch must not be
-//! falsely empty, and a `local` read may be arbitrarily stale. The offsets that they return still count as
+//! The weaker read consistency modes are checked only for what they guarantee. In both, the watermarks of a
+//! fetch and the earliest offset may be stale. A `tail` fetch must not be falsely empty, and a `local` fetch
+//! may be empty only at the end that it reports itself. The offsets that these reads return still count as
 //! proof for later reads.
 
 use std::collections::BTreeMap;
@@ -83,21 +84,23 @@ fn check_fetch(mut checker: ResponseChecker<'_, '_, '_>, fetch: &SuccessfulFetch
             checker.check_log_start(log_start, invoked_ns);
         }
     }
-    if fetch.args.consistency != Consistency::Local && fetch.reports_end_of_log() {
-        checker.check_empty_fetch(fetch);
+    if fetch.reports_end_of_log() {
+        match fetch.args.consistency {
+            Consistency::Linearizable | Consistency::Tail => checker.check_empty_fetch(fetch),
+            Consistency::Local => checker.check_empty_local_fetch(fetch),
+        }
     }
 }
 
 fn check_list_offsets(mut checker: ResponseChecker<'_, '_, '_>, history: &IndexedHistory<'_>) {
     let Some((args, offset)) = list_offsets_result(history, checker.id) else { return };
     checker.check_end_excludes_unsent_records(offset, history.returned_ns(checker.id));
-    if args.consistency == Consistency::Local {
-        return;
-    }
     let invoked_ns = history.event(checker.id).invoked_ns;
     match args.timestamp {
         LATEST => checker.check_end_offset(args.isolation, offset, invoked_ns),
-        EARLIEST => checker.check_log_start(offset, invoked_ns),
+        EARLIEST if args.consistency == Consistency::Linearizable => {
+            checker.check_log_start(offset, invoked_ns)
+        }
         _ => {}
     }
 }
@@ -159,6 +162,17 @@ impl ResponseChecker<'_, '_, '_> {
                 "A fetch from {from} succeeded with no records, but end offset {} was confirmed before it was sent",
                 proof.number
             ),
+            expected: format!("the records from {from} on, or a retriable error"),
+        });
+    }
+
+    /// Checks that a `local` fetch that returned nothing was at the end of its replica's log.
+    fn check_empty_local_fetch(&mut self, fetch: &SuccessfulFetch<'_>) {
+        let from = fetch.args.offset;
+        let first_readable = from.max(fetch.result.log_start.unwrap_or(from));
+        let Some(end) = fetch.reported_end().filter(|end| *end > first_readable) else { return };
+        self.findings.report(Rule::FalseEmpty, &self.partition.key, &[self.id], || Explanation {
+            what: format!("A fetch from {from} succeeded with no records, but reported end offset {end}"),
             expected: format!("the records from {from} on, or a retriable error"),
         });
     }
@@ -225,11 +239,9 @@ fn check_epoch_end_offsets(
     partition: &PartitionEvents,
 ) {
     let successful_response = |id: &EventId| match &history.event(*id).operation {
-        Operation::EpochEnd(Call { args, result: Some(result) }) if history.event(*id).is_ok() => (result
-            .epoch
-            >= 0
-            && result.offset >= 0)
-            .then_some((*id, args.consistency, result.epoch, result.offset)),
+        Operation::EpochEnd(Call { result: Some(result), .. }) if history.event(*id).is_ok() => {
+            (result.epoch >= 0 && result.offset >= 0).then_some((*id, result.epoch, result.offset))
+        }
         _ => None,
     };
     let responses: Vec<_> = partition.epoch_ends.iter().filter_map(successful_response).collect();
@@ -238,9 +250,9 @@ fn check_epoch_end_offsets(
     let mut returned = returned.into_iter().peekable();
     // The highest end offset seen for each epoch. Offsets increase with the epoch.
     let mut seen: BTreeMap<i32, (i64, EventId)> = BTreeMap::new();
-    for (id, consistency, epoch, offset) in responses {
+    for (id, epoch, offset) in responses {
         let invoked_ns = history.event(id).invoked_ns;
-        while let Some((earlier, _, epoch, offset)) =
+        while let Some((earlier, epoch, offset)) =
             returned.next_if(|(id, ..)| history.returned_ns(*id) < invoked_ns)
         {
             let known = seen.range(..=epoch).next_back().map_or(-1, |(_, (known, _))| *known);
@@ -250,9 +262,6 @@ fn check_epoch_end_offsets(
                 seen.retain(|larger, (known, _)| *larger < epoch || *known > offset);
                 seen.insert(epoch, (offset, earlier));
             }
-        }
-        if consistency == Consistency::Local {
-            continue;
         }
         let Some((known_epoch, (known, by))) = seen.range(..=epoch).next_back() else { continue };
         if *known > offset {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::hash::FastMap;
 use crate::event::{Event, History};
-use crate::operation::{Call, FINAL_PHASE, FetchArgs, FetchResult, Operation};
+use crate::operation::{Call, FINAL_PHASE, FetchArgs, FetchResult, Isolation, Operation};
 use crate::text::Text;
 
 /// The index of an event in [`History::events`].
@@ -178,6 +178,17 @@ impl SuccessfulFetch<'_> {
 
     /// Whether the response implies that there are no records at or above the fetch offset.
     pub(super) fn reports_end_of_log(&self) -> bool {
-        self.result.records.is_empty() && self.next_offset() <= self.args.offset && !self.is_redirect()
+        let is_empty = self.result.records.is_empty() && self.next_offset() <= self.args.offset;
+        let is_deferred =
+            self.result.size_limited && self.reported_end().is_some_and(|end| self.args.offset < end);
+        is_empty && !is_deferred && !self.is_redirect()
+    }
+
+    /// Returns the offset up to which the fetch may read, according to the response's own watermarks.
+    pub(super) fn reported_end(&self) -> Option<i64> {
+        match self.args.isolation {
+            Isolation::ReadUncommitted => self.result.hw,
+            Isolation::ReadCommitted => self.result.lso,
+        }
     }
 }
