@@ -125,6 +125,22 @@ observed_paths! {
     operator_actions_checked: "a full disk or a wrong removal is the only fault",
     levels_raised: "the cluster level rises after a rolling upgrade",
     rollbacks_rejected: "the previous release rejects a disk of a higher level",
+    session_partitions_omitted: "an incremental response omits a partition",
+    session_partitions_added: "a partition is added to a fetch session",
+    session_partitions_forgotten: "a partition is removed from a fetch session",
+    sessionless_fetches_repeated: "a wide fetch is repeated without a session",
+    wide_reader_seeks: "a wide reader seeks",
+    partitions_size_limited: "other partitions use up the size limit of a fetch",
+    idle_partitions_changed: "a partition changes after many unchanged results",
+    hibernating_replicas_read: "a replica serves a linearizable fetch without waking",
+    hibernating_leaders_hit: "a fault hits a leader that hibernates under readers",
+    wide_fetches_at_latest_level: "a wide fetch at the latest cluster level",
+    wide_fetches_at_previous_level: "a wide fetch at the level before the latest",
+    sessions_across_level_rise: "a fetch session continues while the cluster level rises",
+    distant_racks_served: "a consumer with a rack is served among distant nodes",
+    stale_tail_fetches: "a tail fetch returns a stale high watermark",
+    stale_local_fetches: "a local fetch returns a stale high watermark",
+    local_sessions_compared: "a wide fetch of a local partition is compared with its replica",
 }
 
 /// Counts, by name, the rare paths for which nodes have no counter. All clones share the same counts.

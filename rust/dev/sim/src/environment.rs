@@ -22,6 +22,7 @@ use crate::coverage::CoverageCounters;
 use crate::engine::{EventQueue, TaskOwner, Tasks, Trace};
 use crate::network::Link;
 use crate::random::Random;
+use crate::replica_watch::ReplicaWatch;
 use crate::schedule::OutputMode;
 use crate::timeline::TimelineRecording;
 
@@ -109,6 +110,8 @@ pub(crate) struct Call {
 /// The state that the event loop shares with the futures of nodes and clients.
 pub(crate) struct Environment {
     pub(crate) coverage: CoverageCounters,
+    /// Updated only in plans with wide readers.
+    pub(crate) replica_watch: RefCell<ReplicaWatch>,
     now_us: Cell<u64>,
     pub(crate) event_queue: RefCell<EventQueue<Event>>,
     pub(crate) tasks: RefCell<Tasks>,
@@ -136,6 +139,7 @@ impl Environment {
         Rc::new(Environment {
             now_us: Cell::new(0),
             coverage: CoverageCounters::default(),
+            replica_watch: RefCell::default(),
             event_queue: RefCell::default(),
             tasks: RefCell::default(),
             calls: RefCell::default(),

@@ -25,6 +25,7 @@ mod node;
 mod plan;
 mod random;
 mod registry_endpoint;
+mod replica_watch;
 mod schedule;
 mod simulation;
 mod timeline;

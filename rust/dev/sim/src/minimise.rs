@@ -80,7 +80,7 @@ impl Minimiser {
     }
 
     fn drop_clients(&mut self) {
-        let reductions: [fn(&mut Plan); 11] = [
+        let reductions: [fn(&mut Plan); 16] = [
             |plan| plan.workload.users = false,
             |plan| plan.workload.topic_churn = false,
             |plan| plan.workload.consumers = 0,
@@ -91,6 +91,11 @@ impl Minimiser {
             |plan| plan.workload.transactional_writers = 0,
             |plan| plan.workload.writers = plan.workload.writers.min(1),
             |plan| plan.workload.end_readers = 0,
+            |plan| plan.workload.wide_readers = 0,
+            |plan| plan.cluster.idle_partitions = plan.cluster.idle_partitions.min(3),
+            |plan| plan.cluster.idle_partitions = 0,
+            |plan| plan.cluster.consistency.clear(),
+            |plan| plan.network.distance_us = 0,
             |plan| plan.cluster.topics.truncate(1),
         ];
         for reduce in reductions {

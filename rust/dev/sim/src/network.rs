@@ -65,14 +65,17 @@ impl Network {
         let mut arrivals = vec![self.draw_arrival_us(link, now_us, noise)];
         if self.random.chance(noise.repeat_per_mille) {
             // The duplicate has its own delay, and may arrive much later than the original.
-            let copy_us = now_us + self.draw_latency_us() + self.random.below(LATE_US_MAX / 10);
+            let copy_us = now_us
+                + self.distance_us(link)
+                + self.draw_latency_us()
+                + self.random.below(LATE_US_MAX / 10);
             arrivals.push(copy_us);
         }
         arrivals
     }
 
     fn draw_arrival_us(&mut self, link: Link, now_us: u64, noise: Noise) -> u64 {
-        let mut at_us = now_us + self.draw_latency_us();
+        let mut at_us = now_us + self.distance_us(link) + self.draw_latency_us();
         // On an ordered link, a late message delays all later ones, so it must be rarer there.
         let late_per_million = noise.late_per_mille * if self.plan.ordered { 20 } else { 1_000 };
         if self.random.below(1_000_000) < late_per_million {
@@ -84,6 +87,11 @@ impl Network {
             *last_us = at_us;
         }
         at_us
+    }
+
+    fn distance_us(&self, (from, to): Link) -> u64 {
+        let is_distant = self.plan.remote_node.is_none_or(|remote| from.0 == remote || to.0 == remote);
+        if is_distant { self.plan.distance_us } else { 0 }
     }
 
     fn draw_latency_us(&mut self) -> u64 {
@@ -172,7 +180,14 @@ mod tests {
     use super::*;
 
     fn network_with_noise(noise: Noise, ordered: bool) -> Network {
-        let plan = NetworkPlan { latency_us: 100, ordered, noise, survive_per_mille: 500 };
+        let plan = NetworkPlan {
+            latency_us: 100,
+            distance_us: 0,
+            remote_node: None,
+            ordered,
+            noise,
+            survive_per_mille: 500,
+        };
         Network::new(plan, Random::new(1))
     }
 
@@ -186,6 +201,15 @@ mod tests {
         };
         assert!(arrivals(true).is_sorted());
         assert!(!arrivals(false).is_sorted());
+    }
+
+    #[test]
+    fn distance_delays_only_the_links_of_the_remote_node() {
+        let mut network = network_with_noise(Noise::default(), true);
+        (network.plan.distance_us, network.plan.remote_node) = (150_000, Some(3));
+        assert!(network.draw_arrival_times(LINK, 0)[0] < 150_000);
+        assert!(network.draw_arrival_times((NodeId(1), NodeId(3)), 0)[0] > 150_000);
+        assert!(network.draw_arrival_times((NodeId(3), NodeId(2)), 0)[0] > 150_000);
     }
 
     #[test]

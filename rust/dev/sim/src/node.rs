@@ -165,6 +165,9 @@ impl Future for NodeSleep {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timers {
     pub(crate) tick_ms: u64,
+    election_ticks: u16,
+    heartbeat_ticks: u16,
+    hibernate_after_ticks: u16,
     pub(crate) peer_heartbeat_ms: u64,
     pub(crate) peer_timeout_ms: u64,
     pub(crate) retention_ms: u64,
@@ -175,7 +178,29 @@ impl Timers {
     /// profiles.
     pub(crate) fn from_plan(plan: &ClusterPlan) -> Timers {
         let tick_ms = plan.tick_ms;
-        Timers { tick_ms, peer_heartbeat_ms: 4 * tick_ms, peer_timeout_ms: 16 * tick_ms, retention_ms: 5_000 }
+        let test = Timers {
+            tick_ms,
+            election_ticks: 15,
+            heartbeat_ticks: 3,
+            hibernate_after_ticks: 45,
+            peer_heartbeat_ms: 4 * tick_ms,
+            peer_timeout_ms: 16 * tick_ms,
+            retention_ms: 5_000,
+        };
+        let server = Timers {
+            election_ticks: 10,
+            heartbeat_ticks: 2,
+            hibernate_after_ticks: 30,
+            peer_heartbeat_ms: 3 * tick_ms,
+            peer_timeout_ms: 12 * tick_ms,
+            ..test
+        };
+        if plan.server_timers { server } else { test }
+    }
+
+    /// Returns how long a group must be quiet before it hibernates, in milliseconds.
+    pub(crate) fn hibernate_after_ms(&self) -> u64 {
+        u64::from(self.hibernate_after_ticks) * self.tick_ms
     }
 }
 
@@ -234,6 +259,9 @@ impl Node {
             incarnation: broker_incarnation,
             seed: random.next_u64(),
             tick_ms: timers.tick_ms,
+            election_ticks: timers.election_ticks.into(),
+            heartbeat_ticks: timers.heartbeat_ticks.into(),
+            hibernate_after_ticks: timers.hibernate_after_ticks.into(),
             sync: match plan.durability {
                 SyncPlan::Fsync => SyncMode::Deferred,
                 SyncPlan::FsyncInline => SyncMode::Inline,

@@ -8,8 +8,13 @@ mod conditions;
 mod draw;
 mod lost_majorities;
 mod operators;
+mod reads;
 
+use chronik_history::Consistency;
+use chronik_wire::level::Level;
 use serde::{Deserialize, Serialize};
+
+use crate::random::Random;
 
 /// The topic for which unclean elections are requested.
 pub(crate) const REBUILT_TOPIC: &str = "rebuilt";
@@ -39,10 +44,19 @@ pub struct ClusterPlan {
     pub nodes: i32,
     /// The partition count of each topic. Every partition has a replica on each initial node.
     pub topics: Vec<i32>,
+    /// The partition count of an additional topic that is written only rarely; 0 if there is no such topic.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub idle_partitions: i32,
+    /// The read consistency of each topic, and then of the idle topic. A topic without an entry is linearizable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub consistency: Vec<Consistency>,
     /// How logs are synced.
     pub durability: SyncPlan,
     /// Length of a Raft tick, in milliseconds. The election and heartbeat timeouts derive from it.
     pub tick_ms: u64,
+    /// Whether the timeouts have as many ticks as in the server profile, instead of the test profile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub server_timers: bool,
     /// Mean duration of a sync, in microseconds.
     pub sync_us: u64,
     /// Maximum delay between an input and the turn that handles it, in microseconds.
@@ -70,10 +84,13 @@ pub struct ClusterPlan {
     /// The size of each node's journal in bytes, or `None` if the nodes never create one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journal_bytes: Option<u64>,
-    /// Whether the nodes start on a release that supports only cluster level 1. The level selects the formats
-    /// that nodes store and send to each other.
+    /// Whether the nodes start on a release that does not support the latest cluster level. The level selects
+    /// the formats that nodes store and send to each other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub previous_release: bool,
+    /// The highest cluster level that the previous release supports, if it is not level 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous_level: Option<u16>,
     /// Whether the read gate is disabled, so that replicas serve reads without confirming that they are up to
     /// date. This is a negative control: the checker must then find stale reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -81,6 +98,11 @@ pub struct ClusterPlan {
 }
 
 impl ClusterPlan {
+    /// Returns the highest cluster level that the previous release supports.
+    pub(crate) fn previous_max_level(&self) -> Level {
+        self.previous_level.map_or(Level::V1, Level)
+    }
+
     /// Whether `min.insync.replicas` exceeds a majority, so that a write needs more replicas than a Raft
     /// commit.
     pub(crate) fn is_min_insync_above_majority(&self) -> bool {
@@ -105,6 +127,12 @@ pub enum SyncPlan {
 pub struct NetworkPlan {
     /// Mean one-way latency between nodes, in microseconds.
     pub latency_us: u64,
+    /// A constant one-way delay between distant nodes, in addition to the latency, in microseconds.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub distance_us: u64,
+    /// The only node that is distant from the others, or `None` if all nodes are distant from each other.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remote_node: Option<i32>,
     /// Whether the messages of a link arrive in order, as over TCP.
     pub ordered: bool,
     /// The background noise during the whole fault phase.
@@ -141,6 +169,10 @@ pub struct WorkloadPlan {
     pub end_readers: usize,
     /// Number of clients per node that fetch all partitions from that node in one fetch session.
     pub session_readers: usize,
+    /// Number of clients per node that poll all partitions like a long-lived consumer, with or without a fetch
+    /// session. They also read the idle topic, and they never rest.
+    #[serde(default, skip_serializing_if = "is_none")]
+    pub wide_readers: usize,
     /// Number of clients per node that repeatedly read a partition to its end at that node.
     pub scanners: usize,
     /// Number of consumers that follow preferred read replicas.
@@ -193,8 +225,8 @@ fn is_none(count: &usize) -> bool {
     *count == 0
 }
 
-fn is_zero(number: &u64) -> bool {
-    *number == 0
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
 }
 
 /// A fault, with its start time and duration.
@@ -512,6 +544,13 @@ impl FaultKind {
 impl Plan {
     /// Generates the plan of a seed, with a fault phase of `duration_ms`.
     pub fn draw(seed: u64, duration_ms: u64) -> Plan {
+        let mut plan = Plan::draw_without_read_conditions(seed, duration_ms);
+        reads::add_read_conditions(&mut plan, &mut Random::new(seed ^ 0x0072_6561_6473));
+        plan
+    }
+
+    /// Like [`Plan::draw`], but without wide readers, idle partitions, distance and weaker read consistency.
+    pub fn draw_without_read_conditions(seed: u64, duration_ms: u64) -> Plan {
         draw::draw_plan(seed, duration_ms)
     }
 }

@@ -4,7 +4,8 @@
 //! 2. Fault phase: the clients run while the plan's faults start and end.
 //! 3. Recovery: all faults are healed. Clients must finish, nodes must restart, membership changes and
 //!    background work must complete, and the replicas must become identical.
-//! 4. Final reads: every healthy replica is read to its end.
+//! 4. Final reads: every healthy replica is read to its end. Among distant nodes, a consumer in each rack
+//!    must be served too.
 //! 5. Checks: the history is validated, and the violations found by the auditor and the clients are
 //!    collected.
 //!
@@ -20,6 +21,7 @@ use chronik_history::{Call, FINAL_PHASE, History, Operation, PhaseArgs, check};
 
 use crate::client::{
     HistoryCheckpoint, Topic, Workload, check_copies, create_topics, create_users, read_all_replicas,
+    read_from_every_rack,
 };
 use crate::plan::Plan;
 use crate::random::Random;
@@ -36,6 +38,9 @@ const BACKGROUND_US: u64 = 60_000_000;
 const POLL_US: u64 = 500_000;
 /// Simulated time within which the final reads must complete, in microseconds.
 const FINAL_READS_US: u64 = 60_000_000;
+/// Number of round trips between distant nodes that the final reads may take in addition, per replica. The
+/// replicas are read one after another, each with several requests.
+const FINAL_ROUND_TRIPS_PER_REPLICA: u64 = 20;
 
 /// The result of running a schedule.
 #[derive(Debug)]
@@ -305,20 +310,30 @@ impl Schedule {
         let retains_all_records =
             cluster.retention_bytes + cluster.retention_ms == 0 && !workload.deletes_records;
         let should_check_copies = workload.copiers > 0 && retains_all_records;
+        let busy_replicas: Vec<_> =
+            replicas.iter().filter(|(partition, _)| !partition.is_idle()).cloned().collect();
         let auditing = should_check_copies
-            .then(|| check_copies(Rc::clone(&self.workload), replicas.clone(), self.random.fork(3)));
+            .then(|| check_copies(Rc::clone(&self.workload), busy_replicas.clone(), self.random.fork(3)));
+        let round_trip_us = 2 * self.simulation.plan.network.distance_us;
+        let reading_by_rack = (round_trip_us > 0)
+            .then(|| read_from_every_rack(Rc::clone(&self.workload), busy_replicas, self.random.fork(4)));
+        let replica_count: u64 = replicas.iter().map(|(_, nodes)| nodes.len() as u64).sum();
+        let limit_us = FINAL_READS_US + replica_count * FINAL_ROUND_TRIPS_PER_REPLICA * round_trip_us;
         let reading = read_all_replicas(Rc::clone(&self.workload), replicas, self.random.fork(2));
         self.simulation.env.spawn_client(Box::pin(async move {
+            if let Some(reading_by_rack) = reading_by_rack {
+                reading_by_rack.await;
+            }
             reading.await;
             if let Some(auditing) = auditing {
                 auditing.await;
             }
             done_flag.set(true);
         }));
-        let until_us = self.simulation.env.now_us() + FINAL_READS_US;
+        let until_us = self.simulation.env.now_us() + limit_us;
         if !self.simulation.run_until(until_us, |_| done.get()) {
             let state = self.simulation.describe_problems();
-            let text = format!("the final reads did not finish within 60 s{state}");
+            let text = format!("the final reads did not finish within {} s{state}", limit_us / 1_000_000);
             self.findings.push(Finding::new("liveness", text));
         }
     }

@@ -318,6 +318,10 @@ impl Simulation {
             return;
         }
         let Some(output) = self.servers.run_turn(id, incarnation) else { return };
+        if let Some(node) = self.servers.node(id).filter(|_| self.plan.workload.wide_readers > 0) {
+            let level = node.broker.node().membership.active_level();
+            self.env.replica_watch.borrow_mut().on_turn(id, level, &node.host.borrow(), self.env.now_us());
+        }
         for read in output.cold_reads {
             self.env.schedule_after(
                 1 + self.random.exponential(COLD_READ_US),

@@ -4,8 +4,8 @@
 use std::rc::Rc;
 
 use chronik_history::{
-    Call, CreateArgs, CreateResult, DeleteArgs, EARLIEST, Event, ListArgs, ListResult, MetaArgs, MetaResult,
-    Operation, Status, Text,
+    Call, Consistency, CreateArgs, CreateResult, DeleteArgs, EARLIEST, Event, ListArgs, ListResult, MetaArgs,
+    MetaResult, Operation, Status, Text,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -33,11 +33,15 @@ const TIMEOUT_MS: i32 = 5_000;
 /// The topic that is repeatedly deleted and recreated.
 pub(super) const CHURNED_TOPIC: &str = "churned";
 
+/// The topic that is written only rarely, and that only the wide readers poll.
+pub(super) const IDLE_TOPIC: &str = "idle";
+
 /// A topic that was created during setup.
 pub(crate) struct Topic {
     name: Rc<str>,
     id: TopicId,
     partitions: i32,
+    consistency: Consistency,
 }
 
 impl Topic {
@@ -52,7 +56,10 @@ impl Topic {
     }
 
     pub(crate) fn topic_partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
-        (0..self.partitions).map(|partition| TopicPartition::new(&self.name, self.id, partition))
+        (0..self.partitions).map(|partition| TopicPartition {
+            consistency: self.consistency,
+            ..TopicPartition::new(&self.name, self.id, partition)
+        })
     }
 }
 
@@ -64,6 +71,10 @@ pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, ran
     let mut requested: Vec<(Rc<str>, i32, TopicConfigs)> = numbered
         .map(|(number, partitions)| (Rc::from(format!("topic{number}")), *partitions, topic_configs(&plan)))
         .collect();
+    if plan.idle_partitions > 0 {
+        requested.push((Rc::from(IDLE_TOPIC), plan.idle_partitions, topic_configs(&plan)));
+    }
+    let mut modes = plan.consistency.iter().copied().take(requested.len());
     if workload.plan.copiers > 0 {
         // This topic has no size or time limit of its own, because the copies are counted at the end.
         let segments = vec![("internal.segment.bytes", plan.segment_bytes.to_string())];
@@ -72,17 +83,19 @@ pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, ran
     if workload.plan.users {
         requested.push((Rc::from(GUARDED_TOPIC), 1, vec![("retention.ms", "-1".to_owned())]));
     }
-    for (name, partitions, configs) in requested {
+    for (name, partitions, mut configs) in requested {
+        let consistency = modes.next().unwrap_or_default();
+        configs.extend(consistency_config(consistency));
         loop {
             let node = admin.client.random_node();
             match admin.create_topic(node, &name, partitions, &configs).await {
                 Ok(id) => {
-                    topics.push(Topic { name, id, partitions });
+                    topics.push(Topic { name, id, partitions, consistency });
                     break;
                 }
                 Err(ErrorCode::TOPIC_ALREADY_EXISTS) => {
                     if let Some(id) = admin.fetch_topic_id(node, &name).await {
-                        topics.push(Topic { name, id, partitions });
+                        topics.push(Topic { name, id, partitions, consistency });
                         break;
                     }
                 }
@@ -95,6 +108,15 @@ pub(crate) async fn create_topics(workload: Rc<Workload>, plan: ClusterPlan, ran
 
 /// The configuration keys and values with which a topic is created.
 type TopicConfigs = Vec<(&'static str, String)>;
+
+fn consistency_config(consistency: Consistency) -> Option<(&'static str, String)> {
+    let value = match consistency {
+        Consistency::Linearizable => return None,
+        Consistency::Tail => "tail",
+        Consistency::Local => "local",
+    };
+    Some(("chronik.read.consistency", value.to_owned()))
+}
 
 fn topic_configs(plan: &ClusterPlan) -> TopicConfigs {
     let mut configs = vec![("internal.segment.bytes", plan.segment_bytes.to_string())];

@@ -16,6 +16,7 @@ mod leader_cache;
 mod members;
 mod observations;
 mod producer;
+mod rack_reads;
 mod readers;
 mod reads;
 mod requests;
@@ -25,11 +26,12 @@ mod sessions;
 mod transactions;
 mod unclean_elections;
 mod users;
+mod wide;
 mod workload;
 
 use std::rc::Rc;
 
-use chronik_history::{Operation, Status, Text};
+use chronik_history::{Consistency, Operation, Status, Text};
 use chronik_wire::api::Request;
 use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 
@@ -42,6 +44,7 @@ pub(crate) use admin::{Topic, create_topics};
 pub(crate) use copiers::check_copies;
 pub(crate) use final_reads::read_all_replicas;
 pub(crate) use observations::HistoryCheckpoint;
+pub(crate) use rack_reads::read_from_every_rack;
 pub(crate) use users::create_users;
 pub(crate) use workload::Workload;
 
@@ -49,7 +52,8 @@ pub(crate) use workload::Workload;
 /// timeout.
 const REQUEST_TIMEOUT_US: u64 = 15_000_000;
 /// Time from the start of one idle period to the start of the next, in microseconds. In a plan with
-/// `rest_ms`, all clients are idle at the same time, so that Raft groups hibernate.
+/// `rest_ms`, all clients except the wide readers and the writers of the idle topic are idle at the same
+/// time, so that Raft groups hibernate.
 const IDLE_INTERVAL_US: u64 = 6_000_000;
 /// Mean backoff after a failure, in microseconds.
 const BACKOFF_US: u64 = 100_000;
@@ -58,13 +62,15 @@ const BACKOFF_US: u64 = 100_000;
 const LONG_PAUSE_US_MAX: u64 = 1_000_000;
 
 /// A partition that clients read or write.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicPartition {
     pub(crate) topic: Rc<str>,
     pub(crate) topic_id: TopicId,
     pub(crate) index: i32,
     /// The partition's key in the history: `name-id/index`, where `id` is the upper 32 bits of the topic ID.
     pub(crate) key: Text,
+    /// The read consistency of the topic, which determines what the checker expects of a read.
+    pub(crate) consistency: Consistency,
 }
 
 impl TopicPartition {
@@ -73,12 +79,19 @@ impl TopicPartition {
         PartitionKey::new(self.topic_id, PartitionIndex(self.index))
     }
 
+    /// Whether the partition belongs to the topic that is written only rarely.
+    pub(crate) fn is_idle(&self) -> bool {
+        &*self.topic == admin::IDLE_TOPIC
+    }
+
+    /// Creates a partition of a linearizable topic.
     pub(crate) fn new(topic: &Rc<str>, topic_id: TopicId, index: i32) -> TopicPartition {
         TopicPartition {
             topic: Rc::clone(topic),
             topic_id,
             index,
             key: Text::from(format!("{topic}-{:x}/{index}", topic_id.0 >> 96)),
+            consistency: Consistency::Linearizable,
         }
     }
 }

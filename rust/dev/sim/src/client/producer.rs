@@ -1,5 +1,5 @@
-//! Non-transactional producers: one sends each batch only once, and an idempotent one retries each batch
-//! until it is acknowledged.
+//! Non-transactional producers: one sends each batch only once, one does so only rarely, and an idempotent one
+//! retries each batch until it is acknowledged.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -13,6 +13,8 @@ use super::leader_cache::LeaderCache;
 use super::{Client, TopicPartition};
 
 const INIT_VERSION: i16 = 4;
+/// Maximum pause of a producer that writes rarely, in microseconds.
+const RARE_PAUSE_US_MAX: u64 = 4_000_000;
 
 /// Produces to random partitions, one batch at a time, and never retries a batch.
 pub(super) async fn produce_without_retries(client: Client, partitions: Rc<[TopicPartition]>) {
@@ -29,6 +31,16 @@ pub(super) async fn produce_without_retries(client: Client, partitions: Rc<[Topi
             client.back_off().await;
         }
         client.pause_between_requests().await;
+    }
+}
+
+/// Produces single batches to random partitions, rarely enough that their groups hibernate in between.
+pub(super) async fn produce_rarely(client: Client, partitions: Rc<[TopicPartition]>) {
+    let mut values = ValueGenerator::default();
+    while !client.is_closing() {
+        let Some(partition) = client.random.pick(&partitions) else { return };
+        produce_one_batch(&client, partition, &mut values).await;
+        client.sleep(client.random.below(RARE_PAUSE_US_MAX)).await;
     }
 }
 

@@ -2,8 +2,8 @@
 //! recorded in the history.
 
 use chronik_history::{
-    AssignArgs, Call, EpochEndArgs, EpochEndResult, FetchArgs, FetchResult, Isolation, LATEST, ListArgs,
-    ListResult, Operation, Record, Status,
+    AssignArgs, Call, Consistency, EpochEndArgs, EpochEndResult, FetchArgs, FetchResult, Isolation, LATEST,
+    ListArgs, ListResult, Operation, Record, Status,
 };
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::fetch::PartitionData;
@@ -22,6 +22,12 @@ use super::{Client, TopicPartition};
 const GATE_CAP_MS: u64 = 5_000;
 /// Latency bound of a request that waits only at the read gate, in milliseconds.
 const GATED_BOUND_MS: u64 = GATE_CAP_MS + 500;
+
+/// Returns the latency bound of a fetch, in milliseconds. However small its `max_wait_ms`, a fetch may wait at
+/// the read gate for [`GATE_CAP_MS`]. The long poll runs concurrently.
+pub(super) fn fetch_bound_ms(wait_ms: u64) -> u64 {
+    wait_ms.max(GATED_BOUND_MS) + 500
+}
 
 /// The result of a successful fetch.
 pub(super) struct FetchOutcome {
@@ -57,7 +63,9 @@ impl Client {
         rack: &str,
         isolation: Isolation,
     ) -> Result<FetchOutcome, ErrorCode> {
-        let args = FetchArgs { offset, max_wait_ms: wait_ms, isolation, ..FetchArgs::default() };
+        let consistency = partition.consistency;
+        let known_end = self.workload.observations.observed_end_offset(partition);
+        let args = FetchArgs { offset, max_wait_ms: wait_ms, isolation, consistency, ..FetchArgs::default() };
         let pending = self.record_invocation(node, &partition.key, Operation::Fetch(Call::new(args)));
         let mut request = build_fetch_request(partition, offset, wait_ms as i32, rack);
         request.isolation_level = i8::from(isolation == Isolation::ReadCommitted);
@@ -65,8 +73,7 @@ impl Client {
         // This topic is recreated under the same name, so only its topic ID identifies it.
         let version = if &*partition.topic == CHURNED_TOPIC { 16 } else { version };
         let response = self.send_request(node, false, version, &request).await;
-        let bound_ms =
-            self.workload.observations.latency_bound_ms(&pending, wait_ms.max(GATED_BOUND_MS) + 500);
+        let bound_ms = self.workload.observations.latency_bound_ms(&pending, fetch_bound_ms(wait_ms));
         let data = response.ok().flatten().and_then(|response| {
             if response.error_code.is_error() {
                 return None;
@@ -90,6 +97,13 @@ impl Client {
             return Err(error);
         }
         self.workload.observations.record_end_offset(partition, data.high_watermark);
+        if preferred.is_none() && data.high_watermark < known_end {
+            match consistency {
+                Consistency::Linearizable => {}
+                Consistency::Tail => self.workload.observations.record_rare_path("stale_tail_fetches"),
+                Consistency::Local => self.workload.observations.record_rare_path("stale_local_fetches"),
+            }
+        }
         Ok(FetchOutcome {
             next: next.unwrap_or(offset).max(offset),
             records,
@@ -105,7 +119,7 @@ impl Client {
         node: NodeId,
         timestamp: i64,
     ) -> Option<i64> {
-        let args = ListArgs { timestamp, ..ListArgs::default() };
+        let args = ListArgs { timestamp, consistency: topic_partition.consistency, ..ListArgs::default() };
         let pending = self.record_invocation(node, &topic_partition.key, Operation::List(Call::new(args)));
         let response = self
             .send_request(
@@ -138,7 +152,8 @@ impl Client {
         node: NodeId,
         epoch: i32,
     ) -> bool {
-        let args = EpochEndArgs { epoch, ..EpochEndArgs::default() };
+        let args =
+            EpochEndArgs { epoch, consistency: topic_partition.consistency, ..EpochEndArgs::default() };
         let pending =
             self.record_invocation(node, &topic_partition.key, Operation::EpochEnd(Call::new(args)));
         let response = self
@@ -212,7 +227,7 @@ impl Client {
     }
 }
 
-fn history_fetch_result(
+pub(super) fn history_fetch_result(
     data: &PartitionData,
     records: Vec<Record>,
     next: Option<i64>,

@@ -29,7 +29,12 @@ struct SessionPartition {
 
 impl SessionPartition {
     fn record_invocation(&self, client: &Client, wait_ms: u64) -> PendingOperation {
-        let args = FetchArgs { offset: self.position, max_wait_ms: wait_ms, ..FetchArgs::default() };
+        let args = FetchArgs {
+            offset: self.position,
+            consistency: self.partition.consistency,
+            max_wait_ms: wait_ms,
+            ..FetchArgs::default()
+        };
         let key: &Text = &self.partition.key;
         client.record_invocation(client.home.unwrap_or_default(), key, Operation::Fetch(Call::new(args)))
     }

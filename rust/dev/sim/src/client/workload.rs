@@ -16,10 +16,14 @@ use super::transactions::{self, TransactionalProducer};
 use super::users::{self, User, UserWrites};
 use super::{
     Client, Topic, TopicPartition, admin, consumer, producer, readers, schemas, sessions, unclean_elections,
+    wide,
 };
 use crate::environment::Environment;
 use crate::plan::WorkloadPlan;
 use crate::random::Random;
+
+/// Number of idle partitions per producer that writes to them.
+const IDLE_PARTITIONS_PER_WRITER: usize = 6;
 
 /// The state that all clients of a run share.
 pub(crate) struct Workload {
@@ -67,7 +71,9 @@ impl Workload {
                 .filter(move |topic| topic.is_copier_output() == is_for_copies && !topic.is_for_sasl_users())
                 .flat_map(Topic::topic_partitions)
         };
-        let partitions: Rc<[TopicPartition]> = partitions_where(false).collect();
+        let all_partitions: Rc<[TopicPartition]> = partitions_where(false).collect();
+        let partitions: Rc<[TopicPartition]> =
+            partitions_where(false).filter(|partition| !partition.is_idle()).collect();
         let outputs: Vec<TopicPartition> = partitions_where(true).collect();
         let mut number = 0;
         let mut client = |name: &str, home: Option<NodeId>| {
@@ -152,7 +158,7 @@ impl Workload {
         if self.plan.deletes_records {
             self.spawn_client(admin::delete_records_periodically(
                 client("deleter", None),
-                Rc::clone(&partitions),
+                Rc::clone(&all_partitions),
             ));
         }
         for number in 0..self.plan.copiers {
@@ -182,6 +188,28 @@ impl Workload {
         }
         if self.plan.unclean_elections {
             self.spawn_client(unclean_elections::write_and_elect(client("elector", None)));
+        }
+        self.start_wide_clients(&all_partitions, client);
+    }
+
+    /// Starts the wide readers and the writers of the idle topic.
+    fn start_wide_clients(
+        self: &Rc<Self>,
+        partitions: &Rc<[TopicPartition]>,
+        mut client: impl FnMut(&str, Option<NodeId>) -> Client,
+    ) {
+        for node in &self.bootstrap_nodes {
+            for _ in 0..self.plan.wide_readers {
+                self.spawn_client(wide::poll_many_partitions(
+                    client("wide-reader", Some(*node)),
+                    Rc::clone(partitions),
+                ));
+            }
+        }
+        let idle: Rc<[TopicPartition]> =
+            partitions.iter().filter(|partition| partition.is_idle()).cloned().collect();
+        for _ in 0..idle.len().div_ceil(IDLE_PARTITIONS_PER_WRITER) {
+            self.spawn_client(producer::produce_rarely(client("rare-writer", None), Rc::clone(&idle)));
         }
     }
 

@@ -63,6 +63,9 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
     ClusterPlan {
         nodes,
         topics,
+        idle_partitions: 0,
+        consistency: Vec::new(),
+        server_timers: false,
         durability,
         tick_ms: *random.pick(&[10, 10, 20, 50]).unwrap_or(&10),
         sync_us: *random.pick(&[50, 300, 2_000, 8_000]).unwrap_or(&300),
@@ -78,6 +81,7 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         snapshot_chunk_bytes: None,
         journal_bytes: None,
         previous_release: false,
+        previous_level: None,
         compacted: small_segments && segment_bytes.is_multiple_of(3),
         gate_off: false,
     }
@@ -96,6 +100,8 @@ fn draw_network(random: &mut Random) -> NetworkPlan {
     let noise = if random.chance(500) { draw_noise(random, 50) } else { Noise::default() };
     NetworkPlan {
         latency_us: *random.pick(&[30, 100, 500, 3_000]).unwrap_or(&100),
+        distance_us: 0,
+        remote_node: None,
         ordered: random.chance(500),
         noise,
         survive_per_mille: 700,
@@ -118,6 +124,7 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
         batch_records: random.between(1, 4),
         end_readers: 1,
         session_readers: usize::from(random.chance(300)),
+        wide_readers: 0,
         scanners: if cluster.nodes > 3 { 0 } else { usize::from(random.chance(500)) },
         consumers: random.between(0, 2) as usize,
         pinned_writes: random.chance(200),

@@ -4,6 +4,8 @@
 //! Each action has its own random generator, so that changing one does not change the other faults of a known
 //! seed.
 
+use chronik_wire::level::Level;
+
 use super::conditions::{draw_node_target, draw_start_times};
 use super::{ClusterPlan, CutShape, Fault, FaultKind, Target, Unsynced};
 use crate::random::Random;
@@ -31,11 +33,17 @@ pub(super) fn with_operator_actions(
 }
 
 /// In some plans, starts the cluster on the previous release. Its nodes are then upgraded, and some are
-/// rolled back and upgraded again, while an operator tries to raise the cluster level.
+/// rolled back and upgraded again, while an operator tries to raise the cluster level. The previous release
+/// supports either level 1, or the level before the latest, at which some clusters stay.
 fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration_ms: u64) -> Vec<Fault> {
     cluster.previous_release = random.chance(200);
+    let mut stays_at_previous_level = false;
     if !cluster.previous_release {
-        return Vec::new();
+        if !random.chance(180) {
+            return Vec::new();
+        }
+        (cluster.previous_release, cluster.previous_level) = (true, Some(Level::LATEST.0 - 1));
+        stays_at_previous_level = random.chance(300);
     }
     let mut faults =
         vec![Fault { at_ms: random.below(duration_ms * 2 / 3), for_ms: 0, kind: FaultKind::RaiseLevel }];
@@ -53,6 +61,7 @@ fn draw_rolling_upgrade(random: &mut Random, cluster: &mut ClusterPlan, duration
         }
     }
     faults.retain(|fault| fault.at_ms < duration_ms);
+    faults.retain(|fault| !(stays_at_previous_level && fault.kind == FaultKind::RaiseLevel));
     faults
 }
 

@@ -91,7 +91,7 @@ pub fn run_disaster(disaster: Disaster, seed: u64) -> Result<(), Box<dyn Error>>
 }
 
 fn draw_plan(disaster: Disaster, seed: u64) -> Plan {
-    let mut plan = Plan::draw(seed, CLIENTS_MS);
+    let mut plan = Plan::draw_without_read_conditions(seed, CLIENTS_MS);
     let Plan { cluster, network, workload, faults, .. } = &mut plan;
     (cluster.durability, cluster.previous_release) = (SyncPlan::Fsync, false);
     // These clients expect a cluster without earlier data.

@@ -83,6 +83,9 @@ impl Simulation {
             return;
         }
         let env = &self.env;
+        if victims.iter().any(|id| env.replica_watch.borrow().leads_hibernating_group_under_readers(*id)) {
+            self.coverage.record_rare_path("hibernating_leaders_hit");
+        }
         if self.faults.expectation.is_some() {
             env.schedule_after(CHECK_INTERVAL_US, Event::CheckExpectation(number));
         }
@@ -195,7 +198,10 @@ impl Simulation {
                 servers.update_each(victims, |server| server.disk.fill())
             }
             FaultKind::Upgrade { node } => releases::install_release(servers, NodeId(*node), Level::LATEST),
-            FaultKind::RollBack { node } => releases::install_release(servers, NodeId(*node), Level::V1),
+            FaultKind::RollBack { node } => {
+                let level = servers.plan().previous_max_level();
+                releases::install_release(servers, NodeId(*node), level)
+            }
             FaultKind::RaiseLevel => changes.raise_cluster_level(),
         }
     }

@@ -7,7 +7,6 @@ use std::rc::Rc;
 use chronik_broker::NodeStatus;
 use chronik_log::UnsyncedPolicy;
 use chronik_replica::TurnOutput;
-use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
 
 use super::server::Server;
@@ -38,7 +37,7 @@ impl Servers {
             let per_mille = plan.clock_per_mille.get(index).copied().unwrap_or(1_000);
             let mut server = Server::new(per_mille, plan.sync_us, random);
             if plan.previous_release {
-                server.max_level = Level::V1;
+                server.max_level = plan.previous_max_level();
             }
             by_id.insert(id, server);
         }

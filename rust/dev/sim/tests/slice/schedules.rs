@@ -1,7 +1,8 @@
 //! Runs a sample of schedules: random ones that must pass, the saved regressions, and ones without the read
 //! gate that must fail.
 
-use chronik_sim::{Campaign, Outcome, OutputMode, Plan, Totals, run};
+use chronik_history::{Rule, check};
+use chronik_sim::{Campaign, CutShape, Fault, FaultKind, Outcome, OutputMode, Plan, Target, Totals, run};
 
 /// Duration of the fault phase, in simulated milliseconds.
 const DURATION_MS: u64 = 8_000;
@@ -95,7 +96,7 @@ fn regression_schedules_pass() {
 fn checker_finds_stale_reads_when_read_gate_is_disabled() {
     let rules: Vec<String> = (1..=12)
         .filter_map(|seed| {
-            let mut plan = Plan::draw(seed, DURATION_MS);
+            let mut plan = Plan::draw_without_read_conditions(seed, DURATION_MS);
             plan.cluster.gate_off = true;
             plan.workload.registry_clients = 0;
             run(&plan, OutputMode::Quiet).findings.first().map(|finding| finding.rule.clone())
@@ -109,8 +110,27 @@ fn checker_finds_stale_reads_when_read_gate_is_disabled() {
 
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
+fn omitted_partitions_are_stale_reads_when_read_gate_is_disabled() {
+    let mut plans = (1..100).map(|seed| Plan::draw_without_read_conditions(seed, DURATION_MS));
+    let mut plan = plans.find(|plan| plan.cluster.nodes == 3).expect("a plan with three nodes");
+    let isolate = FaultKind::Cut { shape: CutShape::Isolate(Target::Node(3)) };
+    plan.faults = vec![Fault { at_ms: 1_000, for_ms: DURATION_MS, kind: isolate }];
+    (plan.cluster.idle_partitions, plan.workload.wide_readers) = (3, 3);
+    plan.cluster.gate_off = true;
+    let mut outcome = run(&plan, OutputMode::Quiet);
+    assert!(outcome.counters.contains_key("session_partitions_omitted"));
+    // The isolated node has no change to report for these partitions.
+    outcome.history.events.retain(|event| event.key.starts_with("idle"));
+    let report = check(&outcome.history);
+    for rule in [Rule::StaleRead, Rule::FalseEmpty] {
+        assert!(report.counts.iter().any(|(found, _)| *found == rule), "no {rule:?}: {report}");
+    }
+}
+
+#[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn registry_clients_miss_acknowledged_schemas_only_when_read_gate_is_disabled() {
-    let mut plans = (1..100).map(|seed| Plan::draw(seed, DURATION_MS / 2));
+    let mut plans = (1..100).map(|seed| Plan::draw_without_read_conditions(seed, DURATION_MS / 2));
     let mut plan = plans
         .find(|plan| plan.cluster.nodes == 3 && !plan.cluster.previous_release)
         .expect("a plan with three nodes");

@@ -1,5 +1,5 @@
-//! Simulates nodes that run different releases. The previous release is the current broker, limited to
-//! cluster level 1.
+//! Simulates nodes that run different releases. The previous release is the current broker, limited to a
+//! lower cluster level.
 
 use chronik_broker::PeerMessage;
 use chronik_log::UnsyncedPolicy;
@@ -55,13 +55,14 @@ pub(in crate::simulation) fn check_release_compatibility(
     // previous release, so nodes whose disk ever failed are exempt.
     let has_run_without_data_loss = servers.node(previous).is_some()
         && servers.get(previous).is_some_and(|server| !server.disk.has_ever_failed());
-    if levels.active > Level::V1 && has_run_without_data_loss {
+    let max_level = servers.plan().previous_max_level();
+    if levels.active > max_level && has_run_without_data_loss {
         servers
             .auditor
             .report_violation(format!("the level rose although node {previous} runs the previous release"));
     }
-    let connected = levels.required == Level::V1;
-    if connected && previous == to && message.required_level() > Level::V1 {
+    let connected = levels.required <= max_level;
+    if connected && previous == to && message.required_level() > max_level {
         servers
             .auditor
             .report_violation(format!("node {from} sent {message:?} to the previous release at node {to}"));
