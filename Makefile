@@ -111,6 +111,10 @@ mutants: check-tools ## check that every mutant (injected bug) is detected and t
 	  scenarios_kill_their_mutants
 	$(SIM) --features mutants --target-dir target/mutants -- mutants $(MUTANTS_ARGS)
 
+.PHONY: model
+model: check-tools ## check the read gate protocol exhaustively, and its mutants; MODEL_ARGS="restarts --traces"
+	$(CARGO) run --locked --quiet --profile sim -p chronik-model --features mutants --target-dir target/mutants -- $(MODEL_ARGS)
+
 .PHONY: fuzz
 fuzz: check-tools ## run each fuzz target for FUZZ_SECONDS (default 25); FUZZ_ARGS selects targets
 	@bash .ci/fuzz
@@ -220,9 +224,12 @@ stubs: ## check the extension's type stub against the installed module
 # Clippy runs as the compiler, so that linting needs no build of its own.
 LINTING_CARGO := RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/clippy-rustc" $(CARGO)
 
+# The model checker is always built separately, because stateright would enable a feature of serde for the product too.
+WITHOUT_MODEL := --workspace --exclude chronik-model
+
 # The first tier leaves out the benchmark and the fuzz targets. It enables the features that they need, so that the
 # extended tier reuses its build.
-FIRST_TIER := --workspace --exclude chronik-bench --exclude chronik-fuzz \
+FIRST_TIER := $(WITHOUT_MODEL) --exclude chronik-bench --exclude chronik-fuzz \
   --features chronik-wire/testing,chronik-node/testing,rustix/param,rustix/thread
 
 .PHONY: build
@@ -239,9 +246,10 @@ test-rust: ## run the quick Rust tests, with a few cases of each property test
 
 # The integration tests include the simulator and the fuzz targets, which gain more from optimization than it costs.
 .PHONY: test-rust-long
-test-rust-long: crates ## run all Rust tests at full size, with the simulator's regressions, the fuzz targets and the benchmark
-	$(LINTING_CARGO) test --locked --workspace --lib --examples -- --quiet --include-ignored
-	CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked --workspace --test '*' -- --quiet --include-ignored
+test-rust-long: crates ## run all Rust tests at full size, with the simulator's regressions, the fuzz targets, the benchmark and a small model
+	$(LINTING_CARGO) test --locked $(WITHOUT_MODEL) --lib --examples -- --quiet --include-ignored
+	CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked $(WITHOUT_MODEL) --test '*' -- --quiet --include-ignored
+	CARGO_PROFILE_TEST_OPT_LEVEL=1 $(LINTING_CARGO) test --locked -p chronik-model -- --quiet
 
 .PHONY: clients
 clients: venv ## build the test clients in other languages, for each toolchain that is installed
