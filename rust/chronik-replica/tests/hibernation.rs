@@ -323,6 +323,6 @@ fn scenarios_kill_their_mutants() {
 
     assert_mutant_killed(
         Mutant::HibernatingUngated,
-        a_read_at_any_replica_runs_read_index_and_wakes_the_group,
+        a_read_at_any_replica_wakes_the_group_only_for_a_read_index_round,
     );
 }
