@@ -109,7 +109,8 @@ pub struct Replica {
     divergence: divergence::Divergence,
     /// A rebuild that the next turn performs.
     pending_rebuild: Option<Rebuild>,
-    published: status::PublishedStatus,
+    /// What the published status was built from.
+    published: Option<status::StatusInputs>,
     /// A log start offset that is applied, but could not be written because the disk was full.
     unwritten_log_start: Option<Offset>,
     /// How many more times this stopped replica will wake the rest of its group (see `repeat_stop_notice`).

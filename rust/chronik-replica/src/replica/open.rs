@@ -20,7 +20,6 @@ use super::reassignment::Reassignment;
 use super::role::Leadership;
 use super::segments::{self, LastIndexSample};
 use super::snapshots;
-use super::status::PublishedStatus;
 use crate::checksum::LogChecksum;
 use crate::config::{ReplicaSpec, VoterStatus};
 use crate::counters::ReplicaCounters;
@@ -111,7 +110,7 @@ impl Replica {
             last_index_sample: LastIndexSample::at_open(&mut member, env),
             divergence: Divergence::default(),
             pending_rebuild: None,
-            published: PublishedStatus::default(),
+            published: None,
             unwritten_log_start: None,
             stop_notices_left: 0,
             member,

@@ -1,6 +1,7 @@
 //! Publishes a replica's status on the node's board, and drives the reads that wait at the replica. The header of
 //! [`crate::gate`] describes the protocol.
 
+use chronik_log::{Index, Term};
 use chronik_mutants::{Mutant, is_injected};
 use chronik_wire::types::NodeId;
 use smallvec::SmallVec;
@@ -11,11 +12,17 @@ use crate::gate::{Decision, GateWait, LeaderContact, ReplicaStatus, Ticket};
 use crate::message::ReplicaMessage;
 use crate::shared::{Environment, Outbox, Shared};
 
-/// What a replica has last published, so that it locks the board only for a change.
-#[derive(Default)]
-pub(super) struct PublishedStatus {
-    status: Option<ReplicaStatus>,
-    other_members: SmallVec<[NodeId; 4]>,
+/// Everything that a replica's status depends on. The host compares this after every input, which is much cheaper than
+/// building the status.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct StatusInputs {
+    member: u64,
+    term: Term,
+    leader: u64,
+    members_version: u32,
+    fenced_below_generation: Option<u32>,
+    /// The commit index and the applied index of a leader.
+    progress: Option<(Index, Index)>,
 }
 
 impl Replica {
@@ -27,37 +34,44 @@ impl Replica {
         }
     }
 
-    /// Publishes the status if it has changed, and returns whether it has.
+    /// Publishes the status if it may have changed, and returns whether it did.
     pub(super) fn publish_status(&mut self, env: &Environment) -> bool {
-        let status = self.status(env);
-        let (member, published) = (&self.member, &mut self.published);
-        if status == published.status
-            && (status.is_none() || member.other_members().eq(published.other_members.iter().copied()))
-        {
+        let inputs = self.status_inputs(env);
+        if inputs == self.published {
             return false;
         }
-        *published =
-            PublishedStatus { status: status.clone(), other_members: member.other_members().collect() };
-        env.board.publish(member.key(), status, &published.other_members);
+        self.published = inputs;
+        let members: SmallVec<[NodeId; 4]> = self.member.other_members().collect();
+        env.board.publish(self.key(), inputs.and_then(|inputs| self.status(inputs)), &members);
         true
     }
 
     /// Returns `None` if reads must not rely on this replica without a ReadIndex round.
-    fn status(&self, env: &Environment) -> Option<ReplicaStatus> {
+    fn status_inputs(&self, env: &Environment) -> Option<StatusInputs> {
         let member = &self.member;
-        let voters = member.members().voters();
         let is_reliable = member.leader().is_some()
             && !member.has_left_group()
             && (member.voter_status(env) == VoterStatus::Voter || is_injected(Mutant::LearnerHasStatus))
-            && !self.divergence.is_undecided()
-            && !voters.iter().any(|voter| member.is_fenced(*voter));
-        let has_commit = member.is_leader()
-            && (member.has_committed_in_own_term() || is_injected(Mutant::OwnTermNotAwaited));
-        let commit = has_commit.then(|| member.commit_index());
-        is_reliable.then(|| ReplicaStatus {
+            && !self.divergence.is_undecided();
+        is_reliable.then(|| StatusInputs {
             member: member.raft_id(),
             term: member.term(),
             leader: member.leader_id(),
+            members_version: member.members_version(),
+            fenced_below_generation: member.fence.map(|fence| fence.first_generation),
+            progress: member.is_leader().then(|| (member.commit_index(), member.applied_index())),
+        })
+    }
+
+    /// Returns `None` while the voters include one that an unclean election has removed.
+    fn status(&self, inputs: StatusInputs) -> Option<ReplicaStatus> {
+        let (member, voters) = (&self.member, self.member.members().voters());
+        let has_commit = || member.has_committed_in_own_term() || is_injected(Mutant::OwnTermNotAwaited);
+        let commit = inputs.progress.map(|(commit, _)| commit).filter(|_| has_commit());
+        (!voters.iter().any(|voter| member.is_fenced(*voter))).then(|| ReplicaStatus {
+            member: inputs.member,
+            term: inputs.term,
+            leader: inputs.leader,
             voters: SmallVec::from_slice(voters),
             commit,
             checkpoint: commit.and_then(|commit| member.checksum.checkpoint(commit)),

@@ -49,6 +49,8 @@ pub(crate) struct RaftMember {
     stop_reason: Option<String>,
     applied: Index,
     applied_term: Term,
+    /// Changes whenever the members do.
+    members_version: u32,
     member_status: election::MemberStatus,
     elections: election::ElectionState,
     commit_updates: commit_updates::CommitUpdateFilter,
@@ -89,6 +91,7 @@ impl RaftMember {
             stop_reason: None,
             applied: spec.applied,
             applied_term: spec.applied_term,
+            members_version: 0,
             member_status: election::MemberStatus::new(spec.successor, spec.voter_status),
             elections: election::ElectionState::default(),
             commit_updates: commit_updates::CommitUpdateFilter::default(),
@@ -210,14 +213,20 @@ impl RaftMember {
         &self.raw.store().members
     }
 
+    pub(super) fn members_version(&self) -> u32 {
+        self.members_version
+    }
+
     /// Replaces the members with those of an installed snapshot.
     pub(super) fn set_members(&mut self, members: Members) {
+        self.members_version = self.members_version.wrapping_add(1);
         self.raw.mut_store().members = members;
     }
 
     /// Applies a change to the stored members, but not to Raft's configuration. Returns false if the change
     /// has no effect.
     pub(super) fn change_stored_members(&mut self, change: MemberChange) -> bool {
+        self.members_version = self.members_version.wrapping_add(1);
         self.raw.mut_store().members.try_apply_change(change)
     }
 
