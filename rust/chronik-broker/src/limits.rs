@@ -13,6 +13,11 @@ pub const FETCH_PARTITIONS_MAX: usize = 10_000;
 /// Maximum fetch sessions per shard; the least recently used one is evicted. Also the maximum connections per shard
 /// whose partitions are kept between sessionless fetches.
 pub const FETCH_SESSIONS_MAX: usize = 1_000;
+/// Number of redirects in a row after which a leader serves a consumer that keeps fetching the partition from it.
+pub const IGNORED_REDIRECTS_MAX: u32 = 32;
+/// How long the leader then serves that consumer before it redirects it again. Redirects that are further apart do not
+/// count as being in a row.
+pub const IGNORED_REDIRECTS_PAUSE_MS: u64 = 5_000;
 /// Maximum time for which a Fetch or ShareFetch waits for records, whatever its `max_wait_ms`.
 pub const FETCH_WAIT_MS_MAX: u64 = 300_000;
 /// Minimum timeout of a fetch at the read gate of a replica that is cut off from its leader, even if its

@@ -7,7 +7,7 @@ use chronik_wire::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use chronik_wire::types::NodeId;
 
 use crate::harness::client::{FETCH_VERSION, fetch_request, record_values};
-use crate::harness::{Options, TestCluster};
+use crate::harness::{Options, TestCluster, new_connection};
 
 const LEADER: NodeId = NodeId(1);
 const FOLLOWER: NodeId = NodeId(3);
@@ -98,6 +98,39 @@ fn the_leader_serves_a_rack_consumer_while_its_follower_cannot() {
     assert_eq!(record_values(&fetch_by_rack(&mut cluster, LEADER, 0)), ["a"]);
     cluster.advance_ms(chronik_replica::limits::REDIRECT_PAUSE_MS_MIN);
     assert_eq!(fetch_by_rack(&mut cluster, LEADER, 1).preferred_read_replica, FOLLOWER.0);
+}
+
+#[test]
+fn the_leader_serves_a_consumer_that_ignores_its_redirects() {
+    let mut cluster = start("linearizable");
+    let connection = new_connection(false);
+    let request = FetchRequest { rack_id: "rack-3".to_owned(), ..fetch_request("t", 0, 0) };
+    let is_redirected = |cluster: &mut TestCluster| {
+        let pending = cluster.start_request_on(&connection, LEADER, FETCH_VERSION, &request);
+        let response = cluster.run(pending).expect("stays open").expect("responds");
+        record_values(&response.responses[0].partitions[0]).is_empty()
+    };
+    for _ in 0..2 {
+        assert_eq!((0..100).position(|_| !is_redirected(&mut cluster)), Some(32));
+        assert!(!is_redirected(&mut cluster));
+        cluster.advance_ms(5_000);
+    }
+}
+
+#[test]
+fn the_pinned_address_serves_history_whichever_epoch_it_has_advertised() {
+    for (consistency, pinned, is_served) in
+        [("tail", true, true), ("tail", false, false), ("linearizable", true, false)]
+    {
+        let mut cluster = start(consistency);
+        for epoch in [0, 9] {
+            let mut request = fetch_request("t", 0, 0);
+            request.topics[0].partitions[0].current_leader_epoch = epoch;
+            let pending = cluster.start_request(FOLLOWER, pinned, FETCH_VERSION, &request);
+            let response = cluster.run(pending).expect("stays open").expect("responds");
+            assert_eq!(response.responses[0].partitions[0].error_code == ErrorCode::NONE, is_served);
+        }
+    }
 }
 
 #[test]

@@ -64,6 +64,7 @@ impl ActiveFetch {
             options: ReadOptions {
                 version: context.version,
                 committed_only: request.isolation_level == READ_COMMITTED,
+                pinned: context.connection.pinned,
                 fetch_from_followers: config.fetch_from_followers,
                 racks: rack_info_for_redirect(&context, &request.rack_id),
             },
@@ -156,14 +157,16 @@ impl ActiveFetch {
     /// Submits the `Resolved` partitions to their replicas, where they enter the read gate if they need to.
     async fn submit_to_replicas(&mut self) {
         let (ticket, deadline) = (self.ticket, self.gate_deadline);
-        let select = |part: &PartitionFetch| match *part.state() {
-            FetchState::Resolved(target) => {
-                Some((target.key, FetchSpec::new(target, &part.request, &self.options)))
-            }
-            _ => None,
+        let now_ms = self.context.broker.runtime.now_ms();
+        let specs = self.select_partitions(|part| {
+            let FetchState::Resolved(target) = *part.state() else { return None };
+            let must_serve =
+                self.options.racks.is_some() && self.subscription.ignores_redirects(part, now_ms);
+            Some((target.key, (FetchSpec::new(target, &part.request, &self.options), must_serve)))
+        });
+        let admit = move |host: &mut Host, (spec, must_serve)| {
+            partition::admit(host, &spec, must_serve, ticket, deadline)
         };
-        let specs = self.select_partitions(select);
-        let admit = move |host: &mut Host, spec| partition::admit(host, &spec, ticket, deadline);
         for (position, admission) in self.context.broker.hosts.run_per_shard(specs, admit).await {
             match admission {
                 Ok(admission) => self.partitions[position].on_admission(admission),

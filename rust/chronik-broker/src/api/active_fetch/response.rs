@@ -37,7 +37,7 @@ impl ActiveFetch {
                 self.subscription.quiet_results(&self.options).inspect(|part| log_fetch(context, part));
             listed.extend(quiet.filter(|_| is_full).map(|part| (part.rank, part.topic, part.result)));
         }
-        let mut hints = Vec::new();
+        let (mut hints, now_ms) = (Vec::new(), broker.runtime.now_ms());
         for mut part in self.partitions {
             if context.connection.is_client() {
                 update_counters(&broker.node.counters, &part);
@@ -58,7 +58,7 @@ impl ActiveFetch {
             if part.result.current_leader.leader_id >= 0 {
                 hints.push(part.result.current_leader.clone());
             }
-            if self.subscription.finish(&part, &broker.node.statuses) || is_full {
+            if self.subscription.finish(&part, &broker.node.statuses, now_ms) || is_full {
                 listed.push((part.rank, part.topic, part.result));
             }
         }

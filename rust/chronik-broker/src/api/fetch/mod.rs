@@ -3,6 +3,7 @@
 //!
 //! The header of `handlers::fetch` explains how they work together.
 
+mod ignored_redirects;
 pub(crate) mod leader_hint;
 pub(crate) mod partition;
 pub(crate) mod preferred_replica;

@@ -66,6 +66,8 @@ pub(crate) struct ReadOptions {
     pub(crate) version: i16,
     /// Whether the isolation level is `read_committed`, which limits reads to the last stable offset.
     pub(crate) committed_only: bool,
+    /// Whether the client uses the pinned address.
+    pub(crate) pinned: bool,
     /// Whether followers may serve fetches (`chronik.fetch.from.followers`).
     pub(crate) fetch_from_followers: bool,
     /// `None` unless the client may be redirected to a preferred read replica (KIP-392).
@@ -83,7 +85,13 @@ pub(crate) struct FetchSpec {
 
 impl FetchSpec {
     pub(crate) fn new(target: FetchTarget, request: &FetchPartition, options: &ReadOptions) -> FetchSpec {
-        FetchSpec { target, request: request.clone(), options: options.clone() }
+        let mut request = request.clone();
+        // A node that is cut off may advertise an epoch that differs from its replica's, and a client of its pinned
+        // address cannot learn a better one. The records are committed whichever epoch the client knows.
+        if options.pinned && target.consistency != ReadConsistency::Linearizable {
+            request.current_leader_epoch = LeaderEpoch::NONE.0;
+        }
+        FetchSpec { target, request, options: options.clone() }
     }
 
     pub(crate) fn request(&self) -> &FetchPartition {
@@ -182,11 +190,17 @@ impl Watermarks {
 }
 
 /// Decides whether a fetch is rejected, redirected, served immediately or must wait, and enters the read gate
-/// in the last case.
+/// in the last case. `must_serve` rules out a redirect.
 ///
 /// Only checks that do not depend on the end of the log are made here, because the replica may still be
 /// behind.
-pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, ticket: Ticket, deadline: GateDeadline) -> Admission {
+pub(crate) fn admit(
+    host: &mut Host,
+    spec: &FetchSpec,
+    must_serve: bool,
+    ticket: Ticket,
+    deadline: GateDeadline,
+) -> Admission {
     let view = match host.view(spec.target.key) {
         Ok(view) => view,
         Err(error) => {
@@ -203,8 +217,12 @@ pub(crate) fn admit(host: &mut Host, spec: &FetchSpec, ticket: Ticket, deadline:
     if let Some(code) = find_rejection(spec, &view, permit) {
         return Admission::Finished(Box::new(error_with_leader_hint(spec, code, Some(&view))));
     }
-    if let Some(replica) =
-        spec.options.racks.as_ref().and_then(|racks| select_preferred_replica(&view, racks))
+    if let Some(replica) = spec
+        .options
+        .racks
+        .as_ref()
+        .filter(|_| !must_serve)
+        .and_then(|racks| select_preferred_replica(&view, racks))
     {
         return Admission::Finished(Box::new(redirect_data(spec.request.partition, replica)));
     }

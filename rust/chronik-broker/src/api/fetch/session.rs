@@ -246,7 +246,7 @@ mod tests {
         let mut is_sent = |high_watermark, preferred_read_replica| {
             let mut part = subscription.take_pending().remove(0);
             part.finish(PartitionData { high_watermark, preferred_read_replica, ..PartitionData::default() });
-            subscription.finish(&part, &cache.board)
+            subscription.finish(&part, &cache.board, 0)
         };
         assert_eq!([is_sent(5, -1), is_sent(5, -1), is_sent(6, -1)], [true, false, true]);
         assert_eq!([is_sent(-1, 2), is_sent(-1, 2)], [true, true], "redirects");

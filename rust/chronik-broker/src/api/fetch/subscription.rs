@@ -17,6 +17,7 @@ use chronik_wire::error_response::TopicNameOrId;
 use chronik_wire::messages::fetch::{FetchPartition, FetchRequest, PartitionData};
 use chronik_wire::types::PartitionKey;
 
+use super::ignored_redirects::IgnoredRedirects;
 use super::partition::{ReadOptions, ReadPermit, Watermarks};
 use super::progress::PartitionFetch;
 use crate::state::authentication::state::AuthenticationState;
@@ -52,6 +53,7 @@ struct Entry {
     key: Option<PartitionKey>,
     /// The offsets that were last sent to the client. `None` after an error or a redirect.
     last_sent: Option<Watermarks>,
+    redirects: IgnoredRedirects,
 }
 
 struct QuietPartition {
@@ -142,6 +144,7 @@ impl Subscription {
                         rank: self.next_rank,
                         key: None,
                         last_sent: None,
+                        redirects: IgnoredRedirects::default(),
                     };
                     self.next_rank += 1;
                     self.entries.insert(id.clone(), entry);
@@ -212,6 +215,12 @@ impl Subscription {
         self.watch.add(key);
     }
 
+    /// Whether the consumer has ignored so many redirects of this partition that the leader should serve it.
+    pub(crate) fn ignores_redirects(&self, part: &PartitionFetch, now_ms: u64) -> bool {
+        let entry = self.entries.get(&(Rc::clone(&part.topic), part.request.partition));
+        entry.is_some_and(|entry| entry.redirects.should_serve(now_ms))
+    }
+
     pub(crate) fn changes(&self) -> &Watch {
         &self.watch
     }
@@ -242,13 +251,16 @@ impl Subscription {
     /// A partition with records moves to the end of the order, so that no other one starves. This also applies when
     /// the response was not full: a batch that exceeds the remaining space is only returned once its partition comes
     /// first.
-    pub(crate) fn finish(&mut self, part: &PartitionFetch, board: &StatusBoard) -> bool {
+    pub(crate) fn finish(&mut self, part: &PartitionFetch, board: &StatusBoard, now_ms: u64) -> bool {
         let id = (Rc::clone(&part.topic), part.request.partition);
         let Some(entry) = self.entries.get_mut(&id) else { return true };
         let PartitionData { error_code, preferred_read_replica, diverging_epoch, records, .. } = &part.result;
         let is_served = *error_code == ErrorCode::NONE && *preferred_read_replica < 0;
         let sent = is_served.then(|| Watermarks::of(&part.result));
         let is_known = std::mem::replace(&mut entry.last_sent, sent) == sent;
+        if *preferred_read_replica >= 0 {
+            entry.redirects.record_redirect(now_ms);
+        }
         if !records.is_empty() {
             entry.rank = self.next_rank;
             self.next_rank += 1;

@@ -39,7 +39,7 @@ use chronik_wire::messages::list_offsets::{
     LATEST_TIMESTAMP, ListOffsetsPartition, ListOffsetsPartitionResponse, ListOffsetsRequest,
     ListOffsetsResponse, ListOffsetsTopic, ListOffsetsTopicResponse, MAX_TIMESTAMP,
 };
-use chronik_wire::types::{Offset, PartitionKey};
+use chronik_wire::types::{LeaderEpoch, Offset, PartitionKey};
 
 use super::{Context, HandlerResult};
 use crate::limits;
@@ -146,6 +146,11 @@ async fn read_after_gate(
     if version < min_version_for_timestamp(requested.timestamp) {
         return Err(ErrorCode::UNSUPPORTED_VERSION);
     }
+    let mut requested = requested.clone();
+    if gate.is_none() && context.connection.pinned {
+        // As for a fetch, a node that is cut off may have advertised an epoch that differs from its replica's.
+        requested.current_leader_epoch = LeaderEpoch::NONE.0;
+    }
     let pass = match gate.filter(|_| !is_injected(Mutant::ListOffsetsUngated)) {
         Some(gate) => {
             let pass = gate.await.map_err(|_| not_hosted)?.await.map_err(|_| not_hosted)?;
@@ -153,7 +158,6 @@ async fn read_after_gate(
         }
         None => Index::ZERO,
     };
-    let requested = requested.clone();
     context
         .broker
         .logs
