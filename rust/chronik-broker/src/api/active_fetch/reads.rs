@@ -77,7 +77,8 @@ fn readable(part: &PartitionFetch) -> Option<ReadPermit> {
     if let FetchState::Readable(permit) = part.state() { Some(*permit) } else { None }
 }
 
-/// Reads partitions in order, as if no other shard had records, until they have more than `share` bytes.
+/// Reads partitions in order until they have more than `share` bytes. Each may use all remaining bytes, because the
+/// ones before it may end up with fewer than they have here, and a result can be cut but not extended.
 fn read_ahead(
     host: &mut Host,
     mut unread: VecDeque<(FetchSpec, ReadPermit)>,
@@ -88,7 +89,7 @@ fn read_ahead(
     while read_bytes <= share
         && let Some((spec, permit)) = unread.pop_front()
     {
-        let limit = ReadLimit::new(spec.request(), max_bytes, used_bytes + read_bytes);
+        let limit = ReadLimit::new(spec.request(), max_bytes, used_bytes);
         let (result, miss) = read_non_blocking(|| read_partition(host, &spec, permit, limit));
         // A cold partition has a backlog, which probably fills its limit.
         read_bytes += if miss.is_some() { limit.max_bytes } else { result.data.records.len() };
