@@ -34,6 +34,8 @@ impl TailCache {
     pub(crate) fn push(&mut self, entry: Entry, budget_bytes: usize) {
         debug_assert!(self.entries.back().is_none_or(|last| last.index.next() == entry.index));
         self.bytes += cached_bytes(&entry);
+        // A new partition has one entry, but the first `push_back` would allocate space for four.
+        self.entries.reserve_exact(usize::from(self.entries.is_empty()));
         self.entries.push_back(entry);
         self.shrink(budget_bytes);
     }

@@ -83,6 +83,8 @@ impl TermTable {
         let last = self.starts.last().map_or(Term::ZERO, |start| start.term);
         assert!(term >= last, "entry {index} of term {term} follows an entry of term {last}");
         if term > last || self.starts.is_empty() {
+            // Most logs have one term, but the first `push` would allocate space for four.
+            self.starts.reserve_exact(usize::from(self.starts.is_empty()));
             self.starts.push(TermStart { term, first_index: index, start_offset: offset });
         }
     }

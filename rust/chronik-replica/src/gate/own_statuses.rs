@@ -23,7 +23,8 @@ struct Entry {
 /// The statuses of this node's replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct OwnStatuses {
-    entries: BTreeMap<PartitionKey, Entry>,
+    /// Boxed, because partitions are created in key order, which leaves the tree's nodes half empty.
+    entries: BTreeMap<PartitionKey, Box<Entry>>,
     by_version: BTreeMap<u64, BTreeSet<PartitionKey>>,
     /// The version in the latest response. Changes get the next number, so a replica that changes many times
     /// between two responses is indexed once.
@@ -53,7 +54,7 @@ impl OwnStatuses {
         let version = self.sent.number + 1;
         let entry = self.entries.entry(key).or_insert_with(|| {
             self.withdrawn_count += 1;
-            Entry::default()
+            Box::default()
         });
         self.withdrawn_count += usize::from(status.is_none());
         self.withdrawn_count -= usize::from(entry.status.is_none());

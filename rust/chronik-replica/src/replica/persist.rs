@@ -112,6 +112,8 @@ impl PendingReadies {
             "Ready {number} was written out of order"
         );
         member.on_written(ready);
+        // Only a busy replica has more than one, but the first `push_back` would allocate space for four.
+        self.unsynced.reserve_exact(usize::from(self.unsynced.is_empty()));
         self.unsynced.push_back(UnsyncedReady { number, needs_sync, messages });
         let inline = env.config.sync == SyncMode::Inline || installed.is_some();
         if inline && member.log().needs_sync() {
