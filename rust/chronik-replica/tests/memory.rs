@@ -28,6 +28,6 @@ fn an_idle_replica_costs_about_eight_kilobytes() {
     });
     let per_replica = (resident_bytes() - before) / (3 * i64::from(PARTITIONS));
     println!("{per_replica} resident bytes per idle replica, its log in memory included");
-    // About 6.5 KB are allocated per replica; the rest is allocator overhead.
+    // About 7 KB stay allocated per replica; the rest is allocator overhead and memory freed after the election.
     assert!(per_replica <= 9 * 1024, "{per_replica} bytes");
 }
