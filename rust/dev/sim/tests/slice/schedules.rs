@@ -61,12 +61,17 @@ fn short_campaign_passes_and_covers_rare_paths() {
 fn partitions_that_lose_their_majority_are_rebuilt() {
     let plans = (1..).map(|seed| Plan::draw(seed, DURATION_MS));
     let mut rebuilt = 0;
-    for plan in plans.filter_map(|mut plan| plan.add_lost_majorities().then_some(plan)).take(5) {
+    let plans = plans.filter_map(|mut plan| plan.add_lost_majorities().then_some(plan));
+    // Most short schedules end before an election, and any change to the message flow changes which ones do not.
+    for (number, plan) in (1..=30).zip(plans) {
         let outcome = run(&plan, OutputMode::Quiet);
         assert!(outcome.findings.is_empty(), "{}", describe_findings(&outcome));
         rebuilt += outcome.counters["groups_rebuilt"];
+        if number >= 5 && rebuilt > 0 {
+            return;
+        }
     }
-    assert!(rebuilt > 0, "no unclean election was held");
+    panic!("no unclean election was held");
 }
 
 #[test]
