@@ -10,6 +10,7 @@ from itertools import permutations
 from pathlib import Path
 from typing import NamedTuple
 
+from chronik.testing import wait_for
 from tests.support.listeners import HOST
 from tests.support.servers import Servers, free_node_ports, server_cluster
 from tests.support.web import Scrape, WebClient
@@ -33,8 +34,13 @@ def cpu_usage(servers: Servers, load: Callable[[], object]) -> CpuUsage:
     """Runs a load, and returns the CPU time of the servers during it. They can also be Apache Kafka's."""
     began, before = time.monotonic(), {id: cpu_seconds(server.process.pid) for id, server in servers.items()}
     load()
-    by_node = {id: cpu_seconds(server.process.pid) - before[id] for id, server in servers.items()}
-    return CpuUsage(time.monotonic() - began, by_node)
+
+    def used() -> dict[int, float]:
+        return {id: cpu_seconds(server.process.pid) - before[id] for id, server in servers.items()}
+
+    # Idle servers can sleep through a short round, and callers divide by the result.
+    wait_for(lambda: any(used().values()), TIMEOUT_SECONDS, "a server to use CPU time")
+    return CpuUsage(time.monotonic() - began, used())
 
 
 class Usage(NamedTuple):
