@@ -293,15 +293,17 @@ fn unreadable_checkpoint_copy_or_segment_does_not_prevent_the_replay() {
 }
 
 #[test]
-fn flipped_bit_is_either_reported_or_harmless() {
+fn one_flipped_bit_is_corrected_and_two_are_either_reported_or_harmless() {
     let mut reported = 0;
     let ring = (0..SMALL_RING).step_by(171).map(|byte| ("journal", byte));
     for (name, byte) in ring.chain([0, 10, 19, 27, 4_100].map(|byte| ("journal-checkpoint", byte))) {
-        let (files, node) = crashed_node();
-        assert!(files.flip_bit("node", name, byte, 3));
-        match replay(&files, ReplayMode::Strict) {
-            Err(LogError::CorruptJournal { .. }) if name == "journal" => reported += 1,
-            _ => node.assert_durable(&files, &format!("byte {byte} of {name}")),
+        for bits in [1, 2] {
+            let (files, node) = crashed_node();
+            assert!((0..bits).all(|bit| files.flip_bit("node", name, byte, bit)));
+            match replay(&files, ReplayMode::Strict) {
+                Err(LogError::CorruptJournal { .. }) if name == "journal" && bits == 2 => reported += 1,
+                _ => node.assert_durable(&files, &format!("{bits} bits in byte {byte} of {name}")),
+            }
         }
     }
     assert!((90..130).contains(&reported), "{reported} flips were reported");
@@ -331,7 +333,7 @@ fn missing_or_shortened_file_is_reported_unless_the_loss_is_accepted() {
 #[test]
 fn salvage_restores_the_records_before_the_corruption_and_overwrites_no_other_data() {
     let (files, _) = crashed_node();
-    files.flip_bit("node", "journal", 4_096, 0);
+    assert!((0..2).all(|bit| files.flip_bit("node", "journal", 4_096, bit)));
     let name = files.list(LOGS[0]).unwrap().into_iter().find(|name| name.ends_with(".log")).unwrap();
     files.open(LOGS[0], &name).unwrap().append(&["newer entries".into()]).unwrap();
     assert_eq!(replay(&files, ReplayMode::Salvage).unwrap(), 2, "the first round of the other logs");

@@ -132,7 +132,9 @@ pub(super) fn read_payload(disk: &dyn Disk, stream: &mut Vec<u8>) -> Result<(), 
     for extent in extents(first_sector..first_sector + ring_sectors, ring_sectors) {
         let bytes = read(&*ring, RING, extent.position, extent.bytes)?;
         for (expected, sector) in (extent.first_sector..).zip(bytes.chunks(SECTOR_BYTES)) {
-            match format::decode_sector(sector) {
+            let corrected =
+                format::decode_sector(sector).map_or_else(|| format::correct_one_bit(sector), |_| None);
+            match format::decode_sector(corrected.as_deref().unwrap_or(sector)) {
                 Some((number, payload)) if number == expected => stream.extend_from_slice(payload),
                 Some((number, _)) if number == expected - ring_sectors => return Ok(()),
                 _ => {
