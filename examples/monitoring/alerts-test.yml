@@ -214,6 +214,18 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikDataSetAside
+    interval: 1m
+    input_series:
+      - series: chronik_set_aside_bytes{job="chronik", reason="diverged"}
+        values: 0x29 4096x40
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikDataSetAside, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikDataSetAside", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikScrubOverdue
     interval: 1m
     input_series:

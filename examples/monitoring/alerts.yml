@@ -128,6 +128,14 @@ groups:
           summary: "Node {{ $labels.node_id }} has {{ $value }} corrupt replicas that the cluster cannot replace."
           description: Follow the instructions in the node's log before you restart it.
 
+      - alert: ChronikDataSetAside
+        expr: chronik_set_aside_bytes > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.node_id }} keeps {{ $value | humanize1024 }}B of set-aside data ({{ $labels.reason }})."
+          description: List it with chronik-server set-aside. It may be the only copy of some records.
+
       - alert: ChronikScrubOverdue
         expr: time() - chronik_scrub_last_pass_timestamp_seconds > 14 * 86400
         for: 10m

@@ -391,7 +391,7 @@ def test_every_guarantee_names_tests_that_exist():
     rust = {crate.name: "\n".join(path.read_text() for path in crate.glob("tests/**/*.rs")) for crate in rust_crates()}
     guarantees = re.findall(r"^- \*\*(P\d+)\.", (DOCS / "concepts/guarantees.md").read_text(), re.MULTILINE)
     rows = dict(re.findall(r"^\| (P\d+) \|(.*)", (DOCS / "internals/testing.md").read_text(), re.MULTILINE))
-    assert guarantees == list(rows) == [f"P{number}" for number in range(1, 18)]
+    assert guarantees == list(rows) == [f"P{number}" for number in range(1, len(rows) + 1)]
     for guarantee, row in rows.items():
         assert inline_code(row), guarantee
         for test in inline_code(row):

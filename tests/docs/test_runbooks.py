@@ -167,6 +167,7 @@ def test_start_a_cluster_then_add_and_remove_a_node(operator):
     operator.wait_for_voters(1, 2, 3, 4)
     operator.follow("Remove a node")
     operator.check_cluster(1, 2, 3)
+    operator.follow("Set-aside data")
 
 
 @LONG

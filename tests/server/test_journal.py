@@ -56,6 +56,25 @@ def test_a_replay_does_not_change_a_hard_linked_copy(written, tmp_path):
     assert stored_values(copy) == written
 
 
+def test_a_flipped_bit_in_the_journal_is_corrected(written, tmp_path):
+    journal, value = tmp_path / "data" / "node" / "journal", written[-5].encode()
+    assert value in journal.read_bytes()
+    journal.write_bytes(journal.read_bytes().replace(value, bytes([value[0] ^ 1]) + value[1:]))
+    assert stored_values(tmp_path / "data") == written
+
+
+def test_a_node_with_a_corrupt_journal_copies_its_records_from_the_others(processes):
+    node = processes[1]
+    with Connection(node.address, timeout=TIMEOUT) as connection:
+        written = produce_until_journaled(connection, node.data)
+    node.kill()
+    journal = node.data / "node" / "journal"
+    journal.write_bytes(bytes(journal.stat().st_size))
+    node.start()
+    node.wait_for_log("recovered from the unclean stop")
+    assert [value.decode() for value in values(node.address, TOPIC)] == written
+
+
 def test_a_corrupt_journal_prevents_the_start_until_the_loss_is_accepted(written, tmp_path):
     data = tmp_path / "data"
     journal = data / "node" / "journal"

@@ -15,10 +15,15 @@ CONTINUOUSLY = {"chronik.scrub.interval.ms": 10, "chronik.scrub.bytes.per.second
 VALUE = b"a value that occurs in one file"
 
 
-def write_and_corrupt(cluster: chronik.Cluster, node: chronik.Node, data_dir: Path) -> None:
+def write_and_corrupt(cluster: chronik.Cluster, node: chronik.Node, data_dir: Path) -> Path:
     produce("confluent-kafka", cluster.bootstrap_servers, "orders", [(b"key", VALUE)])
     wait_for(lambda: fetch_at(node, "orders").values == [VALUE], SECONDS)
     (segment,) = (path for path in data_dir.glob(f"node-{node.id}/*/*.log") if VALUE in path.read_bytes())
+    overwrite_value(segment)
+    return segment
+
+
+def overwrite_value(segment: Path) -> None:
     with segment.open("r+b") as file:
         file.seek(segment.read_bytes().index(VALUE))
         file.write(b"#")
@@ -28,19 +33,42 @@ def scrub_metric(cluster: chronik.Cluster, name: str) -> float:
     return WebClient(cluster.http_url).scrape().sum(f"chronik_scrub_{name}")
 
 
-@slow("waits for the repair delay")
-def test_one_of_two_replicas_is_repaired_once_a_third_is_added(tmp_path: Path):
+def test_one_of_two_replicas_is_repaired_from_the_other(tmp_path: Path):
     with chronik.Cluster(3, data_dir=tmp_path, http=True, config=CONTINUOUSLY) as cluster:
         cluster.create_topic("orders", replication_factor=2)
         (victim,) = cluster.followers("orders")
-        write_and_corrupt(cluster, victim, tmp_path)
-        wait_for(lambda: any("too few replicas for an automatic" in str(line) for line in victim.logs()), SECONDS)
-        with Connection(cluster.node(1).bootstrap_servers) as connection:
-            move = {"name": "orders", "partitions": [{"partition_index": 0, "replicas": [1, 2, 3]}]}
-            connection.ask("AlterPartitionReassignments", 0, timeout_ms=30_000, topics=[move])
-        wait_for(lambda: victim.stats()["replicas_replaced"] == 1, 2 * SECONDS)
-        wait_for(lambda: fetch_at(victim, "orders").values == [VALUE], SECONDS)
-        assert scrub_metric(cluster, "corrupt_replicas") == 0
+        segment = write_and_corrupt(cluster, victim, tmp_path)
+        wait_for(lambda: scrub_metric(cluster, "repaired_files_total") == 1, SECONDS)
+        assert VALUE in segment.read_bytes()
+        assert victim.stats()["replicas_stopped"] == 0
+
+
+def test_a_compacted_file_is_repaired_without_changing_a_hard_linked_copy(tmp_path: Path):
+    with chronik.Cluster(2, data_dir=tmp_path / "data", http=True, config=CONTINUOUSLY) as cluster:
+        cluster.create_topic("orders", config={"cleanup.policy": "compact"})
+        for key, value in [(b"a", b"old"), (b"a", b"new"), (b"b", VALUE), (b"c", b"last")]:
+            cluster.produce("orders", value, key=key)
+        cluster.compact("orders")
+        (file,) = tmp_path.glob("data/node-2/*/compacted-*.log")
+        intact = file.read_bytes()
+        os.link(file, tmp_path / "copy")
+        overwrite_value(file)
+        wait_for(lambda: scrub_metric(cluster, "repaired_files_total") == 1, SECONDS)
+        assert file.read_bytes() == intact != (tmp_path / "copy").read_bytes()
+
+
+def test_the_loss_can_be_accepted_in_a_segment_that_a_start_does_not_read(tmp_path: Path):
+    with chronik.Cluster(1, data_dir=tmp_path, http=True, config=CONTINUOUSLY) as cluster:
+        (node,) = cluster.nodes
+        cluster.create_topic("orders", config={"internal.segment.bytes": 100})
+        write_and_corrupt(cluster, node, tmp_path)
+        for value in (b"second", b"third"):
+            cluster.produce("orders", value)
+        wait_for(lambda: any("empty file node/accept-data-loss" in str(line) for line in node.logs()), SECONDS)
+        node.stop()
+        (tmp_path / "node-1" / "node" / "accept-data-loss").touch()
+        node.restart()
+        assert [record.value for record in cluster.records("orders")] == [b"second", b"third"]
 
 
 def test_a_single_replica_recovers_when_the_corrupt_records_are_deleted(tmp_path: Path):

@@ -390,6 +390,7 @@ def _add_cluster_options(command: Parser) -> None:
     description = "move leaders to the preferred replicas, or rebuild partitions"
     add = _add_client_command(command, "elect", elections.elect, description).add_argument
     add("--unclean", action="store_true", help="rebuild partitions that have lost their majority; may lose records")
+    add("--allow-empty", action="store_true", help="with --unclean: restart a partition empty if no replica is left")
     add("--topic", metavar="TOPIC", help="only this topic (default: all, including internal topics)")
     add("-p", "--partition", type=int_in_range(0), action="append", metavar="N", help="only this partition; repeatable")
     add("-y", "--yes", action="store_true", help="do not ask for confirmation")

@@ -20,12 +20,16 @@ def elect(brokers: Brokers, options: Namespace) -> None:
 
     Fails if an election fails, or if none of the partitions qualifies for the requested unclean election.
     """
+    if options.allow_empty and not options.unclean:
+        raise UsageError("--allow-empty requires --unclean")
     selected = _select_partitions(brokers, options)
     scope = "all partitions" if selected is None else f"the selected partitions of {options.topic}"
     prompt = f"Rebuild {scope} that have no majority? Acknowledged records may be lost."
+    if options.allow_empty:
+        prompt += " Partitions without a running replica lose all their records."
     if options.unclean and not (options.yes or confirm(prompt)):
         raise ChronikError("no election was held")
-    rows = _request_elections(brokers, _UNCLEAN if options.unclean else _PREFERRED, selected)
+    rows = _request_elections(brokers, options, selected)
     lines = [f"{row['topic']}/{row['partition']}: {row['message'] or row['error'] or 'elected'}" for row in rows]
     if not lines and not options.unclean:
         lines = ["every partition is led by its preferred replica"]
@@ -50,9 +54,14 @@ def _select_partitions(brokers: Brokers, options: Namespace) -> list[FieldDict] 
     return [{"topic": options.topic, "partitions": partitions}]
 
 
-def _request_elections(brokers: Brokers, election_type: int, selected: list[FieldDict] | None) -> list[FieldDict]:
+def _request_elections(brokers: Brokers, options: Namespace, selected: list[FieldDict] | None) -> list[FieldDict]:
     # The request is not retried: a second one would find nothing to do, and hide what the first one lost.
-    response = brokers.request_controller("ElectLeaders", election_type=election_type, topic_partitions=selected)
+    response = brokers.request_controller(
+        "ElectLeaders",
+        election_type=_UNCLEAN if options.unclean else _PREFERRED,
+        topic_partitions=selected,
+        allow_empty=options.allow_empty,
+    )
     raise_for_error(response["error_code"], "electing leaders")
     rows = [
         {

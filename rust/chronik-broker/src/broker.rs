@@ -26,7 +26,7 @@ use crate::shard::cluster::levels::RaiseError;
 use crate::shard::cluster::membership;
 use crate::shard::cluster::registration::Registration;
 use crate::shard::cluster::removal::RemovalError;
-use crate::shard::cluster::rollback;
+use crate::shard::cluster::{rollback, unclean_stop};
 use crate::shard::context::ShardContext;
 use crate::shard::data_directory;
 use crate::shard::internal_rpc::controller::ControllerError;
@@ -73,6 +73,8 @@ impl Broker {
                 sync,
             )?);
             rollback::load_disk_history(config, membership, &hosts)?;
+            unclean_stop::check_last_stop(&node, &hosts)
+                .map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })?;
             metadata_replica::open(
                 config,
                 membership,
@@ -80,6 +82,10 @@ impl Broker {
                 undecodable,
                 &mut hosts.own_host().borrow_mut(),
             )?;
+            if !membership.startup.had_metadata() {
+                data_directory::set_aside_unknown_topics(&disk)
+                    .map_err(|source| ReplicaError::Log { key: PartitionKey::META, source })?;
+            }
         }
         let parts = BrokerParts::new(ShardContext { node, hosts, runtime }, shard, local_dispatcher);
         Ok(Rc::new(Broker { parts, shard }))
@@ -113,10 +119,11 @@ impl Broker {
             self.start_balancing();
             let (node, hosts, runtime) = (Arc::clone(node), hosts.clone(), Rc::clone(runtime));
             let context = ShardContext { node, hosts, runtime: Rc::clone(&runtime) };
-            start_scrubbing(context.clone(), Rc::clone(&self.parts.peers));
+            start_scrubbing(context.clone(), Rc::clone(&self.parts.peers), Rc::clone(controller));
             let registration = Registration::new(context, Rc::clone(cluster), Rc::clone(controller));
             runtime.spawn(Box::pin(Rc::clone(&registration).register_with_retries()));
             runtime.spawn(Box::pin(readiness::track_catch_up(Rc::clone(&self.parts))));
+            runtime.spawn(Box::pin(Rc::clone(&registration).replace_replicas_of_other_disks()));
             runtime.spawn(Box::pin(registration.raise_metadata_level_forever()));
             runtime.spawn(Box::pin(Rc::clone(cluster).warn_if_disk_unadmitted()));
         }

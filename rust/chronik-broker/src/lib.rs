@@ -26,13 +26,16 @@ pub use api::required_permissions::required_permissions;
 pub use api::{health, inspection};
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
+pub use chronik_log::SetAsideReason;
 pub use chronik_security as security;
 pub use shard::admin::topics::{CreateTopicResults, DeleteTopicResults};
 pub use shard::cluster::levels::RaiseError;
 pub use shard::cluster::lost_disk::{lost_disk_warning, survives_lost_disk};
 pub use shard::cluster::removal::{RemovalError, RemovalProgress};
 pub use shard::coordinators::local::{AbortingTransaction, LocalCoordinator};
-pub use shard::data_directory::{check_identity_or_prepare_new_disk, replay_journal};
+pub use shard::data_directory::{
+    DiskUser, check_identity_or_prepare_new_disk, replay_journal, set_aside_unknown_topics,
+};
 pub use shard::internal_rpc::controller::ControllerError;
 pub use shard::stored;
 pub use state::authorization::access_control::AccessControl;
@@ -55,6 +58,7 @@ pub use state::node_state::NodeState;
 pub use state::producer_id_base::ProducerIdBase;
 pub use state::runtime::{LocalFuture, Runtime};
 pub use state::scrub_status::{ScrubStatus, SharedScrubStatus};
+pub use state::set_aside::SetAsideData;
 pub use state::timeline::{NodeStatus, RegistryOutcome, RegistryTrace, Timeline};
 pub use state::timings::{Histogram, RegistryTimings, RequestTimings};
 pub use state::topic_traffic::{TopicCounters, TopicTraffic};

@@ -185,6 +185,8 @@ pub const UNCLEAN_ELECTIONS_PER_COMMAND_MAX: usize = 1_000;
 pub const REPAIR_DELAY_PEER_TIMEOUTS: u64 = 20;
 /// Maximum interval between checks of whether a corrupt replica's partition works without it.
 pub const REPAIR_POLL_MS: u64 = 1_000;
+/// The first and the longest pause between two checks of whether set-aside directories can be deleted.
+pub const SET_ASIDE_REVIEW_PAUSE_MS: (u64, u64) = (100, 5_000);
 /// Bytes of a segment that scrubbing verifies between two pauses.
 pub const SCRUB_STEP_BYTES: u64 = 1 << 20;
 /// Minimum bytes that a step counts toward the scrubbing rate, which also limits the seeks for small files.
@@ -250,5 +252,7 @@ pub const TIMELINE_NAME_BYTES_MAX: usize = 256;
 pub const DISK_HISTORY_INTERVAL_MS: u64 = 1_000;
 /// Maximum replicas of a rolled-back disk that wait at the read gate at the same time.
 pub const REPLICAS_RECOVERING_MAX: usize = 64;
-/// Pause between two passes over the replicas of a rolled-back disk, in milliseconds.
+/// Longest pause between two passes over the suspended replicas, in milliseconds.
 pub const ROLLBACK_RECOVERY_PAUSE_MS: u64 = 500;
+/// Time for which a replica that is suspended after an unclean stop lets better ones try to elect a leader.
+pub const BETTER_REPLICAS_WAIT_MS: u64 = 20_000;

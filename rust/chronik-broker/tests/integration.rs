@@ -17,6 +17,7 @@ mod follower_reads;
 mod groups;
 mod health;
 mod interception;
+mod last_copies;
 mod levels;
 mod log_lifecycle;
 mod metadata;

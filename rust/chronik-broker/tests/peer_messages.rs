@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use chronik_broker::{ForwardedClient, LevelReport, NodeMessage, PeerMessage};
-use chronik_log::{DiskEpoch, Index, Lineage, StoredLevels, Term};
+use chronik_log::{DiskEpoch, EntryAddress, Index, Lineage, StoredLevels, Term};
 use chronik_replica::{
     Checkpoint, ChecksumComparison, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
     SnapshotId, Ticket, gate,
@@ -55,6 +55,15 @@ fn node_messages() -> Vec<NodeMessage> {
         RegistryReply { call_id, reply: Some(PAYLOAD) },
         SurveyRequest { call_id, applied, partitions: vec![KEY] },
         SurveyReply { call_id, reply: Some(PAYLOAD) },
+        SetAsideRequest { call_id, applied, partitions: vec![KEY] },
+        StandingRequest { call_id, partition: KEY },
+        EntryRequest { call_id, partition: KEY, address: EntryAddress::Segment { index: 5, term: 6 } },
+        EntryRequest {
+            call_id,
+            partition: KEY,
+            address: EntryAddress::Compacted { prefix: (Offset(1), Offset(2)), number: 3, position: 4 },
+        },
+        ReplicaReply { call_id, reply: Some(PAYLOAD) },
     ]
 }
 

@@ -26,10 +26,33 @@ fn directory(key: PartitionKey) -> String {
     format!("{}-{}", key.topic, key.partition)
 }
 
+fn segments(cluster: &TestCluster, node: i32, key: PartitionKey) -> Vec<String> {
+    let mut names = cluster.node(NodeId(node)).disk.list(&directory(key)).expect("files");
+    names.retain(|name| name.ends_with(".log"));
+    names
+}
+
 fn flip_segment_bit(cluster: &TestCluster, node: i32, key: PartitionKey) {
-    let (disk, dir) = (&cluster.node(NodeId(node)).disk, directory(key));
-    let segment = disk.list(&dir).expect("files").into_iter().find(|name| name.ends_with(".log"));
-    assert!(disk.flip_bit(&dir, &segment.expect("a segment"), 60, 0));
+    let segment = &segments(cluster, node, key)[0];
+    assert!(cluster.node(NodeId(node)).disk.flip_bit(&directory(key), segment, 60, 0));
+}
+
+/// Causes corruption that cannot be repaired in place.
+fn remove_segment(cluster: &TestCluster, node: i32, key: PartitionKey) {
+    let segment = &segments(cluster, node, key)[0];
+    cluster.node(NodeId(node)).disk.remove(&directory(key), segment).expect("the file exists");
+}
+
+fn contents(cluster: &TestCluster, node: i32, key: PartitionKey, name: &str) -> bytes::Bytes {
+    let file = cluster.node(NodeId(node)).disk.open(&directory(key), name).expect("the file exists");
+    file.read_at(0, file.len() as usize, file.len() as usize).expect("a read")
+}
+
+fn restart_all(cluster: &mut TestCluster) {
+    let nodes: Vec<NodeId> = cluster.nodes.keys().copied().collect();
+    nodes.iter().for_each(|node| cluster.kill(*node));
+    nodes.iter().for_each(|node| cluster.restart(*node));
+    cluster.advance_ms(3_000);
 }
 
 fn status(cluster: &TestCluster, node: i32) -> ScrubStatus {
@@ -51,7 +74,7 @@ fn is_replaced(cluster: &TestCluster, node: i32, key: PartitionKey) -> bool {
 fn a_corrupt_leader_or_follower_is_replaced_before_the_next_failure() {
     for (node, other) in [(1, 2), (2, 3), (3, 2)] {
         let (mut cluster, key) = start(3, &[]);
-        flip_segment_bit(&cluster, node, key);
+        remove_segment(&cluster, node, key);
         cluster.wait_for("the replacement", |cluster| is_replaced(cluster, node, key));
         assert_eq!(status(&cluster, node).corrupt_replicas, 0);
         cluster.kill(NodeId(other));
@@ -66,7 +89,7 @@ fn a_corrupt_leader_or_follower_is_replaced_before_the_next_failure() {
 fn a_corrupt_replica_keeps_running_while_the_majority_needs_it() {
     let (mut cluster, key) = start(3, &[]);
     cluster.kill(NodeId(3));
-    flip_segment_bit(&cluster, 2, key);
+    remove_segment(&cluster, 2, key);
     cluster.advance_ms(LONG_MS);
     assert_eq!((status(&cluster, 2).corrupt_replicas, stops(&cluster, 2)), (1, 0));
     assert_eq!(cluster.produce_value("t", "second"), 1);
@@ -87,7 +110,7 @@ fn two_corrupt_replicas_are_replaced_one_after_the_other() {
         let leader = cluster.leader(key).expect("a leader");
         cluster.node(leader).host.borrow_mut().transfer_leader(key, NodeId(nodes[0])).expect("a transfer");
         cluster.advance_ms(1_000);
-        nodes.iter().for_each(|node| flip_segment_bit(&cluster, *node, key));
+        nodes.iter().for_each(|node| remove_segment(&cluster, *node, key));
         cluster.wait_for("both replacements", |cluster| {
             nodes.iter().all(|node| is_replaced(cluster, *node, key))
         });
@@ -95,19 +118,73 @@ fn two_corrupt_replicas_are_replaced_one_after_the_other() {
 }
 
 #[test]
-fn an_irreplaceable_replica_is_reported_and_keeps_running() {
-    for (nodes, is_metadata) in [(1, false), (2, false), (1, true), (3, true)] {
-        let (mut cluster, key) = start(nodes, &[("leader.imbalance.check.interval.seconds", "1")]);
-        let key = if is_metadata { PartitionKey::META } else { key };
-        let node = cluster.leader(key).expect("a leader").0;
-        flip_segment_bit(&cluster, node, key);
-        cluster.advance_ms(LONG_MS);
-        assert_eq!((status(&cluster, node).corrupt_replicas, stops(&cluster, node)), (1, 0));
-        assert_eq!(cluster.leader(key) == Some(NodeId(node)), nodes == 1);
-        assert_eq!(cluster.produce_value("t", "second"), 1);
-        flip_segment_bit(&cluster, node, key);
-        cluster.wait_for("the restored file", |cluster| status(cluster, node).corrupt_replicas == 0);
+fn one_bad_bit_in_each_replica_is_repaired_from_the_others() {
+    for (nodes, is_metadata) in [(2, false), (3, false), (3, true)] {
+        let (mut cluster, topic) = start(nodes, &[]);
+        let values = ["first", "second", "third"];
+        values[1..].iter().for_each(|value| _ = cluster.produce_value("t", value));
+        cluster.advance_ms(1_000);
+        let key = if is_metadata { PartitionKey::META } else { topic };
+        let name = segments(&cluster, 1, key).remove(0);
+        let last = contents(&cluster, 1, key, &name).len() as u64 - 1;
+        // The last payload; an entry's header and the file's header; the same entry as on node 1.
+        for (node, byte) in
+            [(1, last), (2, 60), (2, 20), (3, last)].into_iter().filter(|(node, _)| *node <= nodes)
+        {
+            assert!(cluster.node(NodeId(node)).disk.flip_bit(&directory(key), &name, byte, 0));
+        }
+        cluster.wait_for("the repairs", |cluster| {
+            (1..=nodes).all(|node| status(cluster, node).repaired_files > 0)
+        });
+        assert!((1..=nodes).all(|node| stops(&cluster, node) == 0));
+        restart_all(&mut cluster);
+        for node in 1..=nodes {
+            assert_eq!(record_values(&cluster.fetch(NodeId(node), "t", 0, 500)), values);
+            assert_eq!(status(&cluster, node).corrupt_files, 0);
+        }
     }
+}
+
+#[test]
+fn a_zeroed_range_of_several_entries_is_repaired() {
+    let (mut cluster, key) = start(2, &[]);
+    (0..10).for_each(|number| _ = cluster.produce_value("t", &number.to_string()));
+    let name = segments(&cluster, 2, key).remove(0);
+    let file = cluster.node(NodeId(2)).disk.open(&directory(key), &name).expect("the file exists");
+    file.write_at(512, &[0; 512]).expect("a write");
+    cluster.wait_for("the repair", |cluster| status(cluster, 2).repaired_files == 1);
+    restart_all(&mut cluster);
+    assert_eq!(record_values(&cluster.fetch(NodeId(2), "t", 0, 500)).len(), 11);
+}
+
+#[test]
+fn no_replica_stops_while_all_have_the_same_entry_corrupt() {
+    let (mut cluster, key) = start(3, &[]);
+    restart_all(&mut cluster);
+    (1..=3).for_each(|node| flip_segment_bit(&cluster, node, key));
+    cluster.advance_ms(3 * LONG_MS);
+    assert!((1..=3).all(|node| (status(&cluster, node).corrupt_replicas, stops(&cluster, node)) == (1, 0)));
+    assert_eq!(cluster.produce_value("t", "second"), 1);
+}
+
+#[test]
+fn a_single_node_replaces_its_corrupt_metadata_log_with_a_snapshot() {
+    let (mut cluster, _) = start(1, &[]);
+    flip_segment_bit(&cluster, 1, PartitionKey::META);
+    cluster.wait_for("the repair", |cluster| status(cluster, 1).repaired_files == 1);
+    restart_all(&mut cluster);
+    assert_eq!(cluster.produce_value("t", "second"), 1);
+}
+
+#[test]
+fn an_irreplaceable_replica_is_reported_and_keeps_running() {
+    let (mut cluster, key) = start(1, &[]);
+    flip_segment_bit(&cluster, 1, key);
+    cluster.advance_ms(LONG_MS);
+    assert_eq!((status(&cluster, 1).corrupt_replicas, stops(&cluster, 1)), (1, 0));
+    assert_eq!(cluster.produce_value("t", "second"), 1);
+    flip_segment_bit(&cluster, 1, key);
+    cluster.wait_for("the restored file", |cluster| status(cluster, 1).corrupt_replicas == 0);
 }
 
 #[test]
@@ -173,4 +250,14 @@ fn a_node_in_memory_or_with_a_rate_of_zero_does_not_scrub() {
     for cluster in [TestCluster::start(1, &Options::default()), start(1, &[(RATE, "0")]).0] {
         assert_eq!(cluster.node(NodeId(1)).broker.node().scrub.get(), None);
     }
+}
+
+/// Checks that each scenario fails when its mutant (injected bug) is enabled.
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    crate::harness::assert_mutant_killed(
+        chronik_mutants::Mutant::CorruptEntryNotRepaired,
+        one_bad_bit_in_each_replica_is_repaired_from_the_others,
+    );
 }

@@ -10,12 +10,12 @@ use chronik_wire::types::{NodeId, PartitionIndex, PartitionKey, TopicId};
 use crate::harness::client::{record_values, single_record};
 use crate::harness::{Options, TestCluster};
 
-const KEY: PartitionKey = PartitionKey { topic: TopicId(7_000), partition: PartitionIndex(0) };
+pub(crate) const KEY: PartitionKey = PartitionKey { topic: TopicId(7_000), partition: PartitionIndex(0) };
 /// Longer than any election or peer timeout.
-const LONG_MS: u64 = 2_000;
+pub(crate) const LONG_MS: u64 = 2_000;
 
 /// Creates the topic `t` on `replicas`, led by the first, with the record "a".
-fn create_topic(cluster: &mut TestCluster, replicas: &[i32]) {
+pub(crate) fn create_topic(cluster: &mut TestCluster, replicas: &[i32]) {
     let topic = NewTopic {
         name: "t".to_owned(),
         id: KEY.topic,
@@ -33,20 +33,25 @@ fn create_topic(cluster: &mut TestCluster, replicas: &[i32]) {
     cluster.produce_value("t", "a");
 }
 
-fn start(nodes: i32, replicas: &[i32]) -> TestCluster {
+pub(crate) fn start(nodes: i32, replicas: &[i32]) -> TestCluster {
     let mut cluster = TestCluster::start(nodes, &Options::default());
     create_topic(&mut cluster, replicas);
     cluster
 }
 
-fn request() -> ElectLeadersRequest {
+pub(crate) fn request() -> ElectLeadersRequest {
     let topic = TopicPartitions { topic: "t".to_owned(), partitions: vec![0] };
-    ElectLeadersRequest { election_type: 1, topic_partitions: Some(vec![topic]), timeout_ms: 8_000 }
+    ElectLeadersRequest {
+        election_type: 1,
+        topic_partitions: Some(vec![topic]),
+        timeout_ms: 8_000,
+        allow_empty: false,
+    }
 }
 
 /// Lets the cluster notice its faults, requests an election at node 1, and checks the result.
 #[track_caller]
-fn elect(cluster: &mut TestCluster, code: ErrorCode, text: &str) {
+pub(crate) fn elect(cluster: &mut TestCluster, code: ErrorCode, text: &str) {
     cluster.advance_ms(LONG_MS);
     let before = assignment(cluster);
     let response = cluster.call(NodeId(1), 2, &request());
@@ -66,7 +71,7 @@ fn assignment(cluster: &TestCluster) -> Assignment {
 
 /// Waits until exactly `nodes` vote, and checks the records of each.
 #[track_caller]
-fn assert_replicated(cluster: &mut TestCluster, nodes: &[i32], values: &[&str]) {
+pub(crate) fn assert_replicated(cluster: &mut TestCluster, nodes: &[i32], values: &[&str]) {
     // A leader may have just restarted.
     cluster.advance_ms(LONG_MS / 2);
     for node in nodes.iter().copied().map(NodeId) {
@@ -82,7 +87,7 @@ fn assert_replicated(cluster: &mut TestCluster, nodes: &[i32], values: &[&str]) 
     }
 }
 
-fn first_directory() -> String {
+pub(crate) fn first_directory() -> String {
     format!("{}-0", KEY.topic)
 }
 

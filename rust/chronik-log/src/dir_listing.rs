@@ -5,7 +5,7 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::snapshot::{self, TEMPORARY_SUFFIX};
 use crate::state::STATE_FILE;
-use crate::{Index, diverged, index_file, segment};
+use crate::{Index, SetAsideReason, index_file, segment};
 
 /// The files of a partition's directory, by kind.
 #[derive(Default)]
@@ -18,6 +18,7 @@ pub(crate) struct DirListing {
     pub(crate) has_manifest: bool,
     /// The files of compacted prefixes, including their index files.
     pub(crate) compacted: Vec<String>,
+    /// The files that opening the log removes: partial ones, and the marker of a log that was set aside.
     pub(crate) temporary: Vec<String>,
 }
 
@@ -31,7 +32,7 @@ impl DirListing {
                 names.segments.push(segment);
             } else if let Some(segment) = index_file::parse_file_name(&name) {
                 names.index_files.push(segment);
-            } else if name == diverged::MARKER_FILE {
+            } else if name == SetAsideReason::Diverged.name() {
                 names.has_diverged = true;
             } else if name == MANIFEST_FILE {
                 names.has_manifest = true;
@@ -39,7 +40,7 @@ impl DirListing {
                 names.compacted.push(name);
             } else if let Some(index) = snapshot::parse_file_name(&name) {
                 names.snapshots.push(index);
-            } else if name.ends_with(TEMPORARY_SUFFIX) {
+            } else if name.ends_with(TEMPORARY_SUFFIX) || SetAsideReason::of_marker(&name).is_some() {
                 names.temporary.push(name);
             }
         }

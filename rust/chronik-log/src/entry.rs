@@ -41,7 +41,7 @@ pub enum EntryKind {
 }
 
 impl EntryKind {
-    fn from_byte(byte: u8) -> Option<EntryKind> {
+    pub(crate) fn from_byte(byte: u8) -> Option<EntryKind> {
         match byte {
             0 => Some(EntryKind::Noop),
             1 => Some(EntryKind::ConfigChange),

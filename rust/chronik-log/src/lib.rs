@@ -74,7 +74,6 @@ pub mod compaction;
 mod config;
 mod dir_listing;
 pub mod disk;
-mod diverged;
 mod entry;
 mod error;
 mod frozen;
@@ -95,6 +94,7 @@ mod search;
 mod segment;
 mod segment_header;
 mod segment_job;
+mod set_aside;
 mod snapshot;
 mod snapshot_job;
 mod sparse_index;
@@ -104,6 +104,7 @@ mod tail;
 mod terms;
 #[cfg(test)]
 mod testing;
+pub mod unclean_stop;
 
 pub use chronik_wire::types::Offset;
 
@@ -112,7 +113,6 @@ pub use disk::{
     BitFlip, ColdBytes, Disk, DiskError, DiskFault, DiskFile, DiskFullCause, DiskImage, FaultPlan, FileDisk,
     FileScope, LinkState, MemDisk, ReadOnlyDisk, UnsyncedPolicy,
 };
-pub use diverged::{is_marked_diverged, is_unwritten, mark_diverged};
 pub use entry::{Entry, EntryKind};
 pub use error::LogError;
 pub use frozen::{FrozenLog, is_log_file_name};
@@ -120,12 +120,16 @@ pub use history::{DiskEpoch, DiskHistory, Lineage};
 pub use identity::{
     InitialMembers, NodeIdentity, StoredLevels, read_identity, read_levels, read_owner, verify_identity,
 };
-pub use log::{FoundBatch, PartitionLog, ReadResult, RecoveryReport, Salvage};
+pub use log::{CorruptPart, EntryAddress, FoundBatch, PartitionLog, ReadResult, RecoveryReport, Salvage};
 pub use position::{Index, Term};
 pub use registry::{ReplicaId, ReplicaRegistry};
 pub use scrub_job::{ScrubFile, ScrubJob, ScrubStep};
 pub use segment::SegmentInfo;
 pub use segment_job::{SegmentJob, SegmentJobReport};
+pub use set_aside::{
+    SetAsideReason, directory_bytes, is_marked_diverged, is_unwritten, mark_diverged, mark_set_aside,
+    set_aside_reason, stored_term, unmark_diverged,
+};
 pub use snapshot::Snapshot;
 pub use snapshot_job::{SnapshotJob, SnapshotJobReport};
 pub use state::{HardState, lacks_last_segment_record};

@@ -52,6 +52,11 @@ impl SegmentReader {
         SegmentReader { file, id, end, window_bytes, buffer: Bytes::new(), buffer_start: 0, io_bytes: 0 }
     }
 
+    /// Continues with another handle of the file, and discards the bytes that were read ahead.
+    pub(crate) fn replace_file(&mut self, file: Arc<dyn DiskFile>) {
+        (self.file, self.buffer) = (file, Bytes::new());
+    }
+
     /// Returns the number of bytes read from the file so far, including read-ahead.
     pub(crate) fn io_bytes(&self) -> u64 {
         self.io_bytes

@@ -39,6 +39,14 @@ pub fn write(disk: &dyn Disk, text: &str) -> Result<(), DiskError> {
     disk.sync_dir(DIR)
 }
 
+/// Whether a recovery or restore has made this disk's cluster.
+///
+/// # Errors
+/// The disk fails.
+pub fn is_finished(disk: &dyn Disk) -> Result<bool, DiskError> {
+    Ok(disk.list(DIR)?.iter().any(|name| name == FINISHED_FILE))
+}
+
 /// Durably allows a node to start.
 ///
 /// # Errors

@@ -10,7 +10,7 @@ use crate::disk::Disk;
 use crate::error::LogError;
 use crate::index_file::SegmentSummary;
 use crate::segment_job::{VerifyProgress, verify_segment};
-use crate::{Index, snapshot, state};
+use crate::{CorruptPart, Index, snapshot, state};
 
 /// Identifies a file that recovery reads. Index files are omitted, because a log can be opened without them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,6 +60,24 @@ pub struct ScrubStep {
 }
 
 impl ScrubJob {
+    /// Returns the part of the file at which the last step has failed, if it can be overwritten. Blocks on the disk.
+    pub fn find_corrupt_part(&self) -> Option<CorruptPart> {
+        match &self.work {
+            ScrubWork::Segment { summary, progress } => Some(progress.as_ref()?.next_part(summary)),
+            ScrubWork::Compacted(check) => check.find_corrupt_part(&*self.disk, &self.dir),
+            ScrubWork::State { .. } | ScrubWork::Manifest | ScrubWork::Snapshot(_) => None,
+        }
+    }
+
+    /// Lets the next step verify the part that has been overwritten, and then the rest of the file.
+    pub fn resume(&mut self) {
+        match &mut self.work {
+            ScrubWork::Segment { progress: Some(progress), .. } => progress.reopen_at_next_step(),
+            ScrubWork::Compacted(check) => check.restart(),
+            _ => {}
+        }
+    }
+
     /// Verifies about `bytes` more bytes of a file with records, or the whole of any other file. Blocks on
     /// the disk.
     ///

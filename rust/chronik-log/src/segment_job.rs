@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use crate::Index;
 use crate::compaction::PrefixCheck;
 use crate::disk::Disk;
 use crate::entry::{ENTRY_HEADER_BYTES, EntryHeader};
@@ -15,6 +14,7 @@ use crate::reader::{ReadFault, SegmentReader};
 use crate::segment;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::snapshot::{self, Snapshot, SnapshotMetadata, SnapshotWriter, TEMPORARY_SUFFIX};
+use crate::{CorruptPart, Index};
 
 /// A job that indexes or verifies one file. It may be dropped at any time; recovery then removes its
 /// temporary files.
@@ -53,6 +53,8 @@ pub(crate) struct VerifyProgress {
     reader: SegmentReader,
     position: u64,
     last: Option<EntryHeader>,
+    /// Whether the file was overwritten after the reader had opened it.
+    is_reader_stale: bool,
 }
 
 /// The result of a job, to be passed to [`finish_segment_job`](crate::PartitionLog::finish_segment_job).
@@ -197,9 +199,13 @@ pub(crate) fn verify_segment(
         none => {
             let file = disk.open(dir, &name)?;
             let reader = SegmentReader::new(file, summary.id(), summary.size_bytes, SCAN_WINDOW_BYTES);
-            none.insert(Box::new(VerifyProgress { reader, position: 0, last: None }))
+            none.insert(Box::new(VerifyProgress { reader, position: 0, last: None, is_reader_stale: false }))
         }
     };
+    if progress.is_reader_stale {
+        progress.reader.replace_file(disk.open(dir, &name)?);
+        progress.is_reader_stale = false;
+    }
     let before = progress.position;
     let stop_position = before.saturating_add(bytes);
     let mut is_complete = false;
@@ -217,6 +223,20 @@ impl VerifyProgress {
     /// Returns the number of bytes read from the file so far.
     pub(crate) fn io_bytes(&self) -> u64 {
         self.reader.io_bytes()
+    }
+
+    pub(crate) fn reopen_at_next_step(&mut self) {
+        self.is_reader_stale = true;
+    }
+
+    /// Returns the first part of the segment that is not verified.
+    pub(crate) fn next_part(&self, summary: &SegmentSummary) -> CorruptPart {
+        let (index, base_offset) = match &self.last {
+            Some(last) => (last.index.next(), last.next_offset()),
+            None if self.position == 0 => return CorruptPart::FileHeader(summary.header.encode()),
+            None => (summary.header.first_index, summary.header.base_offset),
+        };
+        CorruptPart::Entry { position: self.position, index, base_offset }
     }
 
     /// Verifies the segment header or the next entry. Returns true at the end of the segment.

@@ -3,7 +3,8 @@
 //!
 //! The majority is counted among the voters of the replica that has applied the most, because the assignment
 //! holds only the target members. The best replica has the most up-to-date log in the sense of Raft (section
-//! 5.4.1 of the paper): the highest last term, and then the highest last index.
+//! 5.4.1 of the paper): the highest last term, and then the highest last index. A log that a node has set
+//! aside competes with the running replicas, unless those are known to have every acknowledged record.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -120,12 +121,54 @@ coded_struct!(RunningReplica {
     is_reliable: bool,
 });
 
+impl RunningReplica {
+    const EMPTY: RunningReplica = RunningReplica {
+        incarnation: 0,
+        generation: 0,
+        term: 0,
+        last_entry: (0, 0),
+        applied: 0,
+        high_watermark: Offset::ZERO,
+        log_end: Offset::ZERO,
+        voters: Vec::new(),
+        can_vote: false,
+        is_reliable: false,
+    };
+}
+
 /// An election to propose.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ElectionPlan {
     pub election: UncleanElection,
     /// What the election keeps and may lose, for the operator.
     pub report: String,
+}
+
+/// What an election can use in addition to the assigned replicas.
+#[derive(Debug, Clone, Default)]
+pub struct Alternatives {
+    /// The best set-aside log of each live node that has one.
+    pub set_aside: Vec<(NodeId, ReplicaStatus)>,
+    /// The node, with its incarnation, on which the partition restarts if no log is available. `None` unless the
+    /// operator has accepted that.
+    pub empty_on: Option<(NodeId, u64)>,
+}
+
+/// A log that the partition can be rebuilt from.
+#[derive(Clone, Copy)]
+struct Candidate<'a> {
+    node: NodeId,
+    log: &'a RunningReplica,
+    /// How the report refers to it.
+    kind: &'static str,
+}
+
+fn candidates<'a>(statuses: &'a [(NodeId, ReplicaStatus)], kind: &'static str) -> Vec<Candidate<'a>> {
+    let candidate = |(node, status): &'a (NodeId, ReplicaStatus)| match status {
+        ReplicaStatus::Running(log) => Some(Candidate { node: *node, log, kind }),
+        _ => None,
+    };
+    statuses.iter().filter_map(candidate).collect()
 }
 
 /// Plans the election of a partition. `statuses` has one element per replica, in the order of the assignment.
@@ -136,26 +179,11 @@ pub struct ElectionPlan {
 pub fn plan(
     assignment: &Assignment,
     statuses: &[(NodeId, ReplicaStatus)],
+    alternatives: &Alternatives,
 ) -> Result<ElectionPlan, ItemError> {
-    let running: Vec<(NodeId, &RunningReplica)> = statuses
-        .iter()
-        .filter_map(|(node, status)| match status {
-            ReplicaStatus::Running(replica) => Some((*node, &**replica)),
-            _ => None,
-        })
-        .collect();
-    let newest = running.iter().max_by_key(|(_, replica)| replica.applied);
-    let voters = newest.map_or(&[][..], |(_, replica)| &replica.voters);
-    let mut voting = running.clone();
-    voting.retain(|(node, replica)| replica.can_vote && voters.contains(&(*node, replica.generation)));
-    if 2 * voting.len() > voters.len() {
-        let message = format!(
-            "Leader election not needed for topic partition. A majority of its voters is alive ({} of {}).",
-            voting.len(),
-            voters.len()
-        );
-        return Err(ItemError::new(ErrorCode::ELECTION_NOT_NEEDED, message));
-    }
+    let running = candidates(statuses, "the replica");
+    let is_lossless = check_majority_is_lost(assignment, statuses.len(), &running)?;
+    let set_aside = if is_lossless { &[][..] } else { &alternatives.set_aside };
     let unavailable = |remedy: &str| {
         let replicas = describe(statuses.iter());
         let message = format!("Eligible topic partition leaders are not available: {replicas}. {remedy}");
@@ -164,55 +192,88 @@ pub fn plan(
     if statuses.iter().any(|(_, status)| *status == ReplicaStatus::Unknown) {
         return Err(unavailable("Retry when the live nodes are ready, or stop those that are not."));
     }
-    // An empty replica is elected only if no other replica can have records. That is so if all are running.
-    let best = running.iter().min_by_key(|(_, replica)| Reverse((replica.last_entry, replica.can_vote)));
-    let is_eligible = |replica: &RunningReplica| replica.last_entry.1 > 0 || running.len() == statuses.len();
-    let Some(&(node, survivor)) = best.filter(|(_, replica)| is_eligible(replica)) else {
+    if let Some((node, _)) = set_aside.iter().find(|(_, status)| *status == ReplicaStatus::Unknown) {
+        return Err(unavailable(&format!("Node {node} has not reported its set-aside data yet; retry.")));
+    }
+    let all = [running, candidates(set_aside, "a set-aside replica")].concat();
+    let best = all.iter().copied().min_by_key(|best| Reverse((best.log.last_entry, best.log.can_vote)));
+    // A log without entries of the current group is elected only if no other log can have any.
+    let are_all_known = all.len() == statuses.len() + set_aside.len();
+    let is_eligible = |best: &Candidate<'_>| {
+        let (term, index) = best.log.last_entry;
+        (index > 0 && term >= assignment.first_term()) || are_all_known || alternatives.empty_on.is_some()
+    };
+    let first_generation = assignment.last_generation + 1;
+    let empty = alternatives.empty_on.map(|(node, incarnation)| {
+        (node, RunningReplica { incarnation, generation: first_generation, ..RunningReplica::EMPTY })
+    });
+    let empty = empty.as_ref().map(|(node, log)| Candidate { node: *node, log, kind: "an empty replica" });
+    let Some(survivor) = best.filter(is_eligible).or(empty) else {
         return Err(unavailable(
-            "Start a node that has the records, or salvage a corrupt replica with node/accept-data-loss.",
+            "Start a node that has the records, or salvage a corrupt replica with node/accept-data-loss. To give up \
+             the records, run `chronik cluster elect --unclean --allow-empty`, which needs cluster level 6.",
         ));
     };
-    let known_term = running.iter().map(|(_, replica)| replica.term).fold(assignment.first_term(), u64::max);
+    let known_term = all.iter().map(|candidate| candidate.log.term).fold(assignment.first_term(), u64::max);
+    // If no log is left, the gap alone must cover the terms of the old group.
     let term = known_term.saturating_add(limits::UNCLEAN_ELECTION_TERM_GAP);
     if term > limits::UNCLEAN_ELECTION_TERM_MAX {
         return Err(unavailable("The partition has used up its leader epochs; create the topic again."));
     }
     let election = UncleanElection {
-        node,
-        generation: survivor.generation,
-        incarnation: survivor.incarnation,
-        applied: survivor.applied,
+        node: survivor.node,
+        generation: survivor.log.generation,
+        incarnation: survivor.log.incarnation,
+        applied: survivor.log.applied,
         term,
-        first_generation: assignment.last_generation + 1,
+        first_generation,
     };
+    Ok(ElectionPlan { election, report: format_report(survivor, is_lossless, statuses) })
+}
+
+/// Fails if a majority of the voters is running. Otherwise returns whether the running replicas are known to have
+/// every acknowledged record.
+fn check_majority_is_lost(
+    assignment: &Assignment,
+    replicas: usize,
+    running: &[Candidate<'_>],
+) -> Result<bool, ItemError> {
+    let newest = running.iter().max_by_key(|replica| replica.log.applied);
+    let voters = newest.map_or(&[][..], |replica| &replica.log.voters);
+    let mut voting = running.to_vec();
+    voting.retain(|replica| replica.log.can_vote && voters.contains(&(replica.node, replica.log.generation)));
+    if 2 * voting.len() > voters.len() {
+        let message = format!(
+            "Leader election not needed for topic partition. A majority of its voters is alive ({} of {}).",
+            voting.len(),
+            voters.len()
+        );
+        return Err(ItemError::new(ErrorCode::ELECTION_NOT_NEEDED, message));
+    }
     // Exactly half of the voters is no majority, but overlaps every majority. The voters must be all replicas,
     // because the old group could otherwise promote another one before the election takes effect.
-    let is_lossless = 2 * voting.len() == voters.len()
-        && voters.len() == statuses.len()
+    Ok(2 * voting.len() == voters.len()
+        && voters.len() == replicas
         && !assignment.is_reassigning()
         && running
             .iter()
-            .all(|(_, replica)| replica.is_reliable && (replica.can_vote || replica.last_entry.1 == 0))
-        && voting.iter().all(|(_, replica)| replica.voters == voters);
-    Ok(ElectionPlan { election, report: format_report(node, survivor, is_lossless, statuses) })
+            .all(|Candidate { log, .. }| log.is_reliable && (log.can_vote || log.last_entry.1 == 0))
+        && voting.iter().all(|replica| replica.log.voters == voters))
 }
 
-fn format_report(
-    node: NodeId,
-    survivor: &RunningReplica,
-    is_lossless: bool,
-    statuses: &[(NodeId, ReplicaStatus)],
-) -> String {
+fn format_report(survivor: Candidate<'_>, is_lossless: bool, statuses: &[(NodeId, ReplicaStatus)]) -> String {
+    let Candidate { node, log, kind } = survivor;
     // Above its high watermark, the survivor may have records that a later leader replaced.
     let loss = if is_lossless {
         "No record that was acknowledged with acks=all is lost.".to_owned()
     } else {
-        format!("Acknowledged records from offset {} on may be lost.", survivor.high_watermark)
+        format!("Acknowledged records from offset {} on may be lost.", log.high_watermark)
     };
     let mut report =
-        format!("Rebuilt from the replica on node {node}, with log end offset {}. {loss}", survivor.log_end);
-    if statuses.len() > 1 {
-        let others = describe(statuses.iter().filter(|(other, _)| *other != node));
+        format!("Rebuilt from {kind} on node {node}, with log end offset {}. {loss}", log.log_end);
+    let is_survivor = |status: &ReplicaStatus| matches!(status, ReplicaStatus::Running(own) if **own == *log);
+    let others = describe(statuses.iter().filter(|(other, status)| *other != node || !is_survivor(status)));
+    if !others.is_empty() {
         report += &format!(" The other replicas are fenced, and their files are kept: {others}.");
     }
     report
@@ -263,10 +324,14 @@ mod tests {
     }
 
     fn plan_for(statuses: &[ReplicaStatus]) -> Result<ElectionPlan, ErrorCode> {
+        plan_with(statuses, &Alternatives::default())
+    }
+
+    fn plan_with(statuses: &[ReplicaStatus], alternatives: &Alternatives) -> Result<ElectionPlan, ErrorCode> {
         let statuses: Vec<_> = (1..).map(NodeId).zip(statuses.iter().cloned()).collect();
         let assignment =
             Assignment::initial(statuses.iter().map(|(node, _)| *node).collect(), &BTreeMap::new());
-        plan(&assignment, &statuses).map_err(|error| error.code)
+        plan(&assignment, &statuses, alternatives).map_err(|error| error.code)
     }
 
     #[test]
@@ -298,6 +363,30 @@ mod tests {
         assert_eq!(plan_for(&[wiped(2), Failed]), unavailable);
         assert_eq!(plan_for(&[Down]), unavailable);
         assert!(plan_for(&[wiped(2), wiped(2)]).is_ok());
+    }
+
+    #[test]
+    fn a_set_aside_log_wins_only_if_it_is_better_and_records_may_be_lost() {
+        let survivor = |statuses: &[_], copy| {
+            let alternatives = Alternatives { set_aside: vec![(NodeId(9), copy)], empty_on: None };
+            plan_with(statuses, &alternatives).map(|plan| plan.election.node.0)
+        };
+        let copy = |index| running(RunningReplica { can_vote: false, ..replica(0, 1, index) });
+        let one_of_three = [running(replica(3, 1, 8)), Down, Down];
+        assert_eq!(survivor(&one_of_three, copy(9)), Ok(9));
+        assert_eq!(survivor(&one_of_three, copy(8)), Ok(1));
+        assert_eq!(survivor(&[running(replica(2, 1, 8)), Down], copy(9)), Ok(1));
+        assert_eq!(survivor(&one_of_three, Unknown), Err(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE));
+        assert_eq!(survivor(&[wiped(1)], Failed), Err(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE));
+    }
+
+    #[test]
+    fn a_partition_restarts_empty_only_if_no_log_is_available() {
+        let alternatives = Alternatives { set_aside: Vec::new(), empty_on: Some((NodeId(9), 1)) };
+        let survivor = |statuses: &[_]| plan_with(statuses, &alternatives).map(|plan| plan.election.node.0);
+        assert_eq!(survivor(&[Down]), Ok(9));
+        assert_eq!(survivor(&[Down, running(replica(3, 1, 8)), Down]), Ok(2));
+        assert_eq!(survivor(&[Down, Unknown]), Err(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE));
     }
 
     #[test]

@@ -342,6 +342,15 @@ mutants! {
     /// A compacted log opens without its manifest, and deletes the compacted files. Caught by: `lost-write`.
     MissingManifestIgnored = "missing-manifest-ignored",
 
+    // Repairs.
+    /// A node deletes the directory of a replaced replica before its partition is fully replicated. Caught by: an
+    /// acknowledged record that is on no disk.
+    ReplacedDataDeleted = "replaced-data-deleted",
+    /// After an unclean stop with durability `os`, a replica votes immediately. Caught by: `lost-write`.
+    UncleanStopIgnored = "unclean-stop-ignored",
+    /// Scrubbing does not copy a corrupt entry from another replica. Caught by: replicas that stay corrupt.
+    CorruptEntryNotRepaired = "corrupt-entry-not-repaired",
+
     // The Schema Registry.
     /// A replica of `__schemas` serves reads without passing the read gate. Caught by: an acknowledged schema that is
     /// not found.
@@ -384,6 +393,9 @@ impl Mutant {
                 | Mutant::OpenTransactionsNotSaved
                 | Mutant::RestoredDiskVotes
                 | Mutant::DivergenceIgnored
+                | Mutant::ReplacedDataDeleted
+                | Mutant::UncleanStopIgnored
+                | Mutant::CorruptEntryNotRepaired
                 | Mutant::OldMembersUnfenced
                 | Mutant::StaleMembersCampaign
                 | Mutant::RemovedKeepsVote

@@ -140,6 +140,11 @@ pub const PEER_CONNECTION_STABLE_AFTER: Duration = Duration::from_millis(100);
 /// The initial and the maximum backoff between attempts to connect to a peer.
 pub const PEER_RECONNECT_BACKOFF: (Duration, Duration) =
     (Duration::from_millis(10), Duration::from_millis(1_000));
+/// How long a node that founds a cluster alone, with a Raft listener, waits before it serves clients. It exceeds the
+/// longest reconnect backoff of any former peers.
+pub const FORMER_PEERS_WAIT: Duration = Duration::from_millis(1_500);
+/// How long after the bootstrap a cluster of several nodes stops if another cluster knows its nodes as members.
+pub const NEW_CLUSTER_AGE_MAX: Duration = Duration::from_secs(600);
 /// The maximum number of inbound peer connections of one node, including those still in the handshake.
 pub const PEER_CONNECTIONS_MAX: usize = 256;
 /// The maximum number of nodes that have connected but are not yet registered. Further nodes are rejected

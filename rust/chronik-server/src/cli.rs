@@ -11,6 +11,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::disaster::DisasterCommand;
 use crate::dump::DumpOptions;
+use crate::set_aside::SetAsideOptions;
 use crate::{compat, env};
 
 /// Separates the values of a repeated flag. A command-line argument cannot contain a NUL byte.
@@ -52,6 +53,9 @@ enum Command {
     Dump(DumpOptions),
     #[command(flatten)]
     Disaster(DisasterCommand),
+    /// List the replica directories that this node keeps because they may hold the only copy of records, or remove
+    /// them. The node may be running.
+    SetAside(SetAsideOptions),
     /// Print the release and the cluster level of every node, or raise the level after an upgrade.
     Level {
         /// Raise the cluster to the highest level of this release. Older releases cannot be started afterwards
@@ -159,6 +163,8 @@ pub(crate) enum Action {
     Dump(DumpOptions),
     /// Back up, restore or recover a data directory.
     Disaster(DisasterCommand),
+    /// List or remove set-aside directories.
+    SetAside(SetAsideOptions),
     /// Show the cluster level, after raising it if `raise` is set.
     Level { raise: bool },
 }
@@ -199,6 +205,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         Some(Command::Remove { cancel: true }) => Action::CancelRemoval,
         Some(Command::Dump(options)) => Action::Dump(options),
         Some(Command::Disaster(command)) => Action::Disaster(command),
+        Some(Command::SetAside(options)) => Action::SetAside(options),
         Some(Command::Level { raise }) => Action::Level { raise },
     };
     Ok(Invocation { action, ..Invocation::from(parsed.options) })

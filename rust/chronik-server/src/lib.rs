@@ -33,6 +33,7 @@ mod output;
 mod platform;
 mod security;
 mod serve;
+mod set_aside;
 pub mod settings;
 pub mod size;
 pub mod table;
@@ -86,21 +87,15 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     {
         return run_health_check(&settings, options);
     }
-    if let Action::Level { raise } = invocation.action
-        && !invocation.check
-    {
-        return level::run(&settings, raise).map_or_else(
-            |error| {
-                output::write_stderr_line(format_args!("chronik-server: {error}"));
-                EXIT_FAILED
-            },
-            |()| EXIT_OK,
-        );
-    }
-    if let Action::Disaster(command) = &invocation.action
-        && !invocation.check
-    {
-        let Err(error) = disaster::run(command, &settings) else { return EXIT_OK };
+    let finished = match &invocation.action {
+        _ if invocation.check => None,
+        Action::Level { raise } => Some(level::run(&settings, *raise).map_err(|error| error.to_string())),
+        Action::Disaster(command) => Some(disaster::run(command, &settings)),
+        Action::SetAside(options) => Some(set_aside::run(options, &settings.data_dir.value)),
+        _ => None,
+    };
+    if let Some(result) = finished {
+        let Err(error) = result else { return EXIT_OK };
         output::write_stderr_line(format_args!("chronik-server: {error}"));
         return EXIT_FAILED;
     }

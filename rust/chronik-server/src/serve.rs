@@ -196,7 +196,8 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
                 let remedy = if has_peers {
                     "restart it with an empty data directory and --join"
                 } else {
-                    "no other node has its data; restore the data directory from a backup"
+                    "no other node has its data; restore the data directory from a backup, or, if part of the \
+                     metadata log is readable, create an empty file node/accept-data-loss in it to keep that part"
                 };
                 ServeError::Corrupt { corruption: corruption.to_owned(), remedy }
             }

@@ -21,6 +21,7 @@ use crate::shard::metadata::lookup::TopicLookup;
 use crate::shard::partitions::Partitions;
 use crate::shard::partitions::corrupt_replicas::CorruptReplicas;
 use crate::shard::partitions::reassignment_reports::ReassignmentReports;
+use crate::shard::partitions::unused_data::UnusedData;
 use crate::shard::produce::producer_ids::ProducerIdAllocator;
 use crate::shard::produce::schema_validator::SchemaValidator;
 use crate::shard::produce::verification::TransactionVerifier;
@@ -96,8 +97,8 @@ impl BrokerParts {
 
     fn compose(context: ShardContext, shard: usize, local_dispatcher: LocalRequestHandler) -> BrokerParts {
         let ShardContext { node, hosts, runtime } = context.clone();
-        let cluster = Cluster::new(context.clone());
         let controller = ControllerClient::new(context.clone());
+        let cluster = Cluster::new(context.clone(), Rc::clone(&controller));
         let peers = Rc::new(PeerRequests::new(
             node.config.node,
             Arc::clone(&node.view),
@@ -160,6 +161,7 @@ impl BrokerParts {
                 shard,
                 Rc::clone(&own_coordinators),
                 Rc::clone(&corrupt_replicas),
+                UnusedData::new(context.clone(), shard, Rc::clone(&controller)),
             ),
             schema_validator: SchemaValidator::new(
                 Rc::clone(&schemas),

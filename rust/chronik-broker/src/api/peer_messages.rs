@@ -6,6 +6,7 @@ use chronik_wire::types::NodeId;
 
 use crate::api::parts::BrokerParts;
 use crate::limits;
+use crate::shard::internal_rpc::replica_survey::SurveySubject;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
 
@@ -52,7 +53,22 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
             peers.on_forwarded_request(from, call_id, client, frame)
         }
         NodeMessage::SurveyRequest { call_id, applied, partitions } => {
-            runtime.spawn(Box::pin(Rc::clone(controller).serve_survey(from, call_id, applied, partitions)));
+            let subject = SurveySubject::AssignedReplica;
+            runtime.spawn(Box::pin(
+                Rc::clone(controller).serve_survey(from, call_id, subject, applied, partitions),
+            ));
+        }
+        NodeMessage::SetAsideRequest { call_id, applied, partitions } => {
+            let subject = SurveySubject::SetAsideCopy;
+            runtime.spawn(Box::pin(
+                Rc::clone(controller).serve_survey(from, call_id, subject, applied, partitions),
+            ));
+        }
+        NodeMessage::StandingRequest { call_id, partition } => {
+            runtime.spawn(Box::pin(Rc::clone(controller).serve_standing(from, call_id, partition)));
+        }
+        NodeMessage::EntryRequest { call_id, partition, address } => {
+            runtime.spawn(Box::pin(Rc::clone(controller).serve_entry(from, call_id, partition, address)));
         }
         NodeMessage::RegistryRead { call_id, from: offset } => {
             runtime.spawn(Box::pin(Rc::clone(&broker.schemas).serve_read(from, call_id, offset)));
@@ -72,6 +88,7 @@ pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, mess
         }
         NodeMessage::ControllerReply { call_id, reply: bytes }
         | NodeMessage::SurveyReply { call_id, reply: bytes }
+        | NodeMessage::ReplicaReply { call_id, reply: bytes }
         | NodeMessage::RegistryReply { call_id, reply: bytes }
         | NodeMessage::ForwardReply { call_id, frame: bytes } => {
             node.rpc.calls.complete(call_id, bytes.map_or(CallResponse::Rejected, CallResponse::Bytes));

@@ -12,15 +12,16 @@ use std::sync::Arc;
 use chronik_log::journal::{self, ReplayMode};
 use chronik_log::{
     Disk, DiskHistory, LogConfig, LogError, PartitionLog, ReplicaId, ReplicaRegistry, Salvage,
-    is_marked_diverged, lacks_last_segment_record, read_identity,
+    SetAsideReason, is_marked_diverged, is_unwritten, lacks_last_segment_record, mark_set_aside,
+    read_identity, read_levels, unclean_stop,
 };
 use chronik_replica::{ReplicaError, SyncMode};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
 use crate::limits::ACCEPT_DATA_LOSS_BYTES_MAX;
+use crate::shard::directory_names::{directory_name, parse_directory_name};
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
-use crate::shard::partitions::reconcile::{directory_name, parse_directory_name};
 use crate::shard::stored::read_metadata;
 use crate::state::cluster::node_membership::NodeMembership;
 
@@ -34,23 +35,55 @@ enum AcceptedLoss {
     /// The file is empty: accept loss only in partitions that have too few replicas to be repaired from
     /// peers.
     Irreplaceable,
-    /// The file contains `all`: accept loss in every partition, and accept disk rollbacks.
+    /// The file contains `all`: accept loss in every partition, and accept disk rollbacks and unclean stops.
     All,
 }
 
 const METADATA: ReplicaId = (PartitionKey::META, 0);
 
+/// The program that opens a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskUser {
+    Node,
+    /// A command such as `recover`, which has no peers to copy records from.
+    OfflineTool,
+}
+
 /// Replays the journal that an unclean stop has left, and returns the number of appends that it restored. Must run
 /// before any log is read.
 ///
 /// # Errors
-/// The disk fails, or the journal is corrupt and the operator has not accepted the loss.
-pub fn replay_journal(disk: &dyn Disk) -> Result<usize, LogError> {
-    let accepts_loss = read_accept_data_loss_file(disk)?.is_some_and(|content| content == ACCEPT_ALL);
-    if accepts_loss && let Err(LogError::CorruptJournal { problem }) = journal::is_replay_needed(disk) {
-        tracing::warn!("accepting data loss: {problem}");
+/// The disk fails, or the journal is corrupt, may hold the only copy of records, and the operator has not accepted
+/// the loss.
+pub fn replay_journal(disk: &Arc<dyn Disk>, user: DiskUser) -> Result<usize, LogError> {
+    let files = &**disk;
+    if read_accept_data_loss_file(files)?.is_some_and(|content| content == ACCEPT_ALL) {
+        if let Err(LogError::CorruptJournal { problem }) = journal::is_replay_needed(files) {
+            tracing::warn!("accepting data loss: {problem}");
+        }
+        return journal::replay(files, ReplayMode::Salvage);
     }
-    journal::replay(disk, if accepts_loss { ReplayMode::Salvage } else { ReplayMode::Strict })
+    let can_copy_from_peers = || user == DiskUser::Node && is_replicated_elsewhere(disk).unwrap_or(false);
+    match journal::replay(files, ReplayMode::Strict) {
+        Err(LogError::CorruptJournal { problem }) if can_copy_from_peers() => {
+            tracing::warn!("{problem}; the replicas will copy any missing records from the other nodes");
+            unclean_stop::record(files)?;
+            journal::replay(files, ReplayMode::Salvage)
+        }
+        replayed => replayed,
+    }
+}
+
+/// Whether the metadata and every partition on the disk have a replica on another node, in a cluster that can suspend
+/// the votes of this one. Every acknowledged record is then on another disk too.
+fn is_replicated_elsewhere(disk: &Arc<dyn Disk>) -> Result<bool, LogError> {
+    let image = read_metadata(disk)?;
+    let has_other_replica = |(key, _): &ReplicaId| match image.assignment(*key) {
+        Some(assignment) => assignment.original_replicas().len().min(assignment.target_members().count()) > 1,
+        None => *key == PartitionKey::META && image.brokers.len() > 1,
+    };
+    Ok(read_levels(&**disk)?.is_some_and(|levels| levels.active >= Level::V6)
+        && replicas_with_directory(&**disk)?.iter().all(has_other_replica))
 }
 
 /// Returns the trimmed content of `node/accept-data-loss`, or `None` if the file does not exist.
@@ -137,8 +170,11 @@ impl DataDirectory<'_> {
         }
         if let Some(accepted) = accepted {
             self.salvage_partitions(&registry, accepted)?;
+            set_aside_unknown_topics(self.disk)?;
             if accepted == AcceptedLoss::All {
                 DiskHistory::accept_rollbacks(&**self.disk)?;
+                unclean_stop::end_unsynced_writes(&**self.disk)?;
+                unclean_stop::forget(&**self.disk)?;
             }
             let (dir, name) = ACCEPT_DATA_LOSS;
             self.disk.remove(dir, name)?;
@@ -273,15 +309,15 @@ impl DataDirectory<'_> {
         if self.disk.list(&dir)?.is_empty() || is_marked_diverged(&**self.disk, &dir)? {
             return Ok(());
         }
-        let cause =
-            match PartitionLog::open_existing(Arc::clone(self.disk), &dir, Arc::new(LogConfig::default())) {
-                Err(error) if error.corrupt_file().is_some() => error,
-                opened => return opened.map(drop),
-            };
+        let opened = PartitionLog::open_existing(Arc::clone(self.disk), &dir, Arc::new(LogConfig::default()));
+        let cause = match opened.and_then(|log| log.verify_all()) {
+            Err(error) if error.corrupt_file().is_some() => error,
+            verified => return verified,
+        };
         let salvage = Salvage::plan(self.disk, &dir)?;
         let kept = salvage.kept_offsets();
-        // Fail if nothing of the metadata log would remain, because the node would then delete all its
-        // partitions as those of deleted topics.
+        // Fail if nothing of the metadata log would remain, because the node could then serve none of its
+        // partitions.
         if key == PartitionKey::META && kept.end == Offset::ZERO {
             return Err(cause);
         }
@@ -289,6 +325,22 @@ impl DataDirectory<'_> {
             "accepting data loss: the replica keeps only the offsets from start to end");
         salvage.apply()
     }
+}
+
+/// Marks the directories whose topics the metadata log on this disk lacks. It must be called when that log may have
+/// lost entries, because the node would otherwise take those topics for deleted ones.
+///
+/// # Errors
+/// The disk fails.
+pub fn set_aside_unknown_topics(disk: &Arc<dyn Disk>) -> Result<(), LogError> {
+    let image = read_metadata(disk)?;
+    for (key, generation) in replicas_with_directory(&**disk)? {
+        let dir = directory_name(key, generation);
+        if key != PartitionKey::META && image.assignment(key).is_none() && !is_unwritten(&**disk, &dir)? {
+            mark_set_aside(&**disk, &dir, SetAsideReason::UnknownTopic)?;
+        }
+    }
+    Ok(())
 }
 
 fn replicas_with_directory(disk: &dyn Disk) -> Result<BTreeSet<ReplicaId>, LogError> {

@@ -9,6 +9,7 @@ pub(crate) mod cold_reads;
 pub(crate) mod context;
 pub(crate) mod coordinators;
 pub(crate) mod data_directory;
+mod directory_names;
 pub(crate) mod errors;
 pub(crate) mod internal_rpc;
 pub(crate) mod metadata;

@@ -12,7 +12,7 @@ use chronik_wire::types::PartitionKey;
 
 pub use crate::shard::coordinators::partition::offline_coordinator;
 pub use crate::shard::coordinators::topics::InternalTopic;
-use crate::shard::partitions::reconcile::{directory_name, parse_directory_name};
+use crate::shard::directory_names::{directory_name, parse_directory_name};
 use crate::state::metadata::{MetadataState, MetadataStateMachine};
 
 /// Returns the partition and the generation of the replica that a directory belongs to; `None` if the name is

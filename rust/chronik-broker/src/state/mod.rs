@@ -22,6 +22,7 @@ pub(crate) mod release;
 pub(crate) mod runtime;
 pub(crate) mod schemas;
 pub(crate) mod scrub_status;
+pub(crate) mod set_aside;
 pub(crate) mod share_groups;
 pub(crate) mod timeline;
 pub(crate) mod timings;

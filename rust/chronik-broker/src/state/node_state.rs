@@ -28,6 +28,7 @@ use crate::state::quotas::ClientQuotas;
 use crate::state::release::Release;
 use crate::state::schemas::node::NodeSchemas;
 use crate::state::scrub_status::SharedScrubStatus;
+use crate::state::set_aside::SetAsideData;
 use crate::state::share_groups::table::ShareTable;
 use crate::state::topic_traffic::TopicTraffic;
 use crate::state::undecodable::Undecodable;
@@ -43,7 +44,9 @@ pub struct NodeState {
     /// The progress of opening and compacting the node's logs.
     pub background_tasks: Arc<BackgroundTasks>,
     /// The progress and the findings of scrubbing.
-    pub scrub: SharedScrubStatus,
+    pub scrub: Arc<SharedScrubStatus>,
+    /// The replica directories that are kept although no replica uses them.
+    pub set_aside: Arc<SetAsideData>,
     /// Records whether a replica has stopped at a metadata command or coordinator record that it cannot
     /// decode.
     pub undecodable: Undecodable,
@@ -86,7 +89,8 @@ impl NodeState {
         Arc::new(NodeState {
             topic_traffic: TopicTraffic::new(Arc::clone(&metadata)),
             background_tasks: Arc::default(),
-            scrub: SharedScrubStatus::default(),
+            scrub: Arc::default(),
+            set_aside: Arc::default(),
             undecodable: Undecodable::default(),
             rpc: Arc::new(NodeRpc::new(&config, membership.subscribe_levels(), Arc::clone(&wake))),
             access: Arc::new(AccessControl::new(&config, Arc::clone(&metadata), Arc::clone(&membership))),

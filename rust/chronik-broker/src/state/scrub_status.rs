@@ -1,5 +1,8 @@
 //! The progress and the results of scrubbing on one node.
 
+use std::collections::BTreeSet;
+
+use chronik_wire::types::PartitionKey;
 use parking_lot::Mutex;
 
 /// What scrubbing has done since the node started.
@@ -15,7 +18,7 @@ pub struct ScrubStatus {
     pub read_bytes: u64,
     /// Times that a file was found corrupt or missing.
     pub corrupt_files: u64,
-    /// Corrupt files that were repaired without another replica.
+    /// Corrupt files that were repaired in place.
     pub repaired_files: u64,
     /// Times that a file could not be verified for another reason, such as its permissions.
     pub errors: u64,
@@ -25,15 +28,28 @@ pub struct ScrubStatus {
 
 /// A node's [`ScrubStatus`], which any thread may read.
 #[derive(Debug, Default)]
-pub struct SharedScrubStatus(Mutex<Option<ScrubStatus>>);
+pub struct SharedScrubStatus {
+    status: Mutex<Option<ScrubStatus>>,
+    /// The partitions whose running replicas are known to be corrupt.
+    corrupt: Mutex<BTreeSet<PartitionKey>>,
+}
 
 impl SharedScrubStatus {
     /// Returns the status, or `None` if the node does not scrub.
     pub fn get(&self) -> Option<ScrubStatus> {
-        *self.0.lock()
+        *self.status.lock()
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut ScrubStatus)) {
-        change(self.0.lock().get_or_insert_default());
+        change(self.status.lock().get_or_insert_default());
+    }
+
+    pub(crate) fn set_findings(&self, partitions: BTreeSet<PartitionKey>) {
+        self.update(|status| status.corrupt_replicas = partitions.len());
+        *self.corrupt.lock() = partitions;
+    }
+
+    pub(crate) fn has_finding(&self, key: PartitionKey) -> bool {
+        self.corrupt.lock().contains(&key)
     }
 }

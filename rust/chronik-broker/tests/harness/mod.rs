@@ -66,6 +66,8 @@ pub struct Options {
     pub old_nodes: BTreeSet<NodeId>,
     /// Uses the election and peer timeouts of a server, which allow distant nodes.
     pub server_timeouts: bool,
+    /// Uses durability `os`.
+    pub never_syncs: bool,
 }
 
 /// A cluster of nodes 1 to n, in racks `rack-1` to `rack-n`.
@@ -612,6 +614,9 @@ fn try_start_node(
     if options.server_timeouts {
         (host_config.election_ticks, host_config.heartbeat_ticks, host_config.hibernate_after_ticks) =
             (50, 10, 150);
+    }
+    if options.never_syncs {
+        host_config.sync = chronik_replica::SyncMode::Never;
     }
     let gate_cap_ms = host_config.gate_cap_ms;
     let host = Host::new(host_config, Arc::new(disk.clone()), Arc::clone(&replica_counters), Arc::new(|| ()));

@@ -10,6 +10,7 @@ mod groups;
 mod registry;
 mod replicas;
 mod scrub;
+mod set_aside;
 mod topics;
 
 use chronik_wire::error_code::ErrorCode;
@@ -37,6 +38,7 @@ pub(crate) async fn scrape(
         counters::write(&mut out, context.node);
         registry::write(&mut out, context.state());
         scrub::write(&mut out, context.state());
+        set_aside::write(&mut out, context.state());
         topics::write(&mut out, &context);
         replicas::write(&mut out, &context).await;
         // Computing the lag requires requests to other nodes. An unresponsive node must not make the whole

@@ -15,7 +15,7 @@ const BYTES: Metric = ("chronik_scrub_read_bytes_total", "Bytes that scrubbing h
 const CORRUPT_FILES: Metric =
     ("chronik_scrub_corrupt_files_total", "Times that scrubbing found a file corrupt or missing.");
 const REPAIRED_FILES: Metric =
-    ("chronik_scrub_repaired_files_total", "Corrupt files that were repaired without another replica.");
+    ("chronik_scrub_repaired_files_total", "Corrupt files that were repaired in place.");
 const ERRORS: Metric = ("chronik_scrub_errors_total", "Times that scrubbing could not verify a file.");
 const CORRUPT_REPLICAS: Metric = (
     "chronik_scrub_corrupt_replicas",

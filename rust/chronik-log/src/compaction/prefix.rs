@@ -20,7 +20,7 @@ use crate::reader::{ReadFault, SegmentReader};
 use crate::segment::Segment;
 use crate::segment_header::{SEGMENT_HEADER_BYTES, SegmentHeader, SegmentId};
 use crate::sparse_index::SparseIndex;
-use crate::{Index, Term};
+use crate::{CorruptPart, Index, Term};
 
 /// One file of a compacted prefix, with its offset range and sparse index.
 #[derive(Debug)]
@@ -210,6 +210,20 @@ pub(crate) struct PrefixCheck {
 }
 
 impl PrefixCheck {
+    /// Scans the file's entries, because its CRC does not show where it is corrupt.
+    pub(crate) fn find_corrupt_part(&self, disk: &dyn Disk, dir: &str) -> Option<CorruptPart> {
+        let file = disk.open(dir, &self.name).ok()?;
+        let (position, _) = scan_file(file, self.id, &self.metadata, Offset::ZERO, u32::MAX).err()?;
+        Some(match position {
+            0 => CorruptPart::FileHeader(build_file_header(self.id, self.metadata.base_offset).encode()),
+            position => CorruptPart::CompactedEntry { position },
+        })
+    }
+
+    pub(crate) fn restart(&mut self) {
+        (self.position, self.crc) = (0, 0);
+    }
+
     /// Verifies about `bytes` more bytes. Returns the number of bytes read and whether the check is complete.
     pub(crate) fn step(&mut self, disk: &dyn Disk, dir: &str, bytes: u64) -> Result<(u64, bool), LogError> {
         let file = disk.open(dir, &self.name)?;

@@ -23,6 +23,7 @@ mod raft_read;
 mod read;
 mod recovery;
 mod recovery_report;
+mod repair;
 mod retention;
 mod salvage;
 mod scrub;
@@ -51,6 +52,7 @@ use crate::terms::TermTable;
 
 pub use kafka_read::{FoundBatch, ReadResult};
 pub use recovery_report::RecoveryReport;
+pub use repair::{CorruptPart, EntryAddress};
 pub use salvage::Salvage;
 
 /// The log of one partition, which serves as both its Raft log and its Kafka log.

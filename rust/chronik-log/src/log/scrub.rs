@@ -43,6 +43,17 @@ impl PartitionLog {
         })
     }
 
+    /// Verifies every byte of the log, including those that recovery has skipped. Blocks on the disk.
+    ///
+    /// # Errors
+    /// The first file that is corrupt or unreadable.
+    pub fn verify_all(&self) -> Result<(), LogError> {
+        for mut job in self.scrub_files().into_iter().filter_map(|file| self.begin_scrub(file)) {
+            while !job.step(u64::MAX)?.is_complete {}
+        }
+        Ok(())
+    }
+
     /// Whether the job's file belongs to this log and cannot have been truncated since the job began.
     pub fn is_scrub_current(&self, job: &ScrubJob) -> bool {
         *job.dir == *self.dir_name()

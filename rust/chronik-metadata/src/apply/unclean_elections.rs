@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, TopicId};
 
 use super::reassignments::{choose_replacement_broker, replica_counts_by_broker};
@@ -22,6 +23,7 @@ pub(crate) fn elect(state: &mut ControllerState, command: &ElectUnclean) -> Repl
         };
         if topic.partitions.get(index).is_some_and(|assignment| is_current(image, assignment, election)) {
             let assignment = &mut changed.entry(*id).or_insert_with(|| Topic::clone(topic)).partitions[index];
+            make_place_for_survivor(assignment, election.node, &command.live);
             move_off_dead_brokers(image, assignment, election.node, &command.live, &mut load);
             assignment.apply_unclean_election(*election, &image.brokers);
         }
@@ -33,9 +35,23 @@ pub(crate) fn elect(state: &mut ControllerState, command: &ElectUnclean) -> Repl
 /// Whether the partition has gained no member and the survivor has not restarted since the survey. Of two
 /// concurrent elections, only the first passes.
 fn is_current(image: &MetaImage, assignment: &Assignment, election: &UncleanElection) -> bool {
+    // From level 6, the survivor can also be a set-aside log or a new, empty one, on any node.
+    let is_valid_survivor = if image.level >= Level::V6 {
+        election.generation <= election.first_generation
+    } else {
+        assignment.member(election.node).is_some_and(|member| member.generation == election.generation)
+    };
     assignment.last_generation.checked_add(1) == Some(election.first_generation)
-        && assignment.member(election.node).is_some_and(|member| member.generation == election.generation)
+        && is_valid_survivor
         && image.brokers.get(&election.node).is_some_and(|broker| broker.incarnation == election.incarnation)
+}
+
+/// Gives a survivor that has no replica the place of a target replica, preferably of one on a dead broker.
+fn make_place_for_survivor(assignment: &mut Assignment, survivor: NodeId, live: &[NodeId]) {
+    let displaced = assignment.target_nodes().into_iter().max_by_key(|node| !live.contains(node));
+    if let Some(displaced) = displaced.filter(|_| assignment.member(survivor).is_none()) {
+        assignment.substitute_node(displaced, survivor);
+    }
 }
 
 /// Moves the target replicas of dead brokers to live ones where possible. They start empty in either place.

@@ -22,7 +22,7 @@ coded_struct!(ElectUnclean { elections: UncleanElections, live: Vec<NodeId> });
 pub struct UncleanElection {
     /// The survivor's node.
     pub node: NodeId,
-    /// The survivor's generation, which it keeps.
+    /// The survivor's generation, which it keeps. It equals `first_generation` if the partition restarts empty.
     pub generation: u32,
     /// The incarnation in which that node reported its replica.
     pub incarnation: u64,

@@ -4,7 +4,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use chronik_log::{Disk, DiskError, DiskImage, MemDisk, UnsyncedPolicy};
+use chronik_broker::DiskUser;
+use chronik_log::{Disk, DiskError, DiskImage, MemDisk, UnsyncedPolicy, unclean_stop};
 use parking_lot::Mutex;
 
 use super::error::ClusterError;
@@ -30,7 +31,7 @@ impl NodeDisk {
 
     /// Opens and locks a data directory, and creates it if it is missing.
     pub(crate) fn open_directory(directory: PathBuf) -> Result<NodeDisk, ClusterError> {
-        let (disk, lock) = open_data_dir(&directory)?;
+        let (disk, lock) = open_data_dir(&directory, DiskUser::Node)?;
         Ok(NodeDisk::Files { disk, lock: Mutex::new(Some(lock)) })
     }
 
@@ -49,7 +50,7 @@ impl NodeDisk {
             NodeDisk::Memory(disk) => disk.wipe(),
             NodeDisk::Files { disk, lock } => {
                 disk.wait_for_removals();
-                *lock.lock() = None;
+                lock.lock().take().iter().for_each(DataDirLock::record_clean_stop);
                 // Releasing the lock has removed the journal.
                 disk.wait_for_removals();
                 disk.close();
@@ -62,6 +63,17 @@ impl NodeDisk {
         self.remove_journal();
         if let NodeDisk::Memory(disk) = self {
             disk.simulate_process_kill();
+            // Unlike a server, the cluster knows that the node has lost no write. If this fails because of an
+            // injected fault, the next start only suspends the node's votes.
+            let _ = unclean_stop::end_unsynced_writes(disk);
+        }
+    }
+
+    /// Like [`simulate_process_kill`](Self::simulate_process_kill), after a graceful shutdown.
+    pub(crate) fn record_clean_stop(&self) {
+        self.simulate_process_kill();
+        if let NodeDisk::Files { lock, .. } = self {
+            lock.lock().iter().for_each(DataDirLock::record_clean_stop);
         }
     }
 

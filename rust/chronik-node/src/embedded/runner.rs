@@ -137,7 +137,8 @@ impl NodeRunner {
             })
         })?;
         match mode {
-            StopMode::Stop | StopMode::Kill => record.disk.simulate_process_kill(),
+            StopMode::Stop => record.disk.record_clean_stop(),
+            StopMode::Kill => record.disk.simulate_process_kill(),
             StopMode::Crash(unsynced) => record.disk.simulate_machine_crash(unsynced, os_random_u64()),
             StopMode::Wipe => record.disk.simulate_process_kill(),
         }
@@ -254,6 +255,7 @@ impl NodeRunner {
             inactivity_timeout: record.setup.profile.peer_inactivity_timeout(),
             // Nothing watches this signal, because `Cluster::remove_node` stops a removed node itself.
             removed: tokio::sync::watch::Sender::new(false),
+            foreign_peers: None,
         })
     }
 

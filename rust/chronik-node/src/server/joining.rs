@@ -27,6 +27,8 @@ pub(super) struct StartupMembership {
     pub(super) initial_members: Vec<NodeId>,
     /// Nodes of the running cluster and the addresses of their peer listeners.
     pub(super) contacts: BTreeMap<NodeId, String>,
+    /// Whether the disk is empty, and the node will try to bootstrap a cluster.
+    pub(super) is_founding: bool,
 }
 
 /// Determines the initial members and the contacts of this node, and assigns a directory ID to a new disk.
@@ -55,20 +57,29 @@ pub(super) fn resolve_membership(
     let mut identity = NodeIdentity::open(Arc::clone(disk), new_directory_id, node).map_err(to_node_error)?;
     if !identity.initial_members().is_empty() {
         let initial_members = identity.initial_members().keys().copied().collect();
-        return Ok(StartupMembership { initial_members, contacts: addresses_of(&options.peers) });
+        return Ok(StartupMembership {
+            initial_members,
+            contacts: addresses_of(&options.peers),
+            is_founding: false,
+        });
     }
     if options.join.is_empty() {
         let initial_members: BTreeSet<NodeId> = options.peers.keys().copied().chain([node]).collect();
         return Ok(StartupMembership {
             initial_members: initial_members.into_iter().collect(),
             contacts: BTreeMap::new(),
+            is_founding: true,
         });
     }
     let own_address = own_address.map_or_else(String::new, HostPort::to_string);
     let (initial_members, contacts) = discover_cluster(options, own_address, security)?;
     // The node learns the cluster level from the first heartbeat of a member.
     identity.set_initial_members(initial_members.clone(), identity.levels()).map_err(to_node_error)?;
-    Ok(StartupMembership { initial_members: initial_members.into_keys().collect(), contacts })
+    Ok(StartupMembership {
+        initial_members: initial_members.into_keys().collect(),
+        contacts,
+        is_founding: false,
+    })
 }
 
 /// Sends a join request to each join address in turn, and retries until a node responds or the join times

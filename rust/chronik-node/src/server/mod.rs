@@ -7,6 +7,7 @@ mod levels;
 pub mod offline;
 mod options;
 mod removal;
+mod second_cluster;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use chronik_broker::LocalFuture;
+use chronik_broker::{DiskUser, LocalFuture};
 use chronik_log::{Disk, MemDisk};
 use chronik_metadata::{Endpoint, config_catalogue};
 use chronik_replica::{GateMode, SyncMode};
@@ -27,6 +28,7 @@ use self::disk_space::DiskSpaceMonitor;
 pub use self::levels::{LevelClient, NodeRelease};
 pub use self::options::{AutoReadmit, NodeOptions};
 pub use self::removal::RemovalClient;
+use self::second_cluster::SecondClusterGuard;
 use crate::client_security::ClientSecurity;
 use crate::error::NodeError;
 use crate::launch::{self, BoundListeners, NodeSetup, PeerSetup};
@@ -54,6 +56,7 @@ pub struct NodeServer {
     pinned: Option<HostPort>,
     raft: Option<HostPort>,
     removed: watch::Sender<bool>,
+    second_cluster: Arc<SecondClusterGuard>,
     warnings: Vec<String>,
     counters: NodeCounters,
     state: Arc<chronik_broker::NodeState>,
@@ -100,7 +103,7 @@ impl NodeServer {
         let (disk, lock): (Arc<dyn Disk>, Option<DataDirLock>) = match &options.data_dir {
             None => (Arc::new(MemDisk::new()), None),
             Some(folder) => {
-                let (disk, lock) = open_data_dir(folder)?;
+                let (disk, lock) = open_data_dir(folder, DiskUser::Node)?;
                 (disk, Some(lock))
             }
         };
@@ -151,6 +154,10 @@ impl NodeServer {
         let ports: Arc<[Arc<ShardPort>]> = (0..shards).map(|_| ShardPort::new()).collect();
         let plan = setup.build_start_plan(&ports);
         let removed = watch::Sender::new(false);
+        let second_cluster =
+            SecondClusterGuard::open(Arc::clone(&plan.node), Arc::clone(&setup.disk), membership.is_founding);
+        let second_cluster =
+            Arc::new(second_cluster.map_err(|problem| NodeError::Start { node: options.node, problem })?);
         let tls = setup.security.tls_contexts().chain(peer_security.tls_context()).collect();
         let peers_config = PeersConfig {
             security: peer_security,
@@ -163,6 +170,7 @@ impl NodeServer {
             join_addresses: options.join.iter().map(HostPort::to_string).collect(),
             inactivity_timeout: options.profile.peer_inactivity_timeout(),
             removed: removed.clone(),
+            foreign_peers: Some(Arc::clone(&second_cluster) as _),
         };
         let clock = Clock::new();
         let running = RunningNode {
@@ -178,6 +186,7 @@ impl NodeServer {
             pinned: pinned_endpoint.map(|endpoint| HostPort { host: endpoint.host, port: endpoint.port }),
             raft,
             removed,
+            second_cluster,
             warnings,
             counters: setup.counters.clone(),
             state: Arc::clone(&plan.node),
@@ -198,8 +207,16 @@ impl NodeServer {
                 .map_err(|source| NodeError::System { what: "a thread", source })?;
             server.threads.lock().push(thread);
         }
-        server.launch(&plan, peers_config, bound, limiter)?;
-        if options.auto_readmit == AutoReadmit::Safe {
+        server.launch(&plan, peers_config, bound.raft)?;
+        if membership.is_founding && options.peers.is_empty() && options.raft.is_some() {
+            // If the node has former peers, they reconnect before it serves a client.
+            std::thread::sleep(limits::FORMER_PEERS_WAIT);
+        }
+        if let Some(problem) = server.second_cluster.stop_reason() {
+            return Err(NodeError::Start { node: options.node, problem });
+        }
+        server.open_listeners(bound.listeners, limiter)?;
+        if options.requests_admission_when_safe() {
             server.readmit_when_safe()?;
         }
         if let Some(disk_space) = disk_space {
@@ -232,10 +249,9 @@ impl NodeServer {
         &self,
         plan: &crate::shard::hosted::NodePlan,
         peers_config: PeersConfig,
-        bound: BoundPorts,
-        limiter: Arc<ConnectionLimiter>,
+        raft: Option<BoundPort>,
     ) -> Result<(), NodeError> {
-        let mut peers = bound.raft.map(|port| PeerSetup { config: peers_config, port });
+        let mut peers = raft.map(|port| PeerSetup { config: peers_config, port });
         // Start shard 0 last. It runs the metadata group and the peer connections, which hand work to the
         // other shards.
         for (index, port) in self.ports.iter().enumerate().rev() {
@@ -252,9 +268,17 @@ impl NodeServer {
             launch::ready_future(())
         };
         let started: Vec<_> = self.ports.iter().map(|port| port.call(start)).collect();
-        started.iter().try_for_each(|started| self.wait_for_startup_step(started))?;
+        started.iter().try_for_each(|started| self.wait_for_startup_step(started))
+    }
+
+    fn open_listeners(
+        &self,
+        listeners: BoundListeners,
+        limiter: Arc<ConnectionLimiter>,
+    ) -> Result<(), NodeError> {
+        let node = self.node;
         let opened = self.ports[0].call(move |shard| {
-            launch::ready_future(launch::open_listeners(&shard, node, bound.listeners, &limiter))
+            launch::ready_future(launch::open_listeners(&shard, node, listeners, &limiter))
         });
         self.wait_for_startup_step(&opened)?
             .map_err(|source| NodeError::System { what: "a listening socket", source })
@@ -368,7 +392,11 @@ impl NodeServer {
         for thread in &mut threads {
             all_stopped &= thread.stop(limit);
         }
-        *self.lock.lock() = None;
+        if let Some(lock) = self.lock.lock().take()
+            && all_stopped
+        {
+            lock.record_clean_stop();
+        }
         if all_stopped { Ok(()) } else { Err(NodeError::StillRunning { limit_ms: limit.as_millis() as u64 }) }
     }
 
@@ -406,9 +434,13 @@ impl NodeServer {
     }
 
     /// Waits until the cluster rejects this node's registration, for example because the node was removed
-    /// earlier, and returns the reason. The caller should then stop the node.
+    /// earlier, or until the node turns out to have founded a second cluster. Returns the reason. The caller should
+    /// then stop the node.
     pub async fn wait_rejected(&self) -> String {
-        self.state.membership.await_rejection().await
+        tokio::select! {
+            reason = self.state.membership.await_rejection() => reason,
+            reason = self.second_cluster.wait() => reason,
+        }
     }
 
     /// Waits until the node must be restarted. That happens if it started to bootstrap a cluster with its

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+use chronik_broker::DiskUser;
 use chronik_log::Disk;
 use chronik_wire::types::{DirectoryId, NodeId};
 
@@ -31,7 +32,7 @@ impl LockedDirectory {
     /// # Errors
     /// The directory is in use or not writable.
     pub fn open(path: &Path) -> Result<LockedDirectory, NodeError> {
-        open_data_dir(path).map(|(disk, lock)| LockedDirectory { disk, _lock: lock })
+        open_data_dir(path, DiskUser::OfflineTool).map(|(disk, lock)| LockedDirectory { disk, _lock: lock })
     }
 }
 

@@ -14,7 +14,7 @@ use crate::system::data_dir::Durability;
 /// When a node that has lost its disk requests that its new disk replace the lost one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AutoReadmit {
-    /// Only if the node has join addresses.
+    /// Like `Safe` if the node has join addresses, and otherwise never.
     Never,
     /// As soon as each of the node's partitions has an in-sync majority on other nodes.
     Safe,
@@ -119,10 +119,16 @@ impl NodeOptions {
 
     /// Whether the node requests the admission of its disk as soon as it registers.
     pub(super) fn requests_admission(&self) -> bool {
+        self.auto_readmit == AutoReadmit::Always
+    }
+
+    /// Whether the node requests the admission of its disk when no partition needs the previous one. A node that was
+    /// added with join addresses keeps them, so they do not show that the operator has given up a disk.
+    pub(super) fn requests_admission_when_safe(&self) -> bool {
         match self.auto_readmit {
             AutoReadmit::Never => !self.join.is_empty(),
-            AutoReadmit::Safe => false,
-            AutoReadmit::Always => true,
+            AutoReadmit::Safe => true,
+            AutoReadmit::Always => false,
         }
     }
 

@@ -6,9 +6,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use chronik_broker::replay_journal;
+use chronik_broker::{DiskUser, replay_journal};
 use chronik_log::journal::JournalConfig;
-use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels};
+use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels, unclean_stop};
 
 use super::fork::DirectoryClaim;
 use super::journal_thread::JournalThread;
@@ -40,6 +40,7 @@ impl fmt::Display for Durability {
 #[derive(Debug)]
 pub(crate) struct DataDirLock {
     journal_thread: JournalThread,
+    disk: Arc<dyn Disk>,
     _file_lock: Arc<FileLock>,
 }
 
@@ -47,6 +48,14 @@ impl DataDirLock {
     /// Syncs the journal's records to their segments and removes it.
     pub(crate) fn remove_journal(&self) {
         self.journal_thread.remove_journal();
+    }
+
+    /// Syncs what a node with durability `os` has written, so that its next start can trust the logs. The node's
+    /// threads must have stopped.
+    pub(crate) fn record_clean_stop(&self) {
+        if let Err(error) = unclean_stop::sync_logs_and_end_unsynced_writes(&*self.disk) {
+            tracing::warn!(%error, "cannot sync the logs; the next start will treat this stop as unclean");
+        }
     }
 }
 
@@ -67,7 +76,10 @@ impl Drop for FileLock {
 }
 
 /// Opens a data directory: creates it, locks it, replays its journal, and returns its disk and the lock.
-pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirLock), NodeError> {
+pub(crate) fn open_data_dir(
+    directory: &Path,
+    user: DiskUser,
+) -> Result<(Arc<dyn Disk>, DataDirLock), NodeError> {
     let failed =
         |problem: String| NodeError::DataDirectory { path: directory.display().to_string(), problem };
     let failed_at = |action: &'static str, path: &Path, source: io::Error| {
@@ -105,19 +117,21 @@ pub(crate) fn open_data_dir(directory: &Path) -> Result<(Arc<dyn Disk>, DataDirL
              new files; use a local file system such as ext4 or XFS"
         );
     }
-    let appends = replay_journal(&disk).map_err(|error| failed(error.to_string()))?;
+    let disk: Arc<dyn Disk> = Arc::new(disk);
+    let appends = replay_journal(&disk, user).map_err(|error| failed(error.to_string()))?;
     if appends > 0 {
         tracing::info!(path = %directory.display(), appends, "restored recent writes from the journal");
     }
     let (disk, thread) = JournalThread::start(
-        Arc::new(disk),
+        disk,
         directory,
         JournalConfig::default(),
         limits::JOURNAL_CHECKPOINT_INTERVAL,
         Arc::clone(&lock),
     )
     .map_err(|source| NodeError::System { what: "a thread", source })?;
-    Ok((Arc::new(disk), DataDirLock { journal_thread: thread, _file_lock: lock }))
+    let disk: Arc<dyn Disk> = Arc::new(disk);
+    Ok((Arc::clone(&disk), DataDirLock { journal_thread: thread, disk, _file_lock: lock }))
 }
 
 #[cfg(test)]
@@ -129,11 +143,11 @@ mod tests {
     #[test]
     fn dropping_the_lock_unlocks_despite_a_duplicated_descriptor() {
         let directory = tempfile::tempdir().unwrap();
-        let (_, lock) = open_data_dir(directory.path()).unwrap();
+        let (_, lock) = open_data_dir(directory.path(), DiskUser::Node).unwrap();
         let copy = lock._file_lock.file.try_clone().unwrap();
-        assert!(open_data_dir(directory.path()).is_err());
+        assert!(open_data_dir(directory.path(), DiskUser::Node).is_err());
         drop(lock);
-        open_data_dir(directory.path()).unwrap();
+        open_data_dir(directory.path(), DiskUser::Node).unwrap();
         drop(copy);
     }
 
@@ -142,7 +156,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("notes");
         fs::write(&path, "mine").unwrap();
-        let open_error = |path: &Path| open_data_dir(path).err().unwrap().to_string();
+        let open_error = |path: &Path| open_data_dir(path, DiskUser::Node).err().unwrap().to_string();
         assert!(open_error(&path).contains("not a directory; move the existing file"));
         let below = path.join("node-1");
         assert!(open_error(&below).contains(&format!("cannot create {}: Not a directory", below.display())));
@@ -157,7 +171,7 @@ mod tests {
         let disk = Arc::new(FileDisk::open(directory.path()).unwrap());
         let mut identity = chronik_log::NodeIdentity::open(disk, DirectoryId(1), NodeId(1)).unwrap();
         identity.raise_levels(chronik_log::StoredLevels::at(Level(99))).unwrap();
-        let error = open_data_dir(directory.path()).err().unwrap().to_string();
+        let error = open_data_dir(directory.path(), DiskUser::Node).err().unwrap().to_string();
         assert!(error.contains("the data requires cluster level 99"), "{error}");
         assert!(!directory.path().join("lock").exists());
     }
@@ -166,10 +180,10 @@ mod tests {
     fn locked_data_directory_cannot_be_opened_again() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/node-1");
-        let first = open_data_dir(&path).unwrap();
-        let second = open_data_dir(&path).err().unwrap();
+        let first = open_data_dir(&path, DiskUser::Node).unwrap();
+        let second = open_data_dir(&path, DiskUser::Node).err().unwrap();
         assert!(second.to_string().contains("in use by another node"), "{second}");
         drop(first);
-        assert!(open_data_dir(&path).is_ok());
+        assert!(open_data_dir(&path, DiskUser::Node).is_ok());
     }
 }

@@ -1,6 +1,7 @@
 //! The actions that the broker takes on a replica in which scrubbing has found a corrupt file.
 
-use chronik_log::{LogError, ScrubFile};
+use bytes::Bytes;
+use chronik_log::{CorruptPart, LogError, PartitionLog, ScrubFile, ScrubJob};
 use chronik_wire::types::PartitionKey;
 
 use super::Host;
@@ -9,8 +10,21 @@ impl Host {
     /// Repairs the `fault` in `file` if that needs no other replica, and returns whether it did. The replica
     /// stops if a write fails permanently.
     pub fn repair_file(&mut self, key: PartitionKey, file: ScrubFile, fault: &LogError) -> bool {
-        self.replicas.with_replica(key, |replica, shared| replica.repair_file(file, fault, shared))
-            == Some(true)
+        let repair = |log: &mut PartitionLog| log.repair_locally(file, fault);
+        self.replicas.with_replica(key, |replica, shared| replica.repair_log(repair, shared)) == Some(true)
+    }
+
+    /// Overwrites the corrupt `part` of a file with the `copy` of another replica, and returns whether it did. The
+    /// replica stops if the write fails permanently.
+    pub fn overwrite(&mut self, key: PartitionKey, job: &ScrubJob, part: &CorruptPart, copy: &Bytes) -> bool {
+        let overwrite = |log: &mut PartitionLog| log.overwrite(job, part, copy);
+        self.replicas.with_replica(key, |replica, shared| replica.repair_log(overwrite, shared)) == Some(true)
+    }
+
+    /// Replaces the applied entries of a replica with a snapshot, in the background. It suits only a replica whose
+    /// state machine has all that they contain.
+    pub fn replace_entries_with_snapshot(&mut self, key: PartitionKey) {
+        self.replicas.with_replica(key, |replica, shared| replica.replace_entries_with_snapshot(shared));
     }
 
     /// Stops a replica and reports it in [`take_corrupt_replicas`](Self::take_corrupt_replicas).

@@ -21,6 +21,11 @@ impl Host {
         }
     }
 
+    /// Whether the host has not tried to open a replica of the partition yet.
+    pub fn is_opening(&self, key: PartitionKey) -> bool {
+        self.replica(key).is_none() && !self.unopened.contains(key)
+    }
+
     /// Returns the voting state of a replica, or `None` if it is not running.
     pub fn voting_state(&self, key: PartitionKey) -> Option<VotingState> {
         self.replica(key)?.voting_state(&self.replicas.shared.env)

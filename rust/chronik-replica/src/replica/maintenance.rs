@@ -40,6 +40,16 @@ impl Replica {
         Ok(())
     }
 
+    /// Moves only this replica's log start offset to the high watermark, so that its segments are dropped as soon
+    /// as a snapshot is stored.
+    pub(crate) fn replace_entries_with_snapshot(&mut self, shared: &mut Shared) {
+        self.unwritten_log_start = Some(self.high_watermark);
+        match self.write_log_start(&shared.env, &mut shared.queues) {
+            Ok(()) => self.save_boundary_snapshot_or_stop(shared),
+            Err(error) => self.stop_on_log_error("cannot move the log start offset", &error, shared),
+        }
+    }
+
     /// Runs the periodic checks for retention, producer expiry and compaction.
     pub(crate) fn run_retention(&mut self, now_wall_ms: i64, shared: &mut Shared) {
         self.propose_retention_and_producer_expiry(now_wall_ms, &shared.env, &mut shared.queues);

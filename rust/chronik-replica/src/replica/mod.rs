@@ -172,7 +172,7 @@ impl Replica {
             && member.members().is_voter(member.raft_id())
     }
 
-    /// Whether the replica's vote is suspended because its disk was rolled back.
+    /// Whether the replica's vote is suspended because its disk was rolled back or its node stopped uncleanly.
     pub fn is_suspended(&self) -> bool {
         self.member.is_suspended()
     }

@@ -26,6 +26,8 @@ use crate::shared::{Environment, Shared};
 pub struct VotingState {
     /// Whether the replica's votes and acknowledgements count.
     pub can_vote: bool,
+    /// Whether they would count if the replica were not suspended.
+    pub is_only_suspended: bool,
     /// Whether the replica has applied all membership changes that it knows to be committed.
     pub knows_members: bool,
     /// Whether the replica has every entry that it has acknowledged, and none of them is an unapplied
@@ -87,6 +89,9 @@ impl Replica {
         let member = &self.member;
         (!member.is_stopped()).then(|| VotingState {
             can_vote: member.voter_status(env) == VoterStatus::Voter && !self.divergence.is_in_conflict(),
+            is_only_suspended: member.is_suspended()
+                && member.voter_status_of_disk(env) == VoterStatus::Voter
+                && !self.divergence.is_in_conflict(),
             knows_members: self.pending_rebuild.is_none()
                 && !member.may_have_member_change_through(member.commit_index()),
             is_reliable: env.config.sync != SyncMode::Never

@@ -5,7 +5,7 @@
 
 use std::fmt::Display;
 
-use chronik_log::{Index, LogError, ScrubFile, SegmentJob, SegmentJobReport};
+use chronik_log::{Index, LogError, PartitionLog, SegmentJob, SegmentJobReport};
 use chronik_wire::level::Level;
 
 use super::Replica;
@@ -114,8 +114,12 @@ impl Replica {
     }
 
     /// Repairs a `fault` that scrubbing found if that needs no other replica, and returns whether it did.
-    pub(crate) fn repair_file(&mut self, file: ScrubFile, fault: &LogError, shared: &mut Shared) -> bool {
-        self.member.log_mut().repair_locally(file, fault).unwrap_or_else(|error| {
+    pub(crate) fn repair_log(
+        &mut self,
+        repair: impl FnOnce(&mut PartitionLog) -> Result<bool, LogError>,
+        shared: &mut Shared,
+    ) -> bool {
+        repair(self.member.log_mut()).unwrap_or_else(|error| {
             if !error.is_transient() {
                 self.stop_as_corrupt(&format!("cannot rewrite a corrupt file: {error}"), shared);
             }

@@ -12,6 +12,8 @@ message! {
         /// Null requests all partitions.
         topic_partitions: Option<Vec<TopicPartitions>> [0..],
         timeout_ms: i32 [0..] = 60_000,
+        /// An extension of chronik: an unclean election may restart a partition without any of its records.
+        allow_empty: bool [2.., tag 10_000],
     }
 
     pub struct TopicPartitions {

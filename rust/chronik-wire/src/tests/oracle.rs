@@ -62,7 +62,7 @@ const VERSIONS_UNKNOWN_TO_ORACLE: [(&str, i16); 10] = [
 /// The fields that only one side has, as pairs of message name prefix and field name. They are the oracle's
 /// container for unknown tags, fields of versions that one side does not support, and chronik's extension
 /// tags.
-const IGNORED_FIELDS: [(&str, &str); 18] = [
+const IGNORED_FIELDS: [(&str, &str); 19] = [
     ("", "unknown_tagged_fields"),
     ("InitProducerId", "enable_2_pc"),
     ("InitProducerId", "keep_prepared_txn"),
@@ -71,6 +71,7 @@ const IGNORED_FIELDS: [(&str, &str); 18] = [
     ("WriteTxnMarkers", "transaction_version"),
     ("DescribeCluster", "health_check"),
     ("DescribeCluster", "readmitted_node"),
+    ("ElectLeaders", "allow_empty"),
     ("DescribeLogDirs", "is_cordoned"),
     ("DescribeLogDirs", "include_progress"),
     ("DescribeLogDirs", "high_watermark"),

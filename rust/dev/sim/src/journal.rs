@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use chronik_broker::replay_journal;
+use chronik_broker::{DiskUser, replay_journal};
 use chronik_log::journal::{Journal, JournalConfig, JournaledDisk};
 use chronik_log::{Disk, LogError, MemDisk};
 
@@ -29,9 +29,9 @@ impl SimulatedJournal {
         env: &Environment,
         seed: u64,
     ) -> Result<(Arc<dyn Disk>, Option<SimulatedJournal>), LogError> {
-        let disk = Arc::new(files.clone());
+        let disk: Arc<dyn Disk> = Arc::new(files.clone());
         let Some(bytes) = plan.journal_bytes else { return Ok((disk, None)) };
-        if replay_journal(files)? > 0 {
+        if replay_journal(&disk, DiskUser::Node)? > 0 {
             env.coverage.record_rare_path("journals_replayed");
         }
         let disk =

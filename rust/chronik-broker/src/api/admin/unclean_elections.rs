@@ -8,17 +8,20 @@
 //! 3. Each node applies the election to its replica (`shard::partitions::fencing`). The survivor becomes the leader,
 //!    and the new replicas copy its log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_metadata::unclean_election::{self, ElectionPlan};
-use chronik_metadata::{Action, ElectUnclean, ItemError};
+use chronik_metadata::unclean_election::{self, Alternatives, ElectionPlan, ReplicaStatus};
+use chronik_metadata::{Action, ElectUnclean, ItemError, MetaImage};
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
+use futures_util::future::{OptionFuture, join};
 
 use crate::api::parts::BrokerParts;
 use crate::limits;
 use crate::shard::errors;
 use crate::shard::internal_rpc::controller::ControllerError;
+use crate::shard::internal_rpc::replica_survey::SurveySubject;
 use crate::state::runtime::timeout_at;
 
 /// For each partition, its election or the reason why it has none.
@@ -26,19 +29,35 @@ pub(crate) type ElectionResults = BTreeMap<PartitionKey, Result<ElectionPlan, It
 
 /// Holds an election for each partition that needs one, and waits for the new leaders. The results omit
 /// partitions that do not exist. The caller has passed the metadata read gate.
-pub(crate) async fn elect(broker: &BrokerParts, keys: &[PartitionKey], deadline_ms: u64) -> ElectionResults {
+///
+/// With `allow_empty`, a partition restarts empty if none of its logs is available.
+pub(crate) async fn elect(
+    broker: &BrokerParts,
+    keys: &[PartitionKey],
+    allow_empty: bool,
+    deadline_ms: u64,
+) -> ElectionResults {
     if let Err(error) = Action::ElectUnclean(ElectUnclean::default()).check_level(broker.node.image().level) {
         return keys.iter().map(|key| (*key, Err(level_error(broker, *key, &error)))).collect();
     }
     let mut results = ElectionResults::new();
     for keys in keys.chunks(limits::UNCLEAN_ELECTIONS_PER_COMMAND_MAX) {
         let image = broker.node.image();
-        let survey = broker.controller.survey_replicas(&image, keys, deadline_ms).await;
+        let has_alternatives = image.level.min(broker.node.membership.active_level()) >= Level::V6;
+        let survey_of = |subject| broker.controller.survey(subject, &image, keys, deadline_ms);
+        let copies = OptionFuture::from(has_alternatives.then(|| survey_of(SurveySubject::SetAsideCopy)));
+        let (survey, copies) = join(survey_of(SurveySubject::AssignedReplica), copies).await;
         let plan = |key: &PartitionKey| {
             let assignment = image.assignment(*key)?;
             let statuses: Vec<_> =
                 assignment.replicas.iter().map(|node| (*node, survey.status(*key, *node))).collect();
-            Some((*key, unclean_election::plan(assignment, &statuses)))
+            let set_aside = copies.iter().flat_map(|copies| copies.of_responding_nodes(*key));
+            let alternatives = Alternatives {
+                set_aside: set_aside.filter(|(_, status)| *status != ReplicaStatus::Down).collect(),
+                empty_on: node_for_empty_log(&image, *key, &survey.live)
+                    .filter(|_| allow_empty && has_alternatives),
+            };
+            Some((*key, unclean_election::plan(assignment, &statuses, &alternatives)))
         };
         let mut planned = keys.iter().filter_map(plan).collect();
         commit(broker, &mut planned, survey.live.into_iter().collect(), deadline_ms).await;
@@ -52,6 +71,20 @@ pub(crate) async fn elect(broker: &BrokerParts, keys: &[PartitionKey], deadline_
         }
     }
     results
+}
+
+/// Returns a live node and its incarnation: one of the partition's own, or else any, in rotation.
+fn node_for_empty_log(
+    image: &MetaImage,
+    key: PartitionKey,
+    live: &BTreeSet<NodeId>,
+) -> Option<(NodeId, u64)> {
+    let is_usable = |node: &&NodeId| image.is_eligible_voter(**node);
+    let usable: Vec<&NodeId> = live.iter().filter(is_usable).collect();
+    let own = image.assignment(key)?.replicas.iter().find(|node| usable.contains(node));
+    let node =
+        own.or_else(|| usable.get(key.partition.0.unsigned_abs() as usize % usable.len().max(1)).copied())?;
+    Some((*node, image.brokers.get(node)?.incarnation))
 }
 
 /// Returns the error for a cluster whose level allows no survey.

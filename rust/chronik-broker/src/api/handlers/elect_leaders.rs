@@ -78,7 +78,7 @@ pub(crate) async fn handle(
         .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic.as_str(), *index)))
         .collect();
     let outcomes = if election_type == UNCLEAN {
-        elect_unclean(&context, &image, &partitions, deadline_ms).await
+        elect_unclean(&context, &image, &partitions, request.allow_empty, deadline_ms).await
     } else {
         elect_preferred(&context, &image, &partitions, deadline_ms).await
     };
@@ -123,6 +123,7 @@ async fn elect_unclean(
     context: &Context,
     image: &MetaImage,
     partitions: &[(&str, i32)],
+    allow_empty: bool,
     deadline_ms: u64,
 ) -> Vec<Outcome> {
     let key_of = |(topic, index): &(&str, i32)| {
@@ -132,7 +133,7 @@ async fn elect_unclean(
     let mut keys: Vec<PartitionKey> = partitions.iter().filter_map(key_of).collect();
     keys.sort_unstable();
     keys.dedup();
-    let results = unclean_elections::elect(&context.broker, &keys, deadline_ms).await;
+    let results = unclean_elections::elect(&context.broker, &keys, allow_empty, deadline_ms).await;
     let outcome = |key: Option<PartitionKey>| match key.and_then(|key| results.get(&key)) {
         Some(Ok(plan)) => (ErrorCode::NONE, Some(plan.report.clone())),
         Some(Err(error)) => (error.code, Some(error.message.clone())),
@@ -276,6 +277,7 @@ fn forward_to_leaders(
             election_type: PREFERRED,
             topic_partitions: Some(topics.collect()),
             timeout_ms: i32::try_from(remaining_ms).unwrap_or(i32::MAX),
+            allow_empty: false,
         };
         broker.peers.send(leader, FORWARD_VERSION, &request)
     };

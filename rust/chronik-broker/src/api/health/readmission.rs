@@ -1,7 +1,7 @@
-//! Readmits a node that has lost its disk, as soon as that is safe (`--auto-readmit safe`).
+//! Readmits a node that has lost its disk, as soon as that is safe (`--join` or `--auto-readmit safe`).
 //!
-//! Readmission never lets an empty replica vote (see `shard::cluster::lost_disk`), but it is irreversible: the old disk
-//! no longer counts, even if it was only not mounted. The node therefore waits until no partition needs that disk,
+//! Readmission never lets an empty replica vote (see `shard::cluster::lost_disk`), but it is irreversible: the replicas on the
+//! old disk no longer count, even if it was only not mounted. The node therefore waits until no partition needs that disk,
 //! which is when each has an in-sync majority on other nodes.
 //!
 //! The controller's node runs the check, because a node on a new disk may receive no metadata before it is readmitted.
@@ -44,7 +44,7 @@ pub(crate) async fn readmit_when_safe(broker: &BrokerParts) {
             tracing::warn!(
                 node = id.0,
                 "{obstacle}; if this persists, reattach the original disk, delete the affected topics, or restart \
-                 with --auto-readmit always to give up that disk"
+                 once with --auto-readmit always to give up that disk"
             );
             logged = obstacle;
         }

@@ -8,8 +8,8 @@
 //!    finds another disk under its id (see `bootstrap`).
 //! 2. Its replicas start unadmitted: they replicate and serve reads, but do not vote or count toward a
 //!    quorum. Every write now needs both other nodes.
-//! 3. The node sends `ReadmitBroker` to the controller: immediately if it was started with `--join` (see
-//!    `registration`), or when that is safe (see `api::health::readmission`).
+//! 3. The node sends `ReadmitBroker` to the controller: immediately if it was started with
+//!    `--auto-readmit always` (see `registration`), or when that is safe (see `api::health::readmission`).
 //!    The controller assigns a new generation to each replica that was on the lost disk.
 //! 4. Each Raft group replaces the lost member with the new one, which votes once it has caught up.
 //!

@@ -9,6 +9,7 @@ pub(crate) mod registration;
 pub(crate) mod removal;
 pub(crate) mod rollback;
 mod rollback_recovery;
+pub(crate) mod unclean_stop;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use chronik_wire::types::NodeId;
 
 use crate::shard::context::ShardContext;
+use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::state::authorization::audit::AuditLog;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
@@ -38,6 +40,7 @@ pub(crate) struct Cluster {
     membership: Arc<NodeMembership>,
     rpc: Arc<NodeRpc>,
     audit: Arc<AuditLog>,
+    controller: Rc<ControllerClient>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     /// Nodes that are not known peers and whose heartbeat has already received a reply in this interval.
@@ -51,7 +54,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn new(context: ShardContext) -> Rc<Cluster> {
+    pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Rc<Cluster> {
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(Cluster {
             config: Arc::clone(&node.config),
@@ -61,6 +64,7 @@ impl Cluster {
             membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
             audit: Arc::clone(&node.access.audit),
+            controller,
             hosts,
             runtime,
             replied_unknown_peers: RefCell::default(),

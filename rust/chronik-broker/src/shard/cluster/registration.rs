@@ -1,7 +1,7 @@
 //! Registers this node with the controller.
 //!
 //! At every start, a node registers its addresses, rack, incarnation and disk. A node that was started with
-//! `--join` also requests that its disk be admitted in place of any other disk that the cluster has recorded
+//! `--auto-readmit always` also requests that its disk be admitted in place of any other disk that the cluster has recorded
 //! under its id (see `lost_disk`).
 //!
 //! The offset of the registration in the metadata log shows when the node has caught up: an image at or
@@ -70,6 +70,34 @@ impl Registration {
                      to run at the same time"
                 );
             }
+        }
+    }
+
+    /// Has the replicas replaced that were assigned to this node while it ran on a disk that was never admitted, such
+    /// as an empty mount point. They cannot vote on the admitted disk.
+    pub(crate) async fn replace_replicas_of_other_disks(self: Rc<Self>) {
+        let Some(registered_at) = self.membership.startup.await_registration().await else { return };
+        if self.metadata.subscribe().wait_for(|image| image.offset >= registered_at).await.is_err() {
+            return;
+        }
+        let (id, directory) = (self.config.node, self.membership.directory());
+        loop {
+            let image = self.metadata.image();
+            let members = image.partitions_on_node(id).filter_map(|(_, _, assignment)| assignment.member(id));
+            let count = members.filter(|member| Some(member.directory) != directory).count();
+            if count == 0 || !image.is_eligible_voter(id) {
+                return;
+            }
+            let deadline_ms = self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS;
+            if self.controller.call(Action::ReadmitBroker { id }, deadline_ms).await.is_ok() {
+                return tracing::warn!(
+                    node = id.0,
+                    count,
+                    "replacing the replicas that were created while this node ran on another disk; rebuild those \
+                     with a replication factor below 3 with `chronik cluster elect --unclean`"
+                );
+            }
+            self.runtime.sleep_until(deadline_ms).await;
         }
     }
 

@@ -1,7 +1,7 @@
-//! Reinstates the replicas that were suspended after a disk rollback (see `rollback`), which means that they
-//! vote again.
+//! Reinstates the replicas that were suspended after a disk rollback (see `rollback`) or an unclean stop (see
+//! `unclean_stop`), which means that they vote again.
 //!
-//! All voters of the partition must be live, because an unreachable voter may be a candidate that still
+//! After a rollback, all voters of the partition must be live, because an unreachable voter may be a candidate that still
 //! counts a vote which this disk has forgotten. The other condition depends on the number of voters:
 //!
 //! - With three or more, the replica must pass the read gate. Its own vote does not count while it is
@@ -13,18 +13,28 @@
 //! The replica's list of voters may be as old as the restored copy. If the list lacks a node that now belongs
 //! to the group, the replica must pass the read gate in any case.
 //!
+//! After an unclean stop, passing the read gate is sufficient. Such stops often hit all nodes together, so a group
+//! may have no leader. When all its voters are live, they then compare their logs (see `standing`).
+//!
 //! Replicas other than the metadata replica also wait until the node has caught up with the metadata.
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use chronik_log::unclean_stop;
 use chronik_metadata::MetaImage;
 use chronik_replica::Host;
 use chronik_wire::types::{NodeId, PartitionKey};
+use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 
 use super::Cluster;
 use crate::limits;
+use crate::state::cluster::standing;
+
+/// Since when each group has had all its voters but no leader.
+type LeaderlessSince = RefCell<BTreeMap<PartitionKey, u64>>;
 
 /// A replica that the metadata assigns to this node, with the cluster state needed to decide whether it may
 /// vote again.
@@ -39,6 +49,8 @@ struct ExpectedReplica {
     /// The announced leader, if it is another node.
     leader: Option<NodeId>,
     live: Vec<NodeId>,
+    /// False if the replica is suspended only because of an unclean stop.
+    is_rolled_back: bool,
 }
 
 /// The next step in the recovery of one replica.
@@ -46,6 +58,8 @@ enum RecoveryStep {
     Done,
     Wait,
     PassGate,
+    /// Compare the logs of these voters.
+    CompareLogs(BTreeSet<NodeId>),
     Reinstate,
 }
 
@@ -64,8 +78,11 @@ impl ExpectedReplica {
         if are_all_live && voters.len() <= 2 && self.nodes.iter().all(|node| voters.contains(node)) {
             return RecoveryStep::Reinstate;
         }
-        if are_all_live && replica.leader().is_some() {
+        if (are_all_live || !self.is_rolled_back) && replica.leader().is_some() {
             return RecoveryStep::PassGate;
+        }
+        if are_all_live && !self.is_rolled_back && self.leader.is_none() {
+            return RecoveryStep::CompareLogs(voters);
         }
         if let Some(leader) = self.leader.filter(|_| replica.leader().is_none()) {
             host.wake_leader(self.key, leader);
@@ -75,38 +92,46 @@ impl ExpectedReplica {
 }
 
 impl Cluster {
-    /// Starts the recovery task if the disk is recovering from a rollback and the task is not running.
+    /// Starts the recovery task if the disk is recovering and the task is not running.
     pub(super) fn start_recovery_if_due(self: &Rc<Self>) {
-        if self.membership.is_recovering_from_rollback() && !self.is_recovery_running.replace(true) {
+        let is_due =
+            self.membership.is_recovering_from_rollback() || self.membership.startup.has_stopped_uncleanly();
+        if is_due && !self.is_recovery_running.replace(true) {
             self.runtime.spawn(Box::pin(Rc::clone(self).recover()));
         }
     }
 
     async fn recover(self: Rc<Self>) {
-        loop {
+        let (leaderless, mut pause_ms) = (LeaderlessSince::default(), 1);
+        let was_rolled_back = loop {
+            let is_rolled_back = self.membership.is_recovering_from_rollback();
             let rollback_signals =
                 self.membership.with_disk_history(|tracker| tracker.rollback_signal_count());
-            if self.try_reinstate_all_voters().await
+            if self.try_reinstate_all_voters(&leaderless).await
                 && self.membership.with_disk_history(|tracker| tracker.end_recovery(rollback_signals))
             {
-                break;
+                break is_rolled_back;
             }
-            self.runtime.sleep_until(self.runtime.now_ms() + limits::ROLLBACK_RECOVERY_PAUSE_MS).await;
+            pause_ms = (2 * pause_ms).min(limits::ROLLBACK_RECOVERY_PAUSE_MS);
+            self.runtime.sleep_until(self.runtime.now_ms() + pause_ms).await;
+        };
+        let (node, cause) =
+            (self.config.node.0, if was_rolled_back { "disk rollback" } else { "unclean stop" });
+        tracing::info!(node, "recovered from the {cause}; all replicas vote again");
+        self.membership.startup.set_stopped_uncleanly(false);
+        if let Err(error) = unclean_stop::forget(&**self.hosts.own_host().borrow().disk()) {
+            tracing::warn!(node, %error, "cannot remove node/unclean-stop; the next start will repeat the recovery");
         }
-        tracing::info!(
-            node = self.config.node.0,
-            "recovered from the disk rollback; all replicas vote again"
-        );
         self.is_recovery_running.set(false);
     }
 
     /// Tries once to let each suspended replica vote again. Returns true if no replica is suspended any more.
-    async fn try_reinstate_all_voters(&self) -> bool {
+    async fn try_reinstate_all_voters(&self, leaderless: &LeaderlessSince) -> bool {
         let image = self.metadata.image();
         // An image from before this node's registration may not list all the replicas that this disk has had.
         let is_current = self.membership.startup.is_registered_as_of(image.offset);
         let mut results = stream::iter(self.expected_replicas(&image, is_current))
-            .map(|expected| self.try_reinstate_voter(expected))
+            .map(|expected| self.try_reinstate_voter(expected, leaderless))
             .buffer_unordered(limits::REPLICAS_RECOVERING_MAX);
         let mut is_done = is_current;
         while let Some(is_reinstated) = results.next().await {
@@ -121,12 +146,12 @@ impl Cluster {
     }
 
     fn expected_replicas(&self, image: &MetaImage, is_current: bool) -> Vec<ExpectedReplica> {
-        let own_id = self.config.node;
+        let (own_id, is_rolled_back) = (self.config.node, self.membership.is_recovering_from_rollback());
         self.view.with(|view| {
             let expected = |key, generation, nodes| {
                 let leader =
                     view.live_leader(key).map(|(leader, _)| leader).filter(|leader| *leader != own_id);
-                ExpectedReplica { key, generation, nodes, leader, live: view.live_nodes() }
+                ExpectedReplica { key, generation, nodes, leader, live: view.live_nodes(), is_rolled_back }
             };
             let partitions =
                 image.partitions_on_node(own_id).filter(|_| is_current).map(|(key, _, assignment)| {
@@ -139,12 +164,21 @@ impl Cluster {
 
     /// Lets one suspended replica vote again if that is safe. Returns true if the replica is not suspended
     /// afterwards.
-    async fn try_reinstate_voter(&self, expected: ExpectedReplica) -> bool {
+    async fn try_reinstate_voter(&self, expected: ExpectedReplica, leaderless: &LeaderlessSince) -> bool {
         let key = expected.key;
+        let since_ms = leaderless.borrow_mut().remove(&key).unwrap_or(self.runtime.now_ms());
         match self.hosts.run_on_host(key, move |host| expected.next_step(host)).await {
             Ok(RecoveryStep::Done) => return true,
             Ok(RecoveryStep::Wait) | Err(_) => return false,
             Ok(RecoveryStep::Reinstate) => {}
+            Ok(RecoveryStep::CompareLogs(voters)) => {
+                let Some(is_next) = self.is_next_to_vote(key, voters).await else { return false };
+                // Replicas that disagree about the voters could otherwise wait for each other permanently.
+                if !is_next && self.runtime.now_ms() < since_ms + limits::BETTER_REPLICAS_WAIT_MS {
+                    leaderless.borrow_mut().insert(key, since_ms);
+                    return false;
+                }
+            }
             Ok(RecoveryStep::PassGate) => {
                 let deadline_ms = self.runtime.now_ms() + self.config.gate_cap_ms;
                 let entered =
@@ -156,5 +190,12 @@ impl Cluster {
             }
         }
         self.hosts.run_on_host(key, move |host| host.end_suspension(key)).await.is_ok()
+    }
+
+    /// Returns `None` unless all voters respond.
+    async fn is_next_to_vote(&self, key: PartitionKey, voters: BTreeSet<NodeId>) -> Option<bool> {
+        let request = async |voter| Some((voter, self.controller.request_standing(voter, key).await.ok()?));
+        let standings: Option<Vec<_>> = join_all(voters.into_iter().map(request)).await.into_iter().collect();
+        Some(standing::is_next_to_vote(self.config.node, &standings?))
     }
 }

@@ -28,6 +28,8 @@ use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::local_replicas::LocalReplicas;
 use crate::state::metadata::MetadataState;
 use crate::state::runtime::{Runtime, timeout_at};
+use crate::state::scrub_status::SharedScrubStatus;
+use crate::state::set_aside::SetAsideData;
 
 /// Why a controller call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -72,6 +74,8 @@ pub(crate) struct ControllerClient {
     pub(super) membership: Arc<NodeMembership>,
     pub(super) rpc: Arc<NodeRpc>,
     pub(super) replicas: Arc<LocalReplicas>,
+    pub(super) scrub: Arc<SharedScrubStatus>,
+    pub(super) set_aside: Arc<SetAsideData>,
     pub(super) hosts: Hosts,
     pub(super) runtime: Rc<dyn Runtime>,
 }
@@ -87,6 +91,8 @@ impl ControllerClient {
             membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
             replicas: Arc::clone(&node.replicas),
+            scrub: Arc::clone(&node.scrub),
+            set_aside: Arc::clone(&node.set_aside),
             hosts,
             runtime,
         })

@@ -1,4 +1,5 @@
-//! Collects the state of all replicas of some partitions from their nodes, before an unclean election.
+//! Collects the state of all replicas of some partitions from their nodes, before an unclean election or the
+//! deletion of a replaced replica.
 //!
 //! A node counts as down only if it does not respond and no responding node considers it alive. One broken
 //! link therefore does not make a live majority look lost.
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 use chronik_metadata::MetaImage;
 use chronik_metadata::unclean_election::{ReplicaStatus, RunningReplica, Survey};
-use chronik_replica::{Host, ReplicaError};
+use chronik_replica::Host;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 use futures_util::future::join_all;
 
@@ -17,6 +18,14 @@ use super::controller::ControllerClient;
 use crate::limits;
 use crate::state::internal_rpc::calls::CallResponse;
 use crate::state::internal_rpc::message::NodeMessage;
+
+/// What a node reports for each partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SurveySubject {
+    AssignedReplica,
+    /// Its best set-aside log, or `Down` if it has none.
+    SetAsideCopy,
+}
 
 /// The combined responses to a survey.
 pub(crate) struct SurveyResults {
@@ -31,12 +40,31 @@ impl SurveyResults {
         let unreported = if self.live.contains(&node) { ReplicaStatus::Unknown } else { ReplicaStatus::Down };
         self.reported.get(&(key, node)).cloned().unwrap_or(unreported)
     }
+
+    /// Returns what each node that has responded reports for the partition.
+    pub(crate) fn of_responding_nodes(
+        &self,
+        key: PartitionKey,
+    ) -> impl Iterator<Item = (NodeId, ReplicaStatus)> {
+        let reported = self.reported.range((key, NodeId(0))..=(key, NodeId(i32::MAX)));
+        reported.map(|((_, node), status)| (*node, status.clone()))
+    }
 }
 
 impl ControllerClient {
     /// Surveys the replicas that `image` assigns to the partitions.
     pub(crate) async fn survey_replicas(
-        &self,
+        self: &Rc<Self>,
+        image: &MetaImage,
+        keys: &[PartitionKey],
+        deadline_ms: u64,
+    ) -> SurveyResults {
+        self.survey(SurveySubject::AssignedReplica, image, keys, deadline_ms).await
+    }
+
+    pub(crate) async fn survey(
+        self: &Rc<Self>,
+        subject: SurveySubject,
         image: &MetaImage,
         keys: &[PartitionKey],
         deadline_ms: u64,
@@ -45,8 +73,10 @@ impl ControllerClient {
         // Nodes without a replica are included for their view of the live nodes.
         let responses = join_all(image.brokers.keys().map(|node| async move {
             let mut keys = keys.to_vec();
-            keys.retain(|key| image.assignment(*key).is_some_and(|known| known.replicas.contains(node)));
-            Some((*node, self.survey_node(*node, image.offset, &keys, until_ms).await?, keys))
+            if subject == SurveySubject::AssignedReplica {
+                keys.retain(|key| image.assignment(*key).is_some_and(|known| known.replicas.contains(node)));
+            }
+            Some((*node, self.survey_node(*node, subject, image.offset, &keys, until_ms).await?, keys))
         }))
         .await;
         let live = self.view.with(|view| view.live_nodes()).into_iter().collect();
@@ -60,8 +90,9 @@ impl ControllerClient {
 
     /// Repeats the request until the node has reported all replicas, is down, or `until_ms` has passed.
     async fn survey_node(
-        &self,
+        self: &Rc<Self>,
         node: NodeId,
+        subject: SurveySubject,
         applied: Offset,
         keys: &[PartitionKey],
         until_ms: u64,
@@ -69,10 +100,13 @@ impl ControllerClient {
         let mut survey = None;
         while self.runtime.now_ms() < until_ms && self.view.with(|view| view.is_alive(node)) {
             let resend_ms = until_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
-            let request =
-                |call_id| NodeMessage::SurveyRequest { call_id, applied, partitions: keys.to_vec() };
+            let partitions = keys.to_vec();
+            let request = |call_id| match subject {
+                SurveySubject::AssignedReplica => NodeMessage::SurveyRequest { call_id, applied, partitions },
+                SurveySubject::SetAsideCopy => NodeMessage::SetAsideRequest { call_id, applied, partitions },
+            };
             if node == self.config.node {
-                survey = Some(self.survey_locally(applied, keys).await);
+                survey = Some(self.survey_locally(subject, applied, keys).await);
             } else if let Ok(Some(CallResponse::Bytes(bytes))) =
                 self.call_node(node, resend_ms, request).await
             {
@@ -86,26 +120,38 @@ impl ControllerClient {
         survey
     }
 
-    /// Responds to the `SurveyRequest` of another node.
+    /// Responds to the `SurveyRequest` or `SetAsideRequest` of another node.
     pub(crate) async fn serve_survey(
         self: Rc<Self>,
         from: NodeId,
         call_id: u64,
+        subject: SurveySubject,
         applied: Offset,
         keys: Vec<PartitionKey>,
     ) {
-        let reply = self.survey_locally(applied, &keys).await.encode().ok();
+        let reply = self.survey_locally(subject, applied, &keys).await.encode().ok();
         self.rpc.send(from, NodeMessage::SurveyReply { call_id, reply });
     }
 
-    async fn survey_locally(&self, applied: Offset, keys: &[PartitionKey]) -> Survey {
+    async fn survey_locally(
+        self: &Rc<Self>,
+        subject: SurveySubject,
+        applied: Offset,
+        keys: &[PartitionKey],
+    ) -> Survey {
         let is_ready = self.membership.has_caught_up() && self.replicas.has_reconciled(applied);
         let incarnation = self.config.incarnation;
         let statuses =
             keys.iter().copied().take(limits::UNCLEAN_ELECTIONS_PER_COMMAND_MAX).map(|key| async move {
-                let status =
-                    self.hosts.run_on_host(key, move |host| replica_status(host, key, incarnation)).await;
-                status.ok().filter(|_| is_ready).unwrap_or(ReplicaStatus::Unknown)
+                let status = match subject {
+                    SurveySubject::AssignedReplica => self
+                        .hosts
+                        .run_on_host(key, move |host| replica_status(host, key, incarnation))
+                        .await
+                        .ok(),
+                    SurveySubject::SetAsideCopy => Some(self.best_set_aside_copy(key)),
+                };
+                status.filter(|_| is_ready).unwrap_or(ReplicaStatus::Unknown)
             });
         Survey { replicas: join_all(statuses).await, live: self.view.with(|view| view.live_nodes()) }
     }
@@ -113,8 +159,7 @@ impl ControllerClient {
 
 fn replica_status(host: &Host, key: PartitionKey, incarnation: u64) -> ReplicaStatus {
     let Some((replica, state)) = host.replica(key).zip(host.voting_state(key)) else {
-        let is_opening = matches!(host.view(key), Err(ReplicaError::NotHosted(_)));
-        return if is_opening { ReplicaStatus::Unknown } else { ReplicaStatus::Failed };
+        return if host.is_opening(key) { ReplicaStatus::Unknown } else { ReplicaStatus::Failed };
     };
     if !state.knows_members {
         return ReplicaStatus::Unknown;

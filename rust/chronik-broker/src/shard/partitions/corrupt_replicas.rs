@@ -10,7 +10,7 @@
 //!    records.
 //! 3. This node sends `ReplaceReplicas` to the controller, which assigns it a new generation of the replica.
 //! 4. The new replica starts empty on the same disk and catches up from the leader. The corrupt files are
-//!    kept until the node's next start.
+//!    set aside until it votes (see `unused_data`).
 //!
 //! A partition with fewer than three replicas has no majority without the corrupt one, so its replica is not
 //! replaced.

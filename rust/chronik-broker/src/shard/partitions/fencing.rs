@@ -2,13 +2,13 @@
 //! affect its new Raft group.
 //!
 //! The members of the new group get a [`Fence`], and ignore the old ones. An old member is closed when its node
-//! learns of the election, and its directory is kept (see `orphaned_data`).
+//! learns of the election, and its directory is kept (see `unused_data`).
 //!
 //! A node that has just started has a stale image, which may lack an election. Until the image is current, the
 //! node therefore starts no survivor without its fence, and its replicas do not campaign. Old members that
 //! restart together thus cannot elect a leader among themselves.
 
-use chronik_log::is_marked_diverged;
+use chronik_log::{LogError, is_marked_diverged, stored_term, unmark_diverged};
 use chronik_metadata::limits::UNCLEAN_ELECTION_TERM_GAP;
 use chronik_metadata::{Assignment, Member, MetaImage};
 use chronik_mutants::{Mutant, is_injected};
@@ -39,6 +39,23 @@ impl Partitions {
                 is_same_incarnation: election.incarnation == self.config.incarnation,
             }),
         })
+    }
+
+    /// Removes the marker that keeps a diverged log from opening, if an election has chosen that log. A log that
+    /// has reached the election's term has diverged since, and keeps its marker.
+    pub(super) fn release_elected_copy(&self, replica: &NewReplica) {
+        let Some(rebuild) = replica.fence.and_then(|fence| fence.rebuild) else { return };
+        let (host, dir) = (self.hosts.own_host().borrow(), &replica.spec.dir);
+        let release = |disk| -> Result<(), LogError> {
+            if is_marked_diverged(disk, dir)? && stored_term(disk, dir)? < rebuild.term {
+                unmark_diverged(disk, dir)?;
+            }
+            Ok(())
+        };
+        if let Err(error) = release(&**host.disk()) {
+            tracing::warn!(node = self.config.node.0, dir, %error,
+                "cannot use the set-aside replica that won an unclean election; fix the disk and restart the node");
+        }
     }
 
     /// Whether a replica's files may be the result of an election that its stale assignment lacks.

@@ -7,7 +7,7 @@ use chronik_metadata::derive_member_generation;
 use chronik_replica::{Host, Replica, ReplicaError, ReplicaSpec, TopicSettings, VoterStatus};
 use chronik_wire::types::{DirectoryId, PartitionKey};
 
-use crate::shard::partitions::reconcile::directory_name;
+use crate::shard::directory_names::directory_name;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::config::BrokerConfig;
 use crate::state::metadata::{MetadataState, MetadataStateMachine};

@@ -2,14 +2,15 @@
 //! replaces corrupt ones.
 
 pub(crate) mod corrupt_replicas;
+mod disposal;
 mod fencing;
 pub(crate) mod metadata_replica;
 mod opening;
-mod orphaned_data;
 pub(crate) mod reassignment_reports;
 pub(crate) mod reconcile;
 mod registry;
 mod settings;
+pub(crate) mod unused_data;
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::Coordinators;
 use crate::shard::partitions::corrupt_replicas::CorruptReplicas;
+use crate::shard::partitions::unused_data::UnusedData;
 use crate::state::background_tasks::BackgroundTasks;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::shared_view::SharedView;
@@ -42,8 +44,9 @@ pub(crate) struct Partitions {
     shard: usize,
     coordinators: Rc<Coordinators>,
     corrupt_replicas: Rc<CorruptReplicas>,
-    /// The directories of closed replicas, which are deleted later in the same reconciliation pass.
-    directories_to_remove: RefCell<Vec<String>>,
+    unused_data: Rc<UnusedData>,
+    /// The directories of closed replicas, which go to `unused_data` later in the same reconciliation pass.
+    closed_directories: RefCell<Vec<String>>,
 }
 
 impl Partitions {
@@ -52,6 +55,7 @@ impl Partitions {
         shard: usize,
         coordinators: Rc<Coordinators>,
         corrupt_replicas: Rc<CorruptReplicas>,
+        unused_data: Rc<UnusedData>,
     ) -> Rc<Partitions> {
         let ShardContext { node, hosts, runtime } = context;
         Rc::new(Partitions {
@@ -67,7 +71,8 @@ impl Partitions {
             shard,
             coordinators,
             corrupt_replicas,
-            directories_to_remove: RefCell::default(),
+            unused_data,
+            closed_directories: RefCell::default(),
         })
     }
 }

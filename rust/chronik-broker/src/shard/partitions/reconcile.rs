@@ -22,6 +22,7 @@ use super::Partitions;
 use super::opening::{LogOpenQueue, NewReplica};
 use super::settings::{log_config, topic_settings};
 use crate::limits;
+use crate::shard::directory_names::{directory_name, parse_directory_name};
 use crate::state::hosts::Hosts;
 
 /// The state that is kept between reconciliation passes to detect changes.
@@ -55,9 +56,7 @@ impl Partitions {
             .iter()
             .filter_map(|directory| parse_directory_name(directory))
             .map(|(key, _)| key);
-        let is_own = |key: &PartitionKey| {
-            *key != PartitionKey::META && Hosts::shard_of(*key, self.config.shards) == self.shard
-        };
+        let is_own = |key: &PartitionKey| self.is_on_this_shard(*key);
         self.background_tasks.begin_opening_replicas(self.shard, keys.filter(is_own).count() as u64);
         let mut state = ReconcileState { startup_directories, ..ReconcileState::default() };
         loop {
@@ -69,14 +68,14 @@ impl Partitions {
                 state.topics.clear();
                 state.image = Arc::default();
                 self.remove_unassigned_replicas(&image);
-                self.remove_queued_directories().await;
-                self.remove_orphaned_data(&image, &state.open_queue).await;
+                self.dispose_of_closed_directories().await;
+                self.dispose_of_leftover_directories(&state.open_queue).await;
                 self.unregister_unassigned(&image).await;
             }
             let missing = self.reconcile_with_image(&image, &mut state);
             self.pause_campaigns_while_stale(&image, state.is_current);
             self.start_replicas(missing, &mut state).await;
-            self.remove_queued_directories().await;
+            self.dispose_of_closed_directories().await;
             if state.deferred.is_empty() {
                 self.replicas.set_reconciled(self.shard, image.offset);
             }
@@ -96,7 +95,7 @@ impl Partitions {
                     () = self.runtime.sleep_until(retry_at_ms), if !state.failed_to_open.is_empty() => break,
                 };
                 self.on_log_recovered(&image, new_replica, log, &mut state);
-                self.remove_queued_directories().await;
+                self.dispose_of_closed_directories().await;
             }
             state.retries.append(&mut state.failed_to_open);
             state.retries.append(&mut state.deferred);
@@ -114,7 +113,7 @@ impl Partitions {
         if !new_replica.is_assigned_in(image, self.config.node) {
             drop(log);
             if state.is_current {
-                self.directories_to_remove.borrow_mut().push(new_replica.spec.dir);
+                self.closed_directories.borrow_mut().push(new_replica.spec.dir);
             }
         } else if !state.is_current
             && log.as_ref().is_some_and(|log| self.is_ahead_of_assignment(&new_replica, log))
@@ -149,6 +148,41 @@ impl Partitions {
         directories.unwrap_or_default().into_iter().collect()
     }
 
+    /// Deletes or sets aside the directories of the replicas that have just been closed, and unregisters those.
+    async fn dispose_of_closed_directories(&self) {
+        let directories = self.closed_directories.take();
+        let replicas: Vec<_> =
+            directories.iter().filter_map(|directory| parse_directory_name(directory)).collect();
+        if !replicas.is_empty() {
+            self.unused_data.dispose_of(replicas.clone()).await;
+            self.unregister_replicas(replicas).await;
+        }
+    }
+
+    /// Deletes or sets aside this shard's directories that lost their replica before the node started. A directory
+    /// whose log is being recovered is handled when the recovery has finished.
+    async fn dispose_of_leftover_directories(&self, open_queue: &LogOpenQueue) {
+        let unused = self.hosts.own_host().borrow().unused_directories().inspect_err(|error| {
+            tracing::warn!(node = self.config.node.0, %error, "cannot scan for unused replica directories");
+        });
+        let (image, node) = (self.metadata.image(), self.config.node);
+        let is_leftover = |(key, generation): &(PartitionKey, u32)| {
+            let member = image.assignment(*key).and_then(|assignment| assignment.member(node));
+            self.is_on_this_shard(*key) && member.is_none_or(|member| member.generation != *generation)
+        };
+        let unused = unused.unwrap_or_default().into_iter().filter(|dir| !open_queue.contains_directory(dir));
+        let replicas: Vec<_> =
+            unused.filter_map(|dir| parse_directory_name(&dir)).filter(is_leftover).collect();
+        if !replicas.is_empty() {
+            self.unused_data.dispose_of(replicas).await;
+        }
+    }
+
+    /// Whether `key` is a partition of a topic, and belongs to this shard.
+    fn is_on_this_shard(&self, key: PartitionKey) -> bool {
+        key != PartitionKey::META && Hosts::shard_of(key, self.config.shards) == self.shard
+    }
+
     /// Adds replicas to the replica registry, and then creates them or queues their logs to be read.
     async fn start_replicas(&self, replicas: Vec<NewReplica>, state: &mut ReconcileState) {
         let (registered, failed) = self.register_replicas(replicas, &state.startup_directories).await;
@@ -158,10 +192,11 @@ impl Partitions {
         let image = self.metadata.image();
         for new_replica in registered {
             let topic = new_replica.topic.id;
+            self.release_elected_copy(&new_replica);
             if state.startup_directories.contains(&new_replica.spec.dir) {
                 state.open_queue.add(new_replica, &self.hosts.own_host().borrow());
             } else if !new_replica.is_assigned_in(&image, self.config.node) {
-                self.directories_to_remove.borrow_mut().push(new_replica.spec.dir);
+                self.closed_directories.borrow_mut().push(new_replica.spec.dir);
             } else if self.create_replica(new_replica, None).is_err_and(|error| error.is_transient()) {
                 state.failed_to_open.insert(topic);
             }
@@ -241,7 +276,7 @@ impl Partitions {
         self.remove_replicas(&mut self.hosts.own_host().borrow_mut(), departed, &now.name);
     }
 
-    /// Closes replicas of one topic and queues their directories for deletion.
+    /// Closes replicas of one topic and queues their directories for `unused_data`.
     fn remove_replicas(&self, host: &mut Host, keys: impl IntoIterator<Item = PartitionKey>, topic: &str) {
         let node = self.config.node;
         for key in keys {
@@ -254,7 +289,7 @@ impl Partitions {
                 timeline.record_leader_replica_removal(self.runtime.now_us(), node, topic, change);
             }
             // `close_replica` returns no directory for a replica that was never created.
-            self.directories_to_remove.borrow_mut().extend(host.close_replica(key));
+            self.closed_directories.borrow_mut().extend(host.close_replica(key));
         }
     }
 
@@ -358,55 +393,4 @@ fn target_members(assignment: &Assignment) -> Vec<TargetMember> {
         .target_members()
         .map(|member| TargetMember { id: to_member_id(member), is_voter: true })
         .collect()
-}
-
-/// Returns the name of a replica's directory.
-///
-/// The name contains the topic id, so a recreated topic never sees the files of its predecessor. It also
-/// contains any nonzero generation, so a replica that was added later never sees the files of an earlier
-/// replica on this node.
-pub(crate) fn directory_name(key: PartitionKey, generation: u32) -> String {
-    match generation {
-        0 => format!("{}-{}", key.topic, key.partition),
-        generation => format!("{}-{}-{generation}", key.topic, key.partition),
-    }
-}
-
-/// Parses a name produced by [`directory_name`] into its partition and generation. Returns `None` for any
-/// other name.
-pub(crate) fn parse_directory_name(directory: &str) -> Option<(PartitionKey, u32)> {
-    let (topic, rest) = directory.split_once('-')?;
-    let (partition, generation) = rest.split_once('-').unwrap_or((rest, "0"));
-    let topic = TopicId(u128::from_str_radix(topic, 16).ok()?);
-    let key = PartitionKey::new(topic, PartitionIndex(partition.parse().ok()?));
-    let generation = generation.parse().ok()?;
-    (directory_name(key, generation) == directory).then_some((key, generation))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn directory_names_round_trip_and_other_names_are_rejected() {
-        for key in [PartitionKey::META, PartitionKey::new(TopicId(u128::MAX), PartitionIndex(12))] {
-            for generation in [0, 1, u32::MAX] {
-                assert_eq!(parse_directory_name(&directory_name(key, generation)), Some((key, generation)));
-            }
-        }
-        let other = directory_name(PartitionKey::META, 0).to_uppercase() + "-0";
-        let zero = directory_name(PartitionKey::META, 0) + "-0";
-        for name in [
-            "",
-            "-",
-            zero.as_str(),
-            "lost+found",
-            "0-0",
-            "01-0",
-            other.as_str(),
-            "+0000000000000000000000000000001-0",
-        ] {
-            assert_eq!(parse_directory_name(name), None, "{name:?}");
-        }
-    }
 }

@@ -1,25 +1,30 @@
-//! Tracks the replicas in which scrubbing has found corruption, and stops each one when the cluster can
-//! replace it (see `partitions::corrupt_replicas`).
+//! Tracks the replicas in which scrubbing has found corruption. It has their files repaired from other replicas
+//! (`repair`). A replica that cannot be repaired is stopped when the cluster can replace it (see
+//! `partitions::corrupt_replicas`).
 //!
 //! A running replica has forgotten no vote and serves no corrupt byte, so it may safely continue. Stopping it
 //! while the partition has no majority without it would turn an unread byte into an outage. It therefore only
-//! gives up its leadership, and keeps running until a majority of other voters has passed the read gate. With
-//! fewer than three replicas, and for the metadata log, the operator must act.
+//! gives up its leadership, and keeps running until a majority of other voters has passed the read gate and the
+//! leader, which must send the copy, has no finding. With fewer than three replicas, the operator must act.
+//!
+//! The metadata replica is never stopped. Its whole state is in memory, so a snapshot replaces its corrupt files.
 //!
 //! Two corrupt replicas of a partition must not both stop, each relying on the other. The replicas therefore
 //! take turns by the clock: each checks the others and stops only within its own time slot. Clock skew can
 //! defeat this, which costs availability but no data.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use chronik_log::{LogError, ScrubFile};
-use chronik_replica::{MemberId, Replica};
+use chronik_log::{LogError, ScrubFile, ScrubJob};
+use chronik_replica::{Host, MemberId, Replica};
 use chronik_wire::error_code::ErrorCode;
+use chronik_wire::level::Level;
 use chronik_wire::messages::describe_producers::{DescribeProducersRequest, TopicRequest};
 use chronik_wire::types::{NodeId, PartitionKey};
 
+use super::repair::{RepairOutcome, Repairer};
 use super::replica::ScrubbedReplica;
 use crate::limits;
 use crate::shard::context::ShardContext;
@@ -27,61 +32,103 @@ use crate::shard::internal_rpc::peer_requests::PeerRequests;
 use crate::shard::partitions::corrupt_replicas::REPLICAS_MIN;
 use crate::shard::single_task::SingleTask;
 
+struct CorruptFile {
+    /// The path for log messages.
+    name: Option<String>,
+    /// The job that found the corruption, unless no repair is possible or one is in flight.
+    job: Option<ScrubJob>,
+}
+
 /// What is known about one corrupt replica.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Finding {
-    files: BTreeSet<ScrubFile>,
+    files: BTreeMap<ScrubFile, CorruptFile>,
     /// The nodes to which the replica has transferred its leadership.
     successors: Vec<NodeId>,
 }
 
-/// The corrupt replicas of a node that are still running, and the task that stops them.
+/// The corrupt replicas of a node that are still running, and the task that repairs or stops them.
 pub(super) struct Findings {
     context: ShardContext,
     peers: Rc<PeerRequests>,
+    repairer: Repairer,
     /// The number of the node's files bounds its size.
     corrupt: RefCell<BTreeMap<ScrubbedReplica, Finding>>,
     task: SingleTask,
 }
 
 impl Findings {
-    pub(super) fn new(context: ShardContext, peers: Rc<PeerRequests>) -> Rc<Findings> {
-        Rc::new(Findings { context, peers, corrupt: RefCell::default(), task: SingleTask::default() })
+    pub(super) fn new(peers: Rc<PeerRequests>, repairer: Repairer) -> Rc<Findings> {
+        let context = repairer.context.clone();
+        Rc::new(Findings {
+            context,
+            peers,
+            repairer,
+            corrupt: RefCell::default(),
+            task: SingleTask::default(),
+        })
     }
 
-    /// Records that `file` is corrupt, unless that is already known.
-    pub(super) fn add(self: &Rc<Self>, replica: &ScrubbedReplica, file: ScrubFile, fault: &LogError) {
-        if !self.corrupt.borrow_mut().entry(replica.clone()).or_default().files.insert(file) {
+    /// Records that `job` has found `file` corrupt.
+    pub(super) fn add(
+        self: &Rc<Self>,
+        replica: &ScrubbedReplica,
+        file: ScrubFile,
+        fault: &LogError,
+        job: Option<ScrubJob>,
+    ) {
+        let found = CorruptFile { name: fault.corrupt_file().map(str::to_owned), job };
+        if self.corrupt.borrow_mut().entry(replica.clone()).or_default().files.insert(file, found).is_some() {
             return;
         }
-        self.publish_count();
+        self.publish();
         self.log(replica.key, fault);
         self.task.spawn_if_idle(&*self.context.runtime, Rc::clone(self).resolve_until_done());
     }
 
-    /// Records that `file` is intact.
-    pub(super) fn remove(&self, replica: &ScrubbedReplica, file: ScrubFile) {
-        if let Some(finding) = self.corrupt.borrow_mut().get_mut(replica) {
-            finding.files.remove(&file);
-        }
+    /// Records that `file` is intact or gone. Returns its path if it was corrupt.
+    pub(super) fn remove(&self, replica: &ScrubbedReplica, file: ScrubFile) -> Option<String> {
+        self.corrupt.borrow_mut().get_mut(replica)?.files.remove(&file)?.name
     }
 
-    fn publish_count(&self) {
-        self.context.node.scrub.update(|status| status.corrupt_replicas = self.corrupt.borrow().len());
+    pub(super) fn report_repair(&self, file: Option<&str>) {
+        let node = &self.context.node;
+        node.scrub.update(|status| status.repaired_files += 1);
+        tracing::warn!(
+            node = node.config.node.0,
+            file,
+            "scrubbing repaired a corrupt file; no data was lost, but check the disk"
+        );
+    }
+
+    fn publish(&self) {
+        self.context
+            .node
+            .scrub
+            .set_findings(self.corrupt.borrow().keys().map(|replica| replica.key).collect());
     }
 
     fn log(&self, key: PartitionKey, fault: &LogError) {
         let image = self.context.node.image();
-        let consequence = if key == PartitionKey::META {
-            "the metadata log cannot be repaired automatically, and the node cannot use it after a restart; with \
-             three or more nodes, give this node an empty data directory and start it with --join; otherwise \
-             copy the topics to another cluster before you stop it"
-        } else if image.assignment(key).is_some_and(|known| known.target_members().count() < REPLICAS_MIN) {
-            "the partition has too few replicas for an automatic repair; the replica keeps running until the \
-             corrupt data is read or the node restarts; reassign a partition with two replicas to three nodes, \
-             or delete the corrupt records"
-        } else {
-            "the replica will be replaced as soon as the other replicas form a majority without it"
+        let replicas = image.assignment(key).map_or(0, |known| known.target_members().count());
+        let consequence = match replicas {
+            _ if key == PartitionKey::META => {
+                "the metadata log will be repaired from another node or from memory; do not restart this node until \
+                 it logs the repair"
+            }
+            1 => {
+                "the partition has no other replica; this one keeps running until the corrupt data is read; delete \
+                 the corrupt records, or create an empty file node/accept-data-loss in the data directory and \
+                 restart the node to keep what is readable"
+            }
+            2 => {
+                "the corrupt records will be copied from the other replica; if no repair is logged, reassign the \
+                 partition to three nodes before you restart this one"
+            }
+            _ => {
+                "the corrupt records will be copied from another replica; if that fails, the replica will be \
+                 replaced as soon as the others form a majority without it"
+            }
         };
         let topic = image.topic_by_id(key.topic).map(|topic| &*topic.name);
         tracing::error!(node = self.context.node.config.node.0, topic, partition = key.partition.0, error = %fault,
@@ -92,26 +139,55 @@ impl Findings {
         let runtime = &self.context.runtime;
         while !self.corrupt.borrow().is_empty() {
             runtime.sleep_until(runtime.now_ms() + limits::REPAIR_POLL_MS).await;
-            let known = self.corrupt.borrow().clone();
-            for (replica, Finding { files, .. }) in known {
+            let replicas: Vec<ScrubbedReplica> = self.corrupt.borrow().keys().cloned().collect();
+            for replica in replicas {
+                for file in self.files_of(&replica) {
+                    self.repair(&replica, file).await;
+                }
+                // The pass may add other files meanwhile.
+                let files = self.files_of(&replica);
                 if self.resolve(&replica, files.clone()).await {
-                    // The pass may have added other files meanwhile.
-                    files.into_iter().for_each(|file| self.remove(&replica, file));
+                    for name in files.into_iter().filter_map(|file| self.remove(&replica, file)) {
+                        if replica.key == PartitionKey::META {
+                            self.report_repair(Some(&name));
+                        }
+                    }
                 }
             }
             self.corrupt.borrow_mut().retain(|_, finding| !finding.files.is_empty());
-            self.publish_count();
+            self.publish();
+        }
+    }
+
+    fn files_of(&self, replica: &ScrubbedReplica) -> Vec<ScrubFile> {
+        self.corrupt.borrow()[replica].files.keys().copied().collect()
+    }
+
+    async fn repair(&self, replica: &ScrubbedReplica, file: ScrubFile) {
+        let swap_job = |job| {
+            let mut corrupt = self.corrupt.borrow_mut();
+            std::mem::replace(&mut corrupt.get_mut(replica)?.files.get_mut(&file)?.job, job)
+        };
+        let Some(job) = swap_job(None) else { return };
+        match self.repairer.repair(replica, job).await {
+            RepairOutcome::Repaired => self.report_repair(self.remove(replica, file).as_deref()),
+            RepairOutcome::NoCopy(job) => drop(swap_job(Some(*job))),
+            RepairOutcome::Impossible => {}
         }
     }
 
     /// Stops the replica if it can be replaced. Returns true if it is no longer running, or no longer has any
     /// of the corrupt `files`, for example because of retention.
-    async fn resolve(&self, replica: &ScrubbedReplica, files: BTreeSet<ScrubFile>) -> bool {
+    async fn resolve(&self, replica: &ScrubbedReplica, files: Vec<ScrubFile>) -> bool {
         let hosts = &self.context.hosts;
         let voters_if_corrupt = move |replica: &Replica| {
             files.iter().any(|file| replica.log().has_file(*file)).then(|| replica.membership().voters)
         };
         let Some(voters) = replica.query(hosts, voters_if_corrupt).await.flatten() else { return true };
+        if replica.key == PartitionKey::META {
+            replica.on_host(hosts, Host::replace_entries_with_snapshot).await;
+            return false;
+        }
         if self.give_up_leadership(replica).await || !self.may_stop(replica.key, &voters).await {
             return false;
         }
@@ -168,7 +244,15 @@ impl Findings {
                 assignment.member(voter.node).is_some_and(|member| member.generation == voter.generation);
             healthy += usize::from(is_assigned && self.passes_read_gate(voter.node, &topic.name, key).await);
         }
-        2 * healthy > voters.len() && current_slot() == slot
+        2 * healthy > voters.len() && self.has_intact_leader(key).await && current_slot() == slot
+    }
+
+    /// Whether the leader knows of no corruption in its replica. Nodes cannot report that below level 6.
+    async fn has_intact_leader(&self, key: PartitionKey) -> bool {
+        let node = &self.context.node;
+        let Some((leader, _)) = node.view.with(|view| view.live_leader(key)) else { return false };
+        node.membership.active_level() < Level::V6
+            || matches!(self.repairer.controller.request_standing(leader, key).await, Ok(Some(own)) if own.is_intact)
     }
 
     /// Whether the replica on `node` is running and up to date. The ISR does not show that, because a stopped

@@ -1,19 +1,27 @@
 //! The task that verifies a node's files, one at a time and at a limited rate.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_log::{LogError, ScrubFile, ScrubJob, verify_identity};
+use chronik_log::{LogError, ScrubFile, verify_identity};
 
 use super::findings::Findings;
+use super::reader::run_job;
+use super::repair::Repairer;
 use super::replica::ScrubbedReplica;
 use crate::limits;
 use crate::shard::blocking;
 use crate::shard::context::ShardContext;
+use crate::shard::internal_rpc::controller::ControllerClient;
 use crate::shard::internal_rpc::peer_requests::PeerRequests;
 
 /// Starts scrubbing, unless it is disabled or the node's data is in memory.
-pub(crate) fn start_scrubbing(context: ShardContext, peers: Rc<PeerRequests>) {
+pub(crate) fn start_scrubbing(
+    context: ShardContext,
+    peers: Rc<PeerRequests>,
+    controller: Rc<ControllerClient>,
+) {
     if !context.node.config.has_data_directory() {
         return;
     }
@@ -23,8 +31,9 @@ pub(crate) fn start_scrubbing(context: ShardContext, peers: Rc<PeerRequests>) {
     }
     let runtime = Rc::clone(&context.runtime);
     context.node.scrub.update(|status| status.last_pass_ms = runtime.wall_ms());
-    let findings = Findings::new(context.clone(), peers);
-    let scrubber = Scrubber { context, findings, bytes_per_second: settings.scrub_bytes_per_second };
+    let bytes_per_second = settings.scrub_bytes_per_second;
+    let findings = Findings::new(peers, Repairer { context: context.clone(), controller, bytes_per_second });
+    let scrubber = Scrubber { context, findings, bytes_per_second };
     runtime.spawn(Box::pin(scrubber.scrub_forever(settings.scrub_interval_ms)));
 }
 
@@ -78,7 +87,7 @@ impl Scrubber {
         };
         let Some(Err(fault)) = self.confirm(verify).await else { return };
         match node.membership.with_bootstrap(|bootstrap| bootstrap.rewrite_identity()) {
-            Ok(()) => self.report_repair(&fault),
+            Ok(()) => self.findings.report_repair(fault.corrupt_file()),
             Err(error) => tracing::error!(node = node.config.node.0, %error,
                 "cannot rewrite the corrupt file node/identity; the next scrub will try again"),
         }
@@ -87,20 +96,21 @@ impl Scrubber {
     /// Verifies a file and handles the result. The progress of the pass advances at most to `done_max`,
     /// because the log may have grown since the pass began.
     async fn scrub_file(&self, replica: &ScrubbedReplica, file: ScrubFile, done_max: u64) {
-        let hosts = &self.context.hosts;
+        let (hosts, last_job) = (&self.context.hosts, Cell::new(None));
         let verify = async || {
             let job = replica.query(hosts, move |replica| replica.log().begin_scrub(file)).await??;
-            let (job, result) = self.run_job(job, done_max).await?;
-            let is_current =
-                replica.query(hosts, move |replica| replica.log().is_scrub_current(&job)).await?;
+            let (job, result) = run_job(&self.context, self.bytes_per_second, job, done_max).await?;
+            let (is_current, job) =
+                replica.query(hosts, move |replica| (replica.log().is_scrub_current(&job), job)).await?;
+            last_job.set(Some(job));
             is_current.then_some(result)
         };
         let Some(result) = self.confirm(verify).await else { return };
         if let Err(fault) = result {
             match replica.on_host(hosts, move |host, key| (host.repair_file(key, file, &fault), fault)).await
             {
-                Some((true, fault)) => self.report_repair(&fault),
-                Some((false, fault)) => return self.findings.add(replica, file, &fault),
+                Some((true, fault)) => self.findings.report_repair(fault.corrupt_file()),
+                Some((false, fault)) => return self.findings.add(replica, file, &fault, last_job.take()),
                 None => {}
             }
         }
@@ -128,43 +138,8 @@ impl Scrubber {
         }
     }
 
-    /// Runs a job on another thread until it ends. The pause after a step does not deduct the duration of the
-    /// step, so the rate falls when the disk is busy.
-    async fn run_job(&self, mut job: ScrubJob, done_max: u64) -> Option<(ScrubJob, Result<(), LogError>)> {
-        let ShardContext { node, runtime, .. } = &self.context;
-        loop {
-            let step;
-            (step, job) =
-                blocking::run(&**runtime, move || (job.step(limits::SCRUB_STEP_BYTES), job)).await?;
-            let read_bytes = step.as_ref().map_or(limits::SCRUB_STEP_BYTES, |step| step.read_bytes);
-            let charged_bytes = read_bytes.max(limits::SCRUB_CHARGED_BYTES_MIN);
-            self.pause((charged_bytes * 1_000).div_ceil(self.bytes_per_second)).await;
-            let step = match step {
-                Ok(step) => step,
-                Err(error) => return Some((job, Err(error))),
-            };
-            node.scrub.update(|status| {
-                status.read_bytes += read_bytes;
-                status.pass_bytes.0 = done_max.min(status.pass_bytes.0 + step.log_bytes);
-            });
-            if step.is_complete {
-                return Some((job, Ok(())));
-            }
-        }
-    }
-
     async fn pause(&self, duration_ms: u64) {
         let runtime = &self.context.runtime;
         runtime.sleep_until(runtime.now_ms() + duration_ms).await;
-    }
-
-    fn report_repair(&self, fault: &LogError) {
-        let node = &self.context.node;
-        node.scrub.update(|status| status.repaired_files += 1);
-        tracing::warn!(
-            node = node.config.node.0,
-            file = fault.corrupt_file(),
-            "scrubbing repaired a corrupt file; no data was lost, but check the disk"
-        );
     }
 }

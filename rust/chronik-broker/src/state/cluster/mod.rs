@@ -6,5 +6,6 @@ pub(crate) mod disk_history;
 pub(crate) mod node_membership;
 pub(crate) mod readiness_state;
 pub(crate) mod shared_view;
+pub(crate) mod standing;
 mod startup;
 pub(crate) mod view;

@@ -17,6 +17,7 @@ pub(crate) struct StartupState {
     is_restart_required: watch::Sender<bool>,
     /// Whether the metadata log on the disk had entries at startup.
     had_metadata: AtomicBool,
+    stopped_uncleanly: AtomicBool,
 }
 
 impl StartupState {
@@ -69,6 +70,15 @@ impl StartupState {
     pub(crate) async fn await_restart_required(&self) {
         // The wait cannot fail, because `self` owns the sender.
         let _ = self.is_restart_required.subscribe().wait_for(|is_required| *is_required).await;
+    }
+
+    pub(crate) fn set_stopped_uncleanly(&self, is_recovering: bool) {
+        self.stopped_uncleanly.store(is_recovering, Ordering::Relaxed);
+    }
+
+    /// Whether replicas are still suspended because of an unclean stop.
+    pub(crate) fn has_stopped_uncleanly(&self) -> bool {
+        self.stopped_uncleanly.load(Ordering::Relaxed)
     }
 
     /// Records that the metadata log on the disk had entries at startup.

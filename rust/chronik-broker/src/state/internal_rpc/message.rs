@@ -9,7 +9,7 @@ use std::net::{IpAddr, Ipv6Addr};
 
 use bytes::Bytes;
 use chronik_log::limits::IDENTITY_MEMBERS_MAX;
-use chronik_log::{DiskEpoch, InitialMembers, Lineage};
+use chronik_log::{DiskEpoch, EntryAddress, InitialMembers, Lineage};
 use chronik_replica::{LeaderChange, ReplicaMessage};
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Absent, AtMost, Present, Rest, Trailing};
@@ -143,11 +143,40 @@ pub enum NodeMessage {
         /// The partitions to report.
         partitions: Vec<PartitionKey>,
     },
-    /// The response to `SurveyRequest`.
+    /// Like `SurveyRequest`, but for the best set-aside log that the receiver has of each partition.
+    SetAsideRequest {
+        /// The id that the reply echoes.
+        call_id: u64,
+        /// The metadata offset that the receiver must have reconciled its replicas with.
+        applied: Offset,
+        /// The partitions to report.
+        partitions: Vec<PartitionKey>,
+    },
+    /// The response to `SurveyRequest` or `SetAsideRequest`.
     SurveyReply {
         /// The id from the request.
         call_id: u64,
         /// The encoded `Survey`, or `None` if it is too large to send.
+        reply: Option<Bytes>,
+    },
+    /// Requests the `Standing` of the receiver's replica of a partition.
+    StandingRequest {
+        /// The id that the reply echoes.
+        call_id: u64,
+        partition: PartitionKey,
+    },
+    /// Requests the receiver's copy of an entry that is corrupt on the sender's disk.
+    EntryRequest {
+        /// The id that the reply echoes.
+        call_id: u64,
+        partition: PartitionKey,
+        address: EntryAddress,
+    },
+    /// The response to `StandingRequest` or `EntryRequest`.
+    ReplicaReply {
+        /// The id from the request.
+        call_id: u64,
+        /// The encoded standing or the entry, or `None` if the sender does not have it.
         reply: Option<Bytes>,
     },
     /// Requests the receiver's disk id and its list of initial members (see `cluster::bootstrap`).
@@ -231,6 +260,10 @@ coded_enum!(NodeMessage, "node message" {
     21 => RegistryReply { call_id, reply as Rest },
     28 => SurveyRequest { call_id, applied, partitions },
     29 => SurveyReply { call_id, reply as Rest<NODE_MESSAGE_BYTES_MAX> },
+    40 => SetAsideRequest { call_id, applied, partitions },
+    41 => StandingRequest { call_id, partition },
+    42 => EntryRequest { call_id, partition, address },
+    43 => ReplicaReply { call_id, reply as Rest },
 });
 
 impl Coded for PeerMessage {
@@ -298,12 +331,14 @@ impl PeerMessage {
     }
 
     /// Whether the message may overtake records that are queued for sending, because delaying it could cause
-    /// elections. All node messages are urgent, except forwarded requests, registry writes and their responses.
+    /// elections. All node messages are urgent, except forwarded requests, registry writes and the responses that
+    /// can carry records.
     pub fn is_urgent(&self) -> bool {
         match self {
             PeerMessage::Replica(_, message) => message.is_urgent(),
             PeerMessage::Node(NodeMessage::ForwardRequest { .. } | NodeMessage::ForwardReply { .. }) => false,
             PeerMessage::Node(NodeMessage::RegistryWrite { .. } | NodeMessage::RegistryReply { .. }) => false,
+            PeerMessage::Node(NodeMessage::ReplicaReply { .. }) => false,
             PeerMessage::Node(_) => true,
         }
     }
@@ -351,6 +386,10 @@ impl NodeMessage {
             | NodeMessage::RegistryReply { .. } => Level::V3,
             NodeMessage::DiskHistory { .. } => Level::V2,
             NodeMessage::SurveyRequest { .. } | NodeMessage::SurveyReply { .. } => Level::V4,
+            NodeMessage::SetAsideRequest { .. }
+            | NodeMessage::StandingRequest { .. }
+            | NodeMessage::EntryRequest { .. }
+            | NodeMessage::ReplicaReply { .. } => Level::V6,
             // The receiver sent a `DiskHistory`, so it supports level 2. It may be the only node that can
             // bring the sender to that level, so the reply must not be dropped.
             NodeMessage::DiskHistoryReply { .. } => Level::V1,

@@ -205,6 +205,11 @@ impl MemDisk {
         files.len()
     }
 
+    /// Whether a directory exists. Injected faults do not apply.
+    pub fn has_dir(&self, dir: &str) -> bool {
+        self.shared.tree.lock().has_dir(dir)
+    }
+
     /// Returns the length of a file, or `None` if it does not exist.
     pub fn file_length(&self, dir: &str, name: &str) -> Option<u64> {
         let inode = self.shared.tree.lock().find(dir, name)?;

@@ -106,6 +106,10 @@ impl DirectoryTree {
         names
     }
 
+    pub(super) fn has_dir(&self, dir: &str) -> bool {
+        self.dirs.contains_key(dir)
+    }
+
     pub(super) fn create_dir(&mut self, dir: &str) {
         self.dirs.entry(dir.into()).or_default();
     }

@@ -193,7 +193,15 @@ impl Peers {
         // Send this node's handshake before validating, so that the dialer can detect and report a mismatch
         // too.
         own.send(&mut stream).await?;
-        own.validate(&theirs)?;
+        own.validate(&theirs).inspect_err(|error| {
+            let dialed_this_node = theirs.to == own.from && theirs.cluster_key == own.cluster_key;
+            if let (HandshakeError::ForeignCluster { .. }, Some(observer)) =
+                (error, &self.config.foreign_peers)
+                && dialed_this_node
+            {
+                observer.on_foreign_peer(theirs.from, &theirs.address);
+            }
+        })?;
         if removed {
             return Err(HandshakeError::PeerRemoved { from: theirs.from });
         }

@@ -77,6 +77,12 @@ pub(crate) struct PeersConfig {
     pub(crate) inactivity_timeout: Duration,
     /// Set to true when a peer reports that this node has been removed from the cluster.
     pub(crate) removed: watch::Sender<bool>,
+    pub(crate) foreign_peers: Option<Arc<dyn ForeignPeerObserver>>,
+}
+
+/// Is notified of nodes that have this cluster's name and dial this node's id, but belong to another cluster.
+pub(crate) trait ForeignPeerObserver: std::fmt::Debug + Send + Sync {
+    fn on_foreign_peer(&self, peer: NodeId, address: &str);
 }
 
 /// The connection state of one peer.

@@ -88,6 +88,7 @@ impl TestNode {
             security,
             inactivity_timeout,
             removed: tokio::sync::watch::Sender::new(false),
+            foreign_peers: None,
         };
         let counters = Arc::new(IoCounters::default());
         let levels = tokio::sync::watch::Sender::new(StoredLevels::at(Level::V1));

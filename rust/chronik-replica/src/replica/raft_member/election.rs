@@ -82,6 +82,11 @@ impl RaftMember {
         if self.is_suspended() && !is_injected(Mutant::RestoredDiskVotes) {
             return VoterStatus::Learner;
         }
+        self.voter_status_of_disk(env)
+    }
+
+    /// Returns the voter status without regard to a suspension.
+    pub(in crate::replica) fn voter_status_of_disk(&self, env: &Environment) -> VoterStatus {
         self.member_status.voter_status.unwrap_or(env.voter_status)
     }
 

@@ -148,6 +148,7 @@ impl Operator {
             election_type: 1,
             topic_partitions: Some(vec![topic]),
             timeout_ms: ADMIN_TIMEOUT_MS,
+            allow_empty: false,
         };
         let result = self
             .send(ELECT_VERSION, &request)

@@ -166,7 +166,10 @@ impl Simulation {
         // The copy has none of the original's injected faults.
         let files = MemDisk::new();
         files.restore_image(&original.capture_image());
-        chronik_broker::replay_journal(&files)?;
+        chronik_broker::replay_journal(
+            &(Arc::new(files.clone()) as _),
+            chronik_broker::DiskUser::OfflineTool,
+        )?;
         let disk: Arc<dyn Disk> = Arc::new(files.clone());
         let (identity, before) = (read_identity(&files)?, read_batches(&files)?);
         for attempt in 0..=POWER_CUTS.0 {

@@ -1,0 +1,95 @@
+//! The files that record whether the logs of a disk may lack entries that the node has acknowledged.
+//!
+//! - `node/unsynced` exists while a node runs with durability `os`. A clean stop syncs the logs and removes it.
+//! - `node/unclean-stop` exists from the start that finds the first file, or a corrupt journal, until all replicas
+//!   vote again. It therefore survives further restarts.
+
+use crate::disk::{Disk, DiskError};
+use crate::frozen::is_log_file_name;
+
+const DIR: &str = "node";
+const UNSYNCED: &str = "unsynced";
+const UNCLEAN_STOP: &str = "unclean-stop";
+
+fn exists(disk: &dyn Disk, name: &str) -> Result<bool, DiskError> {
+    Ok(disk.list(DIR)?.iter().any(|found| found == name))
+}
+
+fn create(disk: &dyn Disk, name: &str) -> Result<(), DiskError> {
+    if !exists(disk, name)? {
+        disk.create(DIR, name)?.sync()?;
+    }
+    disk.sync_dir(DIR)
+}
+
+fn remove(disk: &dyn Disk, name: &str) -> Result<(), DiskError> {
+    if exists(disk, name)? {
+        disk.remove(DIR, name)?;
+        disk.sync_dir(DIR)?;
+    }
+    Ok(())
+}
+
+/// Whether the last run ended uncleanly, or the recovery from an earlier unclean stop has not finished. It must be
+/// called at every start, before [`begin_unsynced_writes`].
+///
+/// # Errors
+/// The disk fails.
+pub fn detect(disk: &dyn Disk) -> Result<bool, DiskError> {
+    if exists(disk, UNSYNCED)? {
+        disk.rename(DIR, UNSYNCED, UNCLEAN_STOP)?;
+        disk.sync_dir(DIR)?;
+    }
+    exists(disk, UNCLEAN_STOP)
+}
+
+/// Makes the next start detect an unclean stop.
+///
+/// # Errors
+/// The disk fails.
+pub fn record(disk: &dyn Disk) -> Result<(), DiskError> {
+    create(disk, UNCLEAN_STOP)
+}
+
+/// Records that the recovery from an unclean stop has finished.
+///
+/// # Errors
+/// The disk fails.
+pub fn forget(disk: &dyn Disk) -> Result<(), DiskError> {
+    remove(disk, UNCLEAN_STOP)
+}
+
+/// Records that the node will acknowledge entries without syncing them.
+///
+/// # Errors
+/// The disk fails.
+pub fn begin_unsynced_writes(disk: &dyn Disk) -> Result<(), DiskError> {
+    create(disk, UNSYNCED)
+}
+
+/// Records that the node has stopped without losing a write.
+///
+/// # Errors
+/// The disk fails.
+pub fn end_unsynced_writes(disk: &dyn Disk) -> Result<(), DiskError> {
+    remove(disk, UNSYNCED)
+}
+
+/// Syncs the logs of a node that has stopped, and then records the clean stop. It does nothing if the node has
+/// synced its writes itself.
+///
+/// # Errors
+/// The disk fails. The stop then counts as unclean.
+pub fn sync_logs_and_end_unsynced_writes(disk: &dyn Disk) -> Result<(), DiskError> {
+    if !exists(disk, UNSYNCED)? {
+        return Ok(());
+    }
+    for dir in disk.list_dirs()? {
+        // The data directory can also hold foreign directories, such as `lost+found`.
+        let mut names = if dir.contains('-') { disk.list(&dir)? } else { continue };
+        names.retain(|name| is_log_file_name(name));
+        names.iter().try_for_each(|name| disk.open(&dir, name)?.sync())?;
+        disk.sync_dir(&dir)?;
+    }
+    end_unsynced_writes(disk)
+}

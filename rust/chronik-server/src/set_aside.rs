@@ -1,0 +1,103 @@
+//! `chronik-server set-aside`: lists the replica directories that a node keeps although no replica uses them, and
+//! removes those that the operator names. The node may be running.
+
+use std::error::Error;
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+
+use chronik_broker::stored::{partition_of_directory, read_metadata};
+use chronik_log::{Disk, ReadOnlyDisk, SetAsideReason, directory_bytes, read_owner, set_aside_reason};
+use chronik_wire::types::PartitionKey;
+use clap::Args;
+
+use crate::dump::text::format_size;
+use crate::output;
+
+const ALL: &str = "all";
+
+#[derive(Debug, Clone, PartialEq, Eq, Args)]
+pub(crate) struct SetAsideOptions {
+    /// Delete these directories, or all. They may hold the only copy of acknowledged records
+    #[arg(long, value_name = "DIRECTORY", num_args = 1..)]
+    remove: Vec<String>,
+}
+
+struct SetAsideDirectory {
+    name: String,
+    partition: String,
+    reason: SetAsideReason,
+    bytes: u64,
+}
+
+/// Runs the command. The error is the message for the user.
+pub(crate) fn run(options: &SetAsideOptions, data_dir: &Path) -> Result<(), String> {
+    let path = data_dir.display();
+    let found = find(data_dir).map_err(|error| format!("cannot read {path}: {error}"))?;
+    if options.remove.is_empty() {
+        return print(&format_listing(&found));
+    }
+    // A shell completes the name of a directory with a slash.
+    let names: Vec<&str> = options.remove.iter().map(|name| name.trim_end_matches('/')).collect();
+    let is_known = |name: &&&str| **name == ALL || found.iter().any(|directory| directory.name == **name);
+    if let Some(name) = names.iter().find(|name| !is_known(name)) {
+        return Err(format!(
+            "{name:?} is not a set-aside directory of {path}, so nothing was removed; run `chronik-server set-aside` \
+             without --remove for their names"
+        ));
+    }
+    if found.is_empty() {
+        return print(&format_listing(&found));
+    }
+    for directory in found.iter().filter(|found| names.contains(&ALL) || names.contains(&&*found.name)) {
+        let SetAsideDirectory { name, partition, bytes, .. } = directory;
+        fs::remove_dir_all(data_dir.join(name)).map_err(|error| format!("cannot remove {name}: {error}"))?;
+        print(&format!("Removed {name} ({partition}, {}).\n", format_size(*bytes)))?;
+    }
+    Ok(())
+}
+
+fn print(text: &str) -> Result<(), String> {
+    output::write_stdout(text).map_err(|error| format!("cannot write to standard output: {error}"))
+}
+
+fn find(data_dir: &Path) -> Result<Vec<SetAsideDirectory>, Box<dyn Error>> {
+    let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::new(data_dir));
+    let node = read_owner(&*disk)?.ok_or("no node has used this directory; check --data-dir")?;
+    let image = read_metadata(&disk)?;
+    let mut found = Vec::new();
+    for name in disk.list_dirs()? {
+        let Some((key, generation)) = partition_of_directory(&name) else { continue };
+        // A diverged replica is marked before the cluster replaces it.
+        let member = image.assignment(key).and_then(|assignment| assignment.member(node));
+        let is_assigned = member.is_some_and(|member| member.generation == generation);
+        if let Some(reason) =
+            set_aside_reason(&*disk, &name)?.filter(|_| !is_assigned && key != PartitionKey::META)
+        {
+            let topic = image.topic_by_id(key.topic).map_or("(unknown)", |topic| &topic.name);
+            let (partition, bytes) = (format!("{topic}-{}", key.partition), directory_bytes(&*disk, &name)?);
+            found.push(SetAsideDirectory { name, partition, reason, bytes });
+        }
+    }
+    found.sort_by(|a, b| a.partition.cmp(&b.partition));
+    Ok(found)
+}
+
+fn format_listing(found: &[SetAsideDirectory]) -> String {
+    if found.is_empty() {
+        return "No data is set aside.\n".to_owned();
+    }
+    let row = |directory: &SetAsideDirectory| {
+        let SetAsideDirectory { name, partition, reason, bytes } = directory;
+        [partition.clone(), reason.name().to_owned(), format_size(*bytes), name.clone()]
+    };
+    let mut rows = vec![["partition", "reason", "size", "directory"].map(str::to_owned)];
+    rows.extend(found.iter().map(row));
+    let [first, second, third] =
+        [0, 1, 2].map(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
+    let line = |[partition, reason, size, name]: &[String; 4]| {
+        format!("{partition:first$}  {reason:second$}  {size:>third$}  {name}\n")
+    };
+    let total = format_size(found.iter().map(|directory| directory.bytes).sum());
+    rows.iter().map(line).chain([format!("Total: {total}.\n")]).collect()
+}
