@@ -6,6 +6,7 @@
 //! - A replica's applied index never decreases while its process runs.
 //! - Replicas at the same applied index agree on the term, the high watermark and the membership.
 //! - Votes and acknowledged entries survive a restart (see the `durability` module).
+//! - No node deletes the last copy of committed records (see the `last_copies` module).
 //! - A replica stops only after a disk fault, and is never recreated after its topic was deleted.
 //! - A node stays within its memory budget for recent log entries.
 //! - A member that an unclean election has fenced never reaches a term of the new group.
@@ -13,6 +14,7 @@
 //! An unclean election may lose entries, so the groups before and after it are checked separately.
 
 mod durability;
+mod last_copies;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +25,7 @@ use chronik_splitmix::mix;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use durability::{DurabilityChecker, RemovedReplica};
+use last_copies::LastCopies;
 
 /// Maximum number of violations that are kept. Later ones are usually consequences of the first.
 const VIOLATIONS_MAX: usize = 20;
@@ -59,6 +62,7 @@ struct GroupHistory {
 pub(crate) struct Auditor {
     groups: BTreeMap<GroupId, GroupHistory>,
     durability: DurabilityChecker,
+    pub(crate) last_copies: LastCopies,
     /// Groups of deleted topics, from which at least one node has removed its replica. They are no longer
     /// checked, because the other nodes remove theirs as soon as they learn of the deletion.
     deleted: BTreeSet<PartitionKey>,
@@ -136,6 +140,18 @@ impl Auditor {
     /// Records that a node's disk was wiped, so its votes and acknowledged entries are gone.
     pub(crate) fn on_disk_wiped(&mut self, node: NodeId) {
         self.durability.on_disk_wiped(node);
+        self.last_copies.forget_node(node);
+    }
+
+    /// Records that a node has its original disk again, whose replicas may vote.
+    pub(crate) fn on_volume_returned(&mut self, node: NodeId) {
+        self.durability.on_volume_returned(node);
+    }
+
+    /// Records that a node has lost writes that it never synced.
+    pub(crate) fn on_page_cache_lost(&mut self, node: NodeId) {
+        self.durability.forget_node(node);
+        self.removed.retain(|(owner, _), _| *owner != node);
     }
 
     /// Records that a node's disk was replaced with an older copy, which lacks its later votes and
@@ -144,6 +160,7 @@ impl Auditor {
     /// `directories` are the directories of the copy. If they include a topic that the node has removed since,
     /// the node reopens its replicas, possibly with empty logs, until it learns of the deletion again.
     pub(crate) fn on_disk_restored(&mut self, node: NodeId, directories: &[String]) {
+        self.last_copies.forget_node(node);
         self.durability.forget_node(node);
         self.removed.retain(|(owner, key), _| {
             let topic = key.topic.to_string();
@@ -198,6 +215,7 @@ impl Auditor {
         self.check_fencing(replica);
         self.check_applied(node, incarnation, key, replica);
         self.durability.update_expected_state(node, replica);
+        self.last_copies.record(node, replica);
         if !replica.is_leader() {
             return None;
         }

@@ -460,7 +460,11 @@ fn broker_config(plan: &ClusterPlan) -> BTreeMap<String, String> {
     ];
     // Anonymous clients are super users, so the authorizer restricts only authenticated clients.
     let authorizer = ("authorizer.class.name".to_owned(), "StandardAuthorizer".to_owned());
-    settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_string())).chain([authorizer]).collect()
+    let scrubbing = [("log.dirs", "/data"), ("chronik.scrub.interval.ms", "1000")];
+    let scrubbing =
+        scrubbing.into_iter().filter(|_| plan.scrubs).map(|(key, value)| (key.into(), value.into()));
+    let settings = settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_string()));
+    settings.chain([authorizer]).chain(scrubbing).collect()
 }
 
 /// Returns SASL/PLAIN settings without static users, so passwords are verified against the SCRAM credentials

@@ -9,6 +9,7 @@ mod draw;
 mod lost_majorities;
 mod operators;
 mod reads;
+mod volumes;
 
 use chronik_history::Consistency;
 use chronik_wire::level::Level;
@@ -84,6 +85,9 @@ pub struct ClusterPlan {
     /// The size of each node's journal in bytes, or `None` if the nodes never create one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub journal_bytes: Option<u64>,
+    /// Whether the nodes scrub their disks continuously.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub scrubs: bool,
     /// Whether the nodes start on a release that does not support the latest cluster level. The level selects
     /// the formats that nodes store and send to each other.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -118,7 +122,7 @@ pub enum SyncPlan {
     Fsync,
     /// Each turn syncs before it ends.
     FsyncInline,
-    /// Appends are never synced. Such a plan has process crashes, but no loss of the page cache.
+    /// Appends are never synced. In such a plan, only one node at a time loses its page cache.
     Os,
 }
 
@@ -358,6 +362,23 @@ pub enum FaultKind {
         /// If true, bits in the index files are flipped. If false, the files are deleted.
         flipped: bool,
     },
+    /// One bit of a file with records is flipped while the node runs.
+    Rot {
+        /// The affected node.
+        target: Target,
+    },
+    /// A node runs on an empty directory, and then on its original volume again.
+    Unmount {
+        /// The affected node.
+        target: Target,
+        /// Whether the empty directory is readmitted meanwhile.
+        readmitted: bool,
+    },
+    /// A node with durability `os` loses power, and with it entries that it has acknowledged.
+    LoseUnsynced {
+        /// The affected node.
+        target: Target,
+    },
     /// A node stops, and one bit of its synced data is flipped before it restarts.
     BitFlip {
         /// The affected node.
@@ -521,6 +542,9 @@ impl FaultKind {
             FaultKind::BadIndexFiles { flipped: true, .. } => "corrupt index files",
             FaultKind::BadIndexFiles { .. } => "lost index files",
             FaultKind::BitFlip { .. } => "bit flip",
+            FaultKind::Rot { .. } => "bit flip under a running node",
+            FaultKind::Unmount { .. } => "volume not mounted",
+            FaultKind::LoseUnsynced { .. } => "power failure without syncs",
             FaultKind::Wipe { readmitted: true, .. } => "wiped disk, readmitted",
             FaultKind::Wipe { .. } => "wiped disk",
             FaultKind::ClockJump { .. } => "wall clock jump",

@@ -196,6 +196,10 @@ impl DurabilityChecker {
         self.forget_node(node);
     }
 
+    pub(super) fn on_volume_returned(&mut self, node: NodeId) {
+        self.wiped.retain(|(_, member)| member.node != node);
+    }
+
     /// Allows the survivor of an unclean election to vote, even if its disk was wiped before.
     pub(super) fn on_survivor_elected(&mut self, key: PartitionKey, member: MemberId) {
         self.wiped.remove(&(key, member));

@@ -39,6 +39,8 @@ pub(super) fn draw_plan(seed: u64, duration_ms: u64) -> Plan {
     let mut plan = Plan { seed, duration_ms, cluster, network, workload, faults };
     if duration_ms >= LOST_MAJORITIES_MS_MIN && random.fork(20).chance(100) {
         plan.add_lost_majorities();
+    } else {
+        plan.maybe_add_volume_faults(&mut random.fork(40));
     }
     plan
 }
@@ -80,6 +82,7 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         tail_bytes: None,
         snapshot_chunk_bytes: None,
         journal_bytes: None,
+        scrubs: false,
         previous_release: false,
         previous_level: None,
         compacted: small_segments && segment_bytes.is_multiple_of(3),

@@ -55,6 +55,9 @@ fn is_compatible(kind: &FaultKind) -> bool {
     !matches!(
         kind,
         FaultKind::BitFlip { .. }
+            | FaultKind::Rot { .. }
+            | FaultKind::Unmount { .. }
+            | FaultKind::LoseUnsynced { .. }
             | FaultKind::BadDisk { .. }
             | FaultKind::Delete { .. }
             | FaultKind::RestoreDisk { .. }

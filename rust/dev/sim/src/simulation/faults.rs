@@ -7,6 +7,7 @@ mod disks;
 mod files;
 mod releases;
 mod targets;
+mod volumes;
 
 use std::collections::BTreeMap;
 
@@ -161,6 +162,15 @@ impl Simulation {
             }
             FaultKind::BitFlip { .. } => disks::flip_bit(servers, victims, random),
             FaultKind::Wipe { .. } => disks::wipe(servers, victims),
+            FaultKind::Rot { .. } => victims.iter().any(|id| volumes::flip_bit(servers, *id, random)),
+            FaultKind::LoseUnsynced { .. } => victims.iter().any(|id| volumes::lose_unsynced(servers, *id)),
+            FaultKind::Unmount { readmitted, .. } => victims.iter().any(|id| {
+                let Some(volume) = volumes::unmount(servers, *id) else { return false };
+                if *readmitted {
+                    changes.readmit(*id);
+                }
+                faults.disk_copies.insert(number, volume).is_none()
+            }),
             FaultKind::ClockJump { by_ms, .. } => {
                 servers.update_each(victims, |server| server.clock().jump_wall_clock(*by_ms))
             }
@@ -237,7 +247,23 @@ impl Simulation {
                 .for_each(|violation| servers.auditor.report_violation(violation));
         }
         match fault.kind {
-            FaultKind::Delete { .. } => {
+            FaultKind::Rot { .. } => {
+                if victims.iter().any(|id| volumes::has_repaired_file(servers, *id)) {
+                    coverage.record_rare_path("files_repaired");
+                }
+            }
+            FaultKind::Unmount { .. } => {
+                let Some((id, volume)) = victims.first().zip(faults.disk_copies.remove(&number)) else {
+                    return;
+                };
+                if volumes::remount(servers, *id, &volume) {
+                    coverage.record_rare_path("volumes_returned");
+                    changes.start_repair(*id);
+                } else {
+                    changes.readmit(*id);
+                }
+            }
+            FaultKind::Delete { .. } | FaultKind::LoseUnsynced { .. } => {
                 for id in victims {
                     crashes::restart(servers, id);
                     changes.start_repair(id);

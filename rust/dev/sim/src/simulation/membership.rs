@@ -229,6 +229,8 @@ impl MembershipChanges {
 
     /// Starts to repair a node that has lost data, with only the operator actions that the manual prescribes.
     pub(super) fn start_repair(&mut self, id: NodeId) {
+        // An earlier readmission concerned a disk that the node no longer has.
+        self.in_progress.retain(|change| change.goal != ChangeGoal::Readmitted(id));
         self.start_change(ChangeGoal::Repaired(id));
     }
 

@@ -145,7 +145,7 @@ impl Servers {
         let node = self.node(id).filter(|node| !node.broker.node().membership.is_recovering_from_rollback());
         let Some(host) = node.map(|node| node.host.borrow()) else { return false };
         image.partitions_on_node(id).map(|(key, ..)| key).chain([PartitionKey::META]).all(|key| {
-            let replica = host.replica(key).filter(|replica| replica.stop_reason().is_none());
+            let replica = host.replica(key).filter(|_| host.is_voting(key));
             let leader = self.leader(key).and_then(|leader| self.node(leader));
             let voters =
                 leader.and_then(|leader| Some(leader.host.borrow().replica(key)?.membership().voters));

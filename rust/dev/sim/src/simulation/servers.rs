@@ -142,6 +142,13 @@ impl Servers {
         let elected =
             self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
         self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
+        for deleted in self.auditor.last_copies.take_deleted(id, &node.host.borrow(), server.disk.files()) {
+            self.env.coverage.record_rare_path("deletions_checked");
+            let disks = self.by_id.values().map(|server| server.disk.files());
+            if let Some(violation) = deleted.check_copies(&node.broker.node().image(), disks) {
+                self.auditor.report_violation(format!("{violation} by node {id}"));
+            }
+        }
         for (to, key, message) in &output.messages {
             self.auditor.on_message_sent((id, *to), *key, &node.host.borrow(), message);
         }

@@ -31,6 +31,7 @@ pub(super) fn delete_random_paths(
     if !can_safely_lose_data(servers, id) || !servers.kill(id, UnsyncedPolicy::Keep) {
         return false;
     }
+    servers.auditor.last_copies.forget_node(id);
     let is_synced = servers.plan().durability != SyncPlan::Os;
     let Some(server) = servers.get_mut(id) else { return false };
     server.disk.mark_awaiting_repair();
