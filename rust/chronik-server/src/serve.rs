@@ -192,9 +192,11 @@ fn explain_start_error(error: NodeError, settings: &Settings) -> ServeError {
         }
         NodeError::Start { problem, .. } => match problem.strip_suffix(PARTITION_REMEDY_SUFFIX) {
             Some(corruption) => {
-                let has_peers = !settings.peers.is_empty() || !settings.join.value.is_empty();
-                let remedy = if has_peers {
-                    "restart it with an empty data directory and --join"
+                // The first node of a cluster that has grown with --join has only a Raft address.
+                let remedy = if node_options(settings).raft.is_some() {
+                    "restart it with an empty data directory and --join; in a cluster of fewer than three nodes, \
+                     restore a backup instead, or create an empty file node/accept-data-loss in the data directory to \
+                     keep the readable part of the metadata log"
                 } else {
                     "no other node has its data; restore the data directory from a backup, or, if part of the \
                      metadata log is readable, create an empty file node/accept-data-loss in it to keep that part"
