@@ -122,7 +122,7 @@ observed_paths! {
     disks_repaired: "a node recovers from deleted files or a restored disk",
     volumes_returned: "a node starts on its original volume after it ran without it",
     files_repaired: "scrubbing repairs a corrupt file",
-    deletions_checked: "a node deletes the directory of a replica with records",
+    deletions_checked: "a node deletes a replaced or moved replica with records",
     histories_split: "a disk is restored while the only other copy of some records is unreachable",
     removals_cancelled: "the removal of the wrong node is cancelled",
     operator_actions_checked: "a full disk or a wrong removal is the only fault",

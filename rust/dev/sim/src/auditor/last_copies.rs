@@ -17,7 +17,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 /// The committed part of one replica's log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AppliedLog {
-    key: PartitionKey,
+    pub(crate) key: PartitionKey,
     /// The number of unclean elections before its last entry.
     elections: u64,
     index: u64,

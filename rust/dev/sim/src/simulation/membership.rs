@@ -15,6 +15,7 @@ use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
 use super::node_disk::Integrity;
+use super::report::describe_replicas;
 use super::server::Server;
 use super::servers::Servers;
 use crate::coverage::CoverageCounters;
@@ -115,6 +116,13 @@ impl MembershipChanges {
         let change = self.in_progress.first()?;
         let initial_members: Vec<NodeId> = (1..=servers.plan().nodes).map(NodeId).collect();
         let target = servers.newest_image().map(|image| image.target_quorum(&initial_members));
+        if let ChangeGoal::Repaired(id) = change.goal
+            && let Some(node) = servers.node(id)
+            && let Some(key) =
+                servers.partitions().into_iter().find(|key| !node.host.borrow().is_voting(*key))
+        {
+            return Some(format!("node {id} has no vote in {key:?}; {}", describe_replicas(servers, key)));
+        }
         let key = if let ChangeGoal::Reassigned(key, _) = &change.goal { *key } else { PartitionKey::META };
         let target = match servers.newest_image().and_then(|image| image.assignment(key).cloned()) {
             Some(assignment) => format!("{assignment:?}"),

@@ -143,9 +143,14 @@ impl Servers {
             self.auditor.check_node(id, incarnation, &node.host.borrow(), &node.broker.node().image());
         self.auditor.check_stopped_replicas(server.disk.has_ever_failed());
         for deleted in self.auditor.last_copies.take_deleted(id, &node.host.borrow(), server.disk.files()) {
+            // A stale image may still have a topic that was deleted before the node restarted.
+            let image = node.broker.node().image();
+            if !node.broker.node().membership.has_caught_up() || image.assignment(deleted.key).is_none() {
+                continue;
+            }
             self.env.coverage.record_rare_path("deletions_checked");
             let disks = self.by_id.values().map(|server| server.disk.files());
-            if let Some(violation) = deleted.check_copies(&node.broker.node().image(), disks) {
+            if let Some(violation) = deleted.check_copies(&image, disks) {
                 self.auditor.report_violation(format!("{violation} by node {id}"));
             }
         }
