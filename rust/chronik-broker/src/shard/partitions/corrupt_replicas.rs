@@ -83,9 +83,9 @@ impl CorruptReplicas {
 
     /// Records that a replica is corrupt and must be replaced.
     pub(crate) fn mark_for_replacement(&self, key: PartitionKey, generation: u32) {
-        let known =
+        // Every change of its topic opens the replica again, which must not restart its wait.
+        if self.pending.borrow().get(&key).is_none_or(|known| known.generation != generation) {
             self.pending.borrow_mut().insert(key, PendingReplacement { generation, leader_since: None });
-        if known.is_none() {
             self.log_if_irreplaceable(key);
         }
     }
