@@ -208,9 +208,9 @@ def test_write_failure_despite_free_space_is_logged_with_its_cause(server):
 
 def test_journal_is_replayed_on_a_full_disk_with_space_from_the_reserve(volume, tmp_path):
     crashed = tmp_path / "crashed"
-    # These records do not fit into the last page of their segment.
-    written = write_and_cut_power(crashed, unsynced_records=200)
-    assert volume.run("cp", "-r", crashed, volume.data) == 0
+    # These records exceed the 16 MiB that a node without a journal reserves.
+    written = write_and_cut_power(crashed, large_records=110)
+    assert volume.run("cp", "-r", "--sparse=never", crashed, volume.data) == 0
     volume.fill(free_bytes=0)
     with volume.serve() as server:
         assert [value.decode() for value in values(server.address, TOPIC)] == written

@@ -104,3 +104,10 @@ def test_a_test_cluster_leaves_no_journal(stopped, tmp_path):
             produce_until_journaled(connection, identity.parent.parent)
         (cluster if stopped == "cluster" else cluster.leader(TOPIC)).stop()
         assert list(tmp_path.rglob("journal*")) == []
+
+
+def test_the_reserve_includes_the_journal_only_while_it_exists(written, tmp_path):
+    data = tmp_path / "data"
+    assert (data / "space.reserved").stat().st_size == (16 << 20) + (data / "node" / "journal").stat().st_size
+    assert stored_values(data) == written
+    assert (data / "space.reserved").stat().st_size == 16 << 20

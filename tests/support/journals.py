@@ -12,10 +12,10 @@ TOPIC = "orders"
 USED_BYTES_MAX = 4 << 20
 
 
-def produce(connection: Connection, written: list[str], count: int) -> None:
+def produce(connection: Connection, written: list[str], count: int, padding: int = 0) -> None:
     """Produces records one at a time, and adds their values to `written`."""
     for _ in range(count):
-        written.append(f"order-{len(written):06}")
+        written.append(f"order-{len(written):06}" + "x" * padding)
         assert connection.produce(TOPIC, [written[-1].encode()]).error_code == 0
 
 
@@ -35,13 +35,17 @@ def produce_until_journaled(connection: Connection, data: Path) -> list[str]:
     return written
 
 
-def write_and_cut_power(data: Path, unsynced_records: int = 20) -> list[str]:
-    """Kills a busy server, and removes its last writes from their segment as a power failure would."""
+def write_and_cut_power(data: Path, unsynced_records: int = 20, large_records: int = 0) -> list[str]:
+    """Kills a busy server, and removes its last writes from their segment as a power failure would.
+
+    The large records come last, and have 200 kB each.
+    """
     with serve(data) as server, Connection(server.address, timeout=TIMEOUT) as connection:
         written = produce_until_journaled(connection, data)
         (segment,) = (path for path in data.glob("*/*.log") if written[-1].encode() in path.read_bytes())
         length = segment.stat().st_size
         produce(connection, written, unsynced_records)
+        produce(connection, written, large_records, padding=200_000)
     with segment.open("r+b") as file:
         file.truncate(length)
     return written

@@ -422,3 +422,21 @@ fn scenarios_kill_their_mutants() {
         assert!(outcome.is_err(), "{} survives", mutant.name());
     }
 }
+
+#[test]
+fn a_running_node_cannot_release_the_reserve_for_a_replay() {
+    const MIB: u64 = 1 << 20;
+    let folder = tempfile::tempdir().unwrap();
+    let files: Arc<dyn Disk> = Arc::new(FileDisk::open(folder.path()).unwrap());
+    let mut identity = NodeIdentity::open(Arc::clone(&files), DirectoryId(1), NodeId(1)).unwrap();
+    identity.raise_levels(StoredLevels::at(Level::LATEST)).unwrap();
+    let disk =
+        JournaledDisk::new(Arc::clone(&files), JournalConfig { bytes: MIB, create_after_syncs: 0 }, || ());
+    disk.shared_journal().maintain().unwrap();
+    disk.grow_reserve(2 * MIB).unwrap();
+    assert_eq!((disk.reserved_bytes(), files.reserved_bytes()), (2 * MIB, 3 * MIB));
+    assert!(disk.release_reserved(9 * MIB) && !disk.release_reserved(1));
+    assert_eq!(files.reserved_bytes(), MIB);
+    disk.shared_journal().remove().unwrap();
+    assert_eq!(files.reserved_bytes(), 0);
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Journal, JournalConfig};
 use crate::disk::{AppendJournal, Disk, DiskError, DiskFile};
 
-/// A disk whose logs share a [`Journal`].
+/// A disk whose logs share a [`Journal`]. Its disk reserve excludes the part that is kept for a replay.
 #[derive(Debug)]
 pub struct JournaledDisk {
     inner: Arc<dyn Disk>,
@@ -96,15 +96,19 @@ impl Disk for JournaledDisk {
     }
 
     fn grow_reserve(&self, bytes: u64) -> Result<(), DiskError> {
-        self.inner.grow_reserve(bytes)
+        let kept_bytes = self.journal.replay_reserve_bytes.lock();
+        self.inner.grow_reserve(bytes + *kept_bytes)
     }
 
     fn reserved_bytes(&self) -> u64 {
-        self.inner.reserved_bytes()
+        let kept_bytes = self.journal.replay_reserve_bytes.lock();
+        self.inner.reserved_bytes().saturating_sub(*kept_bytes)
     }
 
     fn release_reserved(&self, bytes: u64) -> bool {
-        self.inner.release_reserved(bytes)
+        let kept_bytes = self.journal.replay_reserve_bytes.lock();
+        let usable_bytes = self.inner.reserved_bytes().saturating_sub(*kept_bytes);
+        usable_bytes > 0 && self.inner.release_reserved(bytes.min(usable_bytes))
     }
 
     fn volume_bytes(&self) -> Result<Option<u64>, DiskError> {

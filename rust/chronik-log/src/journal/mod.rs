@@ -15,6 +15,9 @@
 //!
 //! No sync depends on the journal. While it is absent, full or failing, a log syncs its segment instead. It is created
 //! only once a node has synced often, and removed when the node stops.
+//!
+//! While the journal exists, the disk reserve is larger by the journal's size. Other programs may fill the volume
+//! after a power failure, and the replay must still be able to write every record.
 
 mod disk;
 mod files;
@@ -67,6 +70,8 @@ pub struct Journal {
     syncs: AtomicU64,
     /// Serializes creation, checkpoints and removal.
     maintenance: Mutex<()>,
+    /// The part of the disk reserve that is kept for a replay. It is locked while the reserve changes.
+    replay_reserve_bytes: Mutex<u64>,
 }
 
 impl Journal {
@@ -78,6 +83,7 @@ impl Journal {
             writer: Mutex::default(),
             syncs: AtomicU64::new(0),
             maintenance: Mutex::default(),
+            replay_reserve_bytes: Mutex::default(),
         }
     }
 
@@ -127,6 +133,7 @@ impl Journal {
             writer.close()?;
             files::remove(&*self.disk)?;
             *self.writer.lock() = None;
+            self.release_replay_reserve();
         }
         self.syncs.store(0, Ordering::Relaxed);
         Ok(())
@@ -163,10 +170,26 @@ impl Journal {
         // An earlier release would ignore the journal, and lose the records in it.
         let is_allowed = read_levels(&*self.disk)?.is_some_and(|levels| levels.active >= Level::V5);
         if is_allowed && self.has_free_space(JOURNAL_FREE_SPACE_FACTOR)? {
-            let writer = Writer::create(&*self.disk, self.config.bytes)?;
+            let created =
+                self.reserve_for_replay().and_then(|()| Writer::create(&*self.disk, self.config.bytes));
+            let writer = created.inspect_err(|_| self.release_replay_reserve())?;
             *self.writer.lock() = Some(Arc::new(writer));
         }
         Ok(())
+    }
+
+    fn reserve_for_replay(&self) -> Result<(), DiskError> {
+        let mut reserved_bytes = self.replay_reserve_bytes.lock();
+        let before = self.disk.reserved_bytes();
+        let grown = self.disk.grow_reserve(before + self.config.bytes);
+        // A failed attempt may have allocated a part.
+        *reserved_bytes = self.disk.reserved_bytes().saturating_sub(before);
+        grown
+    }
+
+    fn release_replay_reserve(&self) {
+        let mut reserved_bytes = self.replay_reserve_bytes.lock();
+        self.disk.release_reserved(std::mem::take(&mut *reserved_bytes));
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use chronik_broker::{DiskUser, replay_journal};
 use chronik_log::journal::JournalConfig;
 use chronik_log::{Disk, DiskError, FileDisk, LogError, ReadOnlyDisk, read_levels, unclean_stop};
+use chronik_replica::limits::PREALLOCATED_RESERVE_BYTES;
 
 use super::fork::DirectoryClaim;
 use super::journal_thread::JournalThread;
@@ -121,6 +122,11 @@ pub(crate) fn open_data_dir(
     let appends = replay_journal(&disk, user).map_err(|error| failed(error.to_string()))?;
     if appends > 0 {
         tracing::info!(path = %directory.display(), appends, "restored recent writes from the journal");
+    }
+    // After a crash, the reserve still includes what the replay did not need. A new journal adds its own part.
+    let surplus_bytes = disk.reserved_bytes().saturating_sub(PREALLOCATED_RESERVE_BYTES);
+    if surplus_bytes > 0 {
+        disk.release_reserved(surplus_bytes);
     }
     let (disk, thread) = JournalThread::start(
         disk,
