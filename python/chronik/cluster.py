@@ -368,8 +368,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
         Raises:
             ClusterTimeoutError: The replicas could not be moved, for example because a node failed in the meantime.
-            KafkaError: The removal would leave a partition or the metadata quorum without a live majority, or was
-                cancelled.
+            KafkaError: The removal would leave a partition or the metadata quorum without a live majority, would
+                fill a disk, or was cancelled.
 
         Example:
             cluster.remove_node(3)

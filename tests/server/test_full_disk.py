@@ -17,6 +17,7 @@ from kafka.structs import TopicPartition
 
 from chronik.testing import Connection, wait_for
 from tests.support.backups import values
+from tests.support.cli import run
 from tests.support.journals import TOPIC, write_and_cut_power
 from tests.support.servers import SERVER, Server, single_server
 
@@ -58,6 +59,14 @@ class Volume:
         with single_server(self.data, settings=settings, program=[*self._enter, SERVER]) as server:
             yield server
             assert server.terminate() == 0
+
+    def move_in(self, server: Server) -> None:
+        """Restarts a node of the example cluster with its data on the volume."""
+        assert server.terminate() == 0
+        assert self.run("cp", "-r", server.data, self.data) == 0
+        server.command = [*self._enter, *server.command]
+        server.environment["CHRONIK_DATA_DIR"] = str(self.data)
+        server.start()
 
     def free_bytes(self) -> int:
         stat = os.statvfs(self._outside_path)
@@ -214,3 +223,30 @@ def test_journal_is_replayed_on_a_full_disk_with_space_from_the_reserve(volume, 
     volume.fill(free_bytes=0)
     with volume.serve() as server:
         assert [value.decode() for value in values(server.address, TOPIC)] == written
+
+
+@pytest.mark.parametrize("remedy", ["free some space", "add a node"])
+def test_a_removal_that_would_fill_a_disk_is_rejected_until_there_is_space(volume, processes, remedy):
+    with admin_client(processes[1]) as admin:
+        admin.create_topics([NewTopic("large", 1, 3)])
+    for _ in range(20):
+        run(processes[1].address, "produce large", input=b"x" * (MIB // 2) + b"\n")
+    processes.join(4)
+    volume.move_in(processes[4])
+    volume.fill(free_bytes=135 * MIB)
+    processes.wait_until_healthy()
+
+    def remove() -> subprocess.CompletedProcess[str]:
+        return subprocess.run(processes.remove_command(3), capture_output=True, text=True, timeout=120, check=False)
+
+    rejected = remove()
+    assert rejected.returncode == 1
+    assert "node 4 needs 139 MiB of free disk space, of which 11 MiB are for new replicas" in rejected.stderr
+    if remedy == "add a node":
+        processes.join(5)
+        processes.wait_until_healthy()
+    else:
+        volume.fill(free_bytes=150 * MIB)
+    assert remove().returncode == 0
+    replicas = processes[1].metadata(["large"]).topics[0].partitions[0].replicas
+    assert sorted(replicas) == [1, 2, 5 if remedy == "add a node" else 4]

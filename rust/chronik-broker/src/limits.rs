@@ -216,7 +216,7 @@ pub const BALANCE_MOVES_MAX: usize = 32;
 /// Maximum partitions in one controller command that grows internal topics or changes preferred leaders.
 pub const BALANCE_PARTITIONS_PER_COMMAND_MAX: usize = 500;
 /// Disk space that continuous balancing leaves free on a node that receives replicas.
-pub const BALANCE_FREE_BYTES_MIN: u64 = 128 << 20;
+pub const BALANCE_FREE_BYTES_MIN: u64 = chronik_metadata::limits::RECEIVER_FREE_BYTES_MIN;
 /// Minimum interval at which a node recomputes its shares of the other nodes' follower throttles.
 pub const THROTTLE_SHARE_INTERVAL_MS: u64 = 100;
 /// Maximum interception rules that are active at the same time.

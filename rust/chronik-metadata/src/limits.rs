@@ -89,5 +89,8 @@ pub const PRODUCER_ID_BLOCK: i32 = 1_000;
 /// The number of producer ids that a recovered cluster skips, because the lost cluster may have assigned them.
 pub(crate) const LOST_PRODUCER_IDS_MAX: i64 = 1_000_000_000;
 
+/// Disk space that a removal or continuous balancing leaves free on a node that receives replicas.
+pub const RECEIVER_FREE_BYTES_MIN: u64 = 128 << 20;
+
 /// The maximum number of partitions that one error or warning lists by name. The others are only counted.
 pub const PARTITIONS_NAMED_MAX: usize = 5;

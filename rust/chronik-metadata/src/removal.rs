@@ -15,6 +15,11 @@
 //! commands because it depends on which nodes the caller considers alive, and it therefore also works at
 //! cluster level 1. A node can still fail after the prediction, so the leader of each Raft group checks every
 //! membership change again.
+//!
+//! `DrainBroker` prefers the brokers that it lists as live. The prediction leaves out those that lack disk space,
+//! until the remaining ones can hold what they receive.
+
+mod space;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -30,6 +35,8 @@ use crate::controller::ControllerState;
 use crate::image::MetaImage;
 use crate::reply::ItemError;
 use crate::{limits, quorum};
+pub use space::DiskUsage;
+use space::Shortage;
 
 /// A list of partitions for an error or warning message. It is displayed as the count and the first few
 /// names.
@@ -79,24 +86,50 @@ pub struct RemovalCheck<'a> {
     pub live: &'a [NodeId],
     /// The nodes that the cluster was bootstrapped with.
     pub initial_members: &'a [NodeId],
+    pub disks: &'a DiskUsage,
+}
+
+/// A removal that has passed the check.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemovalPlan {
+    /// The command to propose.
+    pub drain: DrainBroker,
+    /// The consequences that the operator should know.
+    pub warnings: Vec<String>,
 }
 
 impl RemovalCheck<'_> {
-    /// Checks that `node` can be removed, and returns warnings about the consequences.
+    /// Checks that `node` can be removed, and chooses the nodes that receive its replicas.
     ///
     /// # Errors
-    /// The controller would reject the removal, or a partition or the metadata quorum would have no live
-    /// majority. Majorities are not checked if the removal is already in progress.
-    pub fn check(&self, node: NodeId) -> Result<Vec<String>, ItemError> {
-        let mut state = ControllerState { image: self.image.clone(), cursor: 0 };
-        reassignments::start_draining_broker(
-            &mut state,
-            &DrainBroker { id: node, live: self.live.to_vec() },
-        )?;
+    /// The controller would reject the removal, a partition or the metadata quorum would have no live
+    /// majority, or a receiver lacks disk space. Majorities are not checked if the removal is already in progress.
+    pub fn check(&self, node: NodeId) -> Result<RemovalPlan, ItemError> {
+        let mut drain = DrainBroker { id: node, live: self.live.to_vec() };
+        drain.live.retain(|other| *other == node || !self.disks.unresponsive.contains(other));
+        let (after, shortages) = loop {
+            let mut state = ControllerState { image: self.image.clone(), cursor: 0 };
+            reassignments::start_draining_broker(&mut state, &drain)?;
+            let shortages =
+                self.disks.shortages(&state.image, &space::receivers(self.image, &state.image, node));
+            let avoidable = shortages.iter().filter(|shortage| drain.live.contains(&shortage.node));
+            match avoidable.max_by_key(|shortage| shortage.missing_bytes()) {
+                Some(worst) => drain.live.retain(|other| *other != worst.node),
+                None => break (state.image, shortages),
+            }
+        };
         if !self.image.is_draining(node) {
-            self.check_majorities(node, &state.image)?;
+            self.check_majorities(node, &after)?;
         }
-        Ok(self.build_warnings(node, &state.image))
+        if !shortages.is_empty() {
+            let shortages: Vec<String> = shortages.iter().map(Shortage::to_string).collect();
+            let message = format!(
+                "Removing node {node} would fill a disk: {}. Free some space or add a node, and try again.",
+                shortages.join("; ")
+            );
+            return Err(ItemError::new(ErrorCode::INVALID_REQUEST, message));
+        }
+        Ok(RemovalPlan { drain, warnings: self.build_warnings(node, &after) })
     }
 
     fn check_majorities(&self, node: NodeId, after: &MetaImage) -> Result<(), ItemError> {
@@ -197,6 +230,14 @@ impl RemovalCheck<'_> {
             warnings.push(format!(
                 "the replicas of {waiting} cannot move while {} down; the removal of node {node} waits until then",
                 format_nodes_with_verb(&down)
+            ));
+        }
+        let unchecked = &space::receivers(self.image, after, node) & &self.disks.unresponsive;
+        if !unchecked.is_empty() {
+            warnings.push(format!(
+                "{} not responding, so the free disk space there was not checked; cancel the removal if the \
+                 replicas of node {node} do not fit",
+                format_nodes_with_verb(&unchecked)
             ));
         }
         warnings

@@ -41,8 +41,8 @@ enum Command {
     /// Check whether the node with these settings is ready. Exits with 0 if it is, and with 1 otherwise.
     Health(HealthOptions),
     /// Permanently remove a node from its cluster. Its replicas move to the other nodes and its process exits.
-    /// Rejected if a partition would lose its live majority. Ctrl-C stops only this command: run it again to
-    /// finish the removal.
+    /// Rejected if a partition would lose its live majority or a disk would fill up. Ctrl-C stops only this
+    /// command: run it again to finish the removal.
     Remove {
         /// Cancel a removal that has not finished, and move the node's replicas back
         #[arg(long)]

@@ -169,7 +169,7 @@ impl BrokerParts {
                 Rc::clone(&runtime),
             ),
             schemas,
-            removal: Removal::new(context.clone(), Rc::clone(&controller)),
+            removal: Removal::new(context.clone(), Rc::clone(&controller), Rc::clone(&peers)),
             reassignment_reports: ReassignmentReports::new(context, Rc::clone(&controller)),
             node,
             hosts,

@@ -44,7 +44,8 @@ coded_struct!(ArrivedPartition { topic: TopicId, partition: PartitionIndex, memb
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DrainBroker {
     pub id: NodeId,
-    /// The brokers that the proposer considers alive. They are preferred as destinations for the replicas.
+    /// The preferred destinations for the replicas: the brokers that the proposer considers alive, without those
+    /// that lack disk space.
     pub live: Vec<NodeId>,
 }
 coded_struct!(DrainBroker { id: NodeId, live: Vec<NodeId> });

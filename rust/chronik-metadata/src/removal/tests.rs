@@ -56,8 +56,12 @@ impl TestCluster {
     }
 
     fn check_removal(&self, node: i32, live: &[i32]) -> Result<Vec<String>, String> {
-        let check =
-            RemovalCheck { image: &self.0.image, live: &nodes(live), initial_members: &nodes(&[1, 2, 3]) };
+        self.plan_removal(node, live, &DiskUsage::default()).map(|plan| plan.warnings)
+    }
+
+    fn plan_removal(&self, node: i32, live: &[i32], disks: &DiskUsage) -> Result<RemovalPlan, String> {
+        let (live, initial_members) = (&nodes(live), &nodes(&[1, 2, 3]));
+        let check = RemovalCheck { image: &self.0.image, live, initial_members, disks };
         check.check(NodeId(node)).map_err(|error| error.message)
     }
 
@@ -188,6 +192,59 @@ fn removal_warns_about_lost_replicas_fewer_racks_and_dead_successors() {
     }
     assert!(single_warning(cluster.check_removal(3, &[1, 2, 3, 4])).contains("fewer racks"));
     assert_eq!(cluster.check_removal(1, &[1, 2, 3, 4]), Ok(vec![]));
+}
+
+/// Returns disks with this much free space in MiB, and a replica of 100 MiB on node 1.
+fn disks(free_mib: &[(i32, u64)]) -> DiskUsage {
+    DiskUsage {
+        free_bytes: free_mib.iter().map(|(node, mib)| (NodeId(*node), mib << 20)).collect(),
+        replica_bytes: [((KEY, NodeId(1)), 100 << 20)].into(),
+        ..DiskUsage::default()
+    }
+}
+
+#[test]
+fn replicas_move_to_a_node_that_has_space() {
+    let unresponsive = DiskUsage { unresponsive: [NodeId(4)].into(), ..disks(&[]) };
+    for (disks, receiver) in [(disks(&[(4, 228)]), 4), (disks(&[(4, 227), (5, 228)]), 5), (unresponsive, 5)] {
+        let mut cluster = TestCluster::new(Level::V1, 5, &[1, 2, 3]);
+        let plan = cluster.plan_removal(3, &[1, 2, 3, 4, 5], &disks).unwrap();
+        assert_eq!(plan.warnings, [""; 0]);
+        cluster.apply(Action::DrainBroker(plan.drain));
+        cluster.assert_target(&[1, 2, receiver], 3);
+    }
+}
+
+#[test]
+fn a_removal_that_would_fill_a_disk_is_rejected_unless_it_is_in_progress() {
+    let (mut cluster, live) = (TestCluster::new(Level::V2, 4, &[1, 2, 3]), [1, 2, 3, 4]);
+    let full = disks(&[(1, 0), (4, 227)]);
+    assert_eq!(
+        cluster.plan_removal(3, &live, &full).unwrap_err(),
+        "Removing node 3 would fill a disk: node 4 needs 228 MiB of free disk space, of which 100 MiB are for new \
+         replicas, but has 227 MiB. Free some space or add a node, and try again."
+    );
+    let unresponsive = DiskUsage { unresponsive: [NodeId(4)].into(), ..disks(&[]) };
+    assert!(cluster.plan_removal(3, &live, &unresponsive).unwrap().warnings[0].contains("was not checked"));
+    cluster.drain(3);
+    assert!(cluster.plan_removal(3, &live, &full).is_ok());
+}
+
+#[test]
+fn what_a_receiver_still_has_to_copy_for_other_reassignments_counts() {
+    let mut cluster = TestCluster::new(Level::V2, 4, &[1]);
+    assert!(cluster.reassign(Some(&[4])));
+    let partitions = vec![Assignment::initial(nodes(&[1, 2, 3]), &cluster.0.image.brokers)];
+    cluster.0.image.put_topic(Topic {
+        name: "u".into(),
+        id: TopicId(8),
+        partitions,
+        configs: Default::default(),
+    });
+    let mut disks = disks(&[(4, 200)]);
+    assert!(cluster.plan_removal(3, &[1, 2, 3, 4], &disks).unwrap_err().contains("needs 228 MiB"));
+    disks.replica_bytes.insert((KEY, NodeId(4)), 28 << 20);
+    assert!(cluster.plan_removal(3, &[1, 2, 3, 4], &disks).is_ok());
 }
 
 #[test]

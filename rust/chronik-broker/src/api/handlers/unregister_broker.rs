@@ -7,6 +7,7 @@
 //!
 //! Tests: tests/administration/quorum.rs.
 
+use chronik_metadata::removal::DiskUsage;
 use chronik_metadata::{Action, ReplyBody};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::unregister_broker::{UnregisterBrokerRequest, UnregisterBrokerResponse};
@@ -21,7 +22,8 @@ pub(crate) async fn handle(
     request: UnregisterBrokerRequest,
 ) -> HandlerResult<UnregisterBrokerResponse> {
     let (id, deadline_ms) = (NodeId(request.broker_id), context.admin_deadline_ms());
-    let reply = match context.broker.removal.check_removal(id, deadline_ms).await {
+    // No replica moves, so the disks do not matter.
+    let reply = match context.broker.removal.check_removal(id, &DiskUsage::default(), deadline_ms).await {
         Ok(_) => context.broker.controller.call(Action::UnregisterBroker { id }, deadline_ms).await,
         Err(error) => Err(error),
     };

@@ -1,6 +1,7 @@
 //! Cluster membership: bootstrap, registration and removal of nodes, lost and restored disks, cluster levels,
 //! and the tracking of live nodes and partition leaders.
 
+mod disk_usage;
 mod heartbeats;
 pub(crate) mod levels;
 pub(crate) mod lost_disk;

@@ -11,14 +11,18 @@ use std::fmt;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_metadata::removal::{PartitionList, RemovalCheck, format_nodes_with_verb};
-use chronik_metadata::{Action, DrainBroker, MetaImage};
+use chronik_metadata::removal::{
+    DiskUsage, PartitionList, RemovalCheck, RemovalPlan, format_nodes_with_verb,
+};
+use chronik_metadata::{Action, MetaImage};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::{NodeId, Offset, PartitionKey};
 
+use super::disk_usage;
 use crate::limits;
 use crate::shard::context::ShardContext;
 use crate::shard::internal_rpc::controller::{ControllerClient, ControllerError};
+use crate::shard::internal_rpc::peer_requests::PeerRequests;
 use crate::state::cluster::shared_view::SharedView;
 use crate::state::config::BrokerConfig;
 use crate::state::hosts::Hosts;
@@ -92,10 +96,15 @@ pub(crate) struct Removal {
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     controller: Rc<ControllerClient>,
+    peers: Rc<PeerRequests>,
 }
 
 impl Removal {
-    pub(crate) fn new(context: ShardContext, controller: Rc<ControllerClient>) -> Removal {
+    pub(crate) fn new(
+        context: ShardContext,
+        controller: Rc<ControllerClient>,
+        peers: Rc<PeerRequests>,
+    ) -> Removal {
         let ShardContext { node, hosts, runtime } = context;
         Removal {
             config: Arc::clone(&node.config),
@@ -105,6 +114,7 @@ impl Removal {
             hosts,
             runtime,
             controller,
+            peers,
         }
     }
 
@@ -113,9 +123,17 @@ impl Removal {
         if node == self.config.node {
             return Err(RemovalError::SelfRemoval(node));
         }
-        let (live, warnings) = self.check_removal(node, deadline_ms).await?;
-        let offset =
-            self.send_command(Action::DrainBroker(DrainBroker { id: node, live }), deadline_ms).await?;
+        // The first check also waits for the heartbeats of nodes that have just started.
+        let mut plan = self.check_removal(node, &DiskUsage::default(), deadline_ms).await?;
+        let image = self.metadata.image();
+        if image.partitions_on_node(node).any(|(.., assignment)| !assignment.removing.contains(&node)) {
+            let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::INTERNAL_CALL_TIMEOUT_MS);
+            let disks =
+                disk_usage::collect(&self.peers, self.config.node, &plan.drain.live, &image, until_ms).await;
+            plan = self.check_removal(node, &disks, deadline_ms).await?;
+        }
+        let RemovalPlan { drain, warnings } = plan;
+        let offset = self.send_command(Action::DrainBroker(drain), deadline_ms).await?;
         for warning in &warnings {
             tracing::warn!(node = self.config.node.0, "{warning}");
         }
@@ -165,13 +183,13 @@ impl Removal {
         Ok(())
     }
 
-    /// Checks that every Raft group keeps a live majority without `node`. Returns the live nodes that the
-    /// check assumed, and any warnings.
+    /// Checks that every Raft group keeps a live majority without `node`, and that its replicas fit on `disks`.
     pub(crate) async fn check_removal(
         &self,
         node: NodeId,
+        disks: &DiskUsage,
         deadline_ms: u64,
-    ) -> Result<(Vec<NodeId>, Vec<String>), ControllerError> {
+    ) -> Result<RemovalPlan, ControllerError> {
         self.catch_up_with_metadata(deadline_ms).await?;
         // A node that has just started counts as down until its first heartbeat arrives, so retry a failed
         // check for up to one peer timeout.
@@ -179,9 +197,10 @@ impl Removal {
         loop {
             let (image, live) = (self.metadata.image(), self.view.with(|view| view.live_nodes()));
             let has_down_brokers = image.brokers.keys().any(|broker| !live.contains(broker));
-            let check = RemovalCheck { image: &image, live: &live, initial_members: &self.config.voters };
+            let check =
+                RemovalCheck { image: &image, live: &live, initial_members: &self.config.voters, disks };
             match check.check(node) {
-                Ok(warnings) => return Ok((live, warnings)),
+                Ok(plan) => return Ok(plan),
                 Err(_) if has_down_brokers && self.runtime.now_ms() < retry_until_ms => {
                     self.sleep_until_next_poll(retry_until_ms).await
                 }
