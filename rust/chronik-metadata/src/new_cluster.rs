@@ -37,6 +37,12 @@ impl MetaImage {
         }
         image
     }
+
+    /// Returns how often this metadata has been the source of a new cluster. The skipped producer ids record that, in
+    /// every release. A cluster that has assigned as many ids itself counts one more, which only skips more ids.
+    pub fn recovery_count(&self) -> u32 {
+        u32::try_from(self.next_producer_id / limits::LOST_PRODUCER_IDS_MAX).unwrap_or(u32::MAX)
+    }
 }
 
 fn with_sole_member(old: &Assignment, member: Member) -> Assignment {

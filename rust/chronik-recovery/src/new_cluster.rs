@@ -2,7 +2,7 @@
 //!
 //! 1. A marker is written, which keeps a node from starting on the disk.
 //! 2. In each partition, open transactions are ended and all other members are removed. A partition without a
-//!    replica gets an empty one.
+//!    replica gets an empty one. The Schema Registry skips the ids that the lost cluster may have assigned.
 //! 3. The group and share coordinators follow, because their positions must not exceed the final log ends. The
 //!    transaction coordinators are last, and forget all transactional ids: a partition may have seen a later epoch
 //!    of a producer than they have.
@@ -20,6 +20,7 @@ use chronik_broker::stored::{
 };
 use chronik_coordinator::coordinator::CoordinatorRecord;
 use chronik_coordinator::groups::GroupsState;
+use chronik_coordinator::registry::RegistryState;
 use chronik_coordinator::share::ShareStates;
 use chronik_coordinator::transactions::TransactionsState;
 use chronik_log::{
@@ -152,7 +153,11 @@ impl Recovery<'_> {
     /// Opens a replica. If it is a coordinator's, makes its state agree with the partitions that are done.
     fn open_and_reconcile(&mut self, partition: &PartitionData) -> Result<OfflineReplica, LogError> {
         let (mut replica, records) = match InternalTopic::of(&partition.topic) {
-            None | Some(InternalTopic::Schemas) => return self.open(partition, None),
+            None => return self.open(partition, None),
+            Some(InternalTopic::Schemas) => {
+                let (machine, state) = offline_coordinator::<RegistryState>(partition.key);
+                (self.open(partition, Some(machine))?, state.read().skip_lost_ids())
+            }
             Some(InternalTopic::ConsumerOffsets) => {
                 let (machine, state) = offline_coordinator::<GroupsState>(partition.key);
                 let replica = self.open(partition, Some(machine))?;

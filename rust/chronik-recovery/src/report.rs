@@ -31,6 +31,11 @@ impl Inventory {
              users and ACLs after metadata offset {}.",
             self.image.offset
         ));
+        lines.push(
+            "The new cluster skips a range of schema ids, producer ids and leader epochs, so that none is assigned \
+             twice. It does reuse the offsets of lost records and the version numbers of lost schemas."
+                .to_owned(),
+        );
         lines.extend(self.missing_data_warning());
         lines.join("\n") + "\n"
     }

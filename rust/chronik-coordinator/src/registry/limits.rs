@@ -17,3 +17,6 @@ pub const DEPENDENCY_BYTES_MAX: usize = 8 << 20;
 pub const RECENT_CHANGES_MAX: usize = 1_024;
 /// Maximum characters of a client's text that an error message repeats.
 pub const QUOTED_CHARS_MAX: usize = 256;
+/// Number of schema ids that a recovered or restored cluster skips in each context, because the lost cluster may have
+/// assigned them.
+pub const LOST_IDS_MAX: i32 = 1_000_000;

@@ -12,11 +12,29 @@ use crate::coordinator::{Coordinator, CoordinatorBatch, Inputs, OpenTransaction,
 
 type Planned = Result<(Vec<Record>, Outcome), RegistryError>;
 
+/// The settings of a [`RegistryCoordinator`].
+#[derive(Debug, Clone, Copy)]
+pub struct RegistryConfig {
+    /// The maximum size of the state, in bytes.
+    pub state_bytes_max: usize,
+    /// New schemas get higher ids than this in every context, because a lost cluster may have assigned the others.
+    pub last_skipped_id: i32,
+}
+
+impl RegistryConfig {
+    /// Returns the settings for a cluster whose data has been recovered or restored this many times. The skipped
+    /// range is derived from that number, because the registry's own records may be lost.
+    pub fn after_recoveries(count: u32) -> RegistryConfig {
+        let last_skipped_id = i32::try_from(count).unwrap_or(i32::MAX).saturating_mul(limits::LOST_IDS_MAX);
+        RegistryConfig { state_bytes_max: limits::STATE_BYTES_MAX, last_skipped_id }
+    }
+}
+
 /// Validates commands and turns each into at most one batch of records.
 #[derive(Debug)]
 pub struct RegistryCoordinator {
     state: RegistryState,
-    state_bytes_max: usize,
+    config: RegistryConfig,
     state_full: Option<StateFull>,
 }
 
@@ -24,7 +42,7 @@ impl RegistryCoordinator {
     /// Returns the result that a command has on an empty registry if it changes nothing there, so that such a command
     /// does not have to create the registry's topic.
     pub fn result_without_state(command: &Command) -> Option<Result<Outcome, RegistryError>> {
-        match RegistryState::default().plan(command) {
+        match RegistryState::default().plan(command, 0) {
             Ok((records, outcome)) => records.is_empty().then_some(Ok(outcome)),
             Err(error) => Some(Err(error)),
         }
@@ -48,7 +66,7 @@ impl RegistryCoordinator {
         let is_replacement =
             matches!(command, Command::SetMode { scope, .. } if self.state.own_mode(scope).is_some());
         let growth = if is_replacement { Growth::Existing } else { Growth::New };
-        growth.check_fits(self.state.size_bytes(), added, self.state_bytes_max).map_err(|full| {
+        growth.check_fits(self.state.size_bytes(), added, self.config.state_bytes_max).map_err(|full| {
             self.state_full = Some(full);
             let message = format!(
                 "The registry is full: it holds {} bytes, the request adds {}, and the limit is {}. Delete unused \
@@ -62,17 +80,16 @@ impl RegistryCoordinator {
 
 impl Coordinator for RegistryCoordinator {
     type State = RegistryState;
-    /// The maximum size of the state, in bytes.
-    type Config = usize;
+    type Config = RegistryConfig;
     type Request = Command;
     type Reply = Result<Outcome, RegistryError>;
 
-    fn activate(state: RegistryState, state_bytes_max: usize, _: Inputs) -> RegistryCoordinator {
-        RegistryCoordinator { state, state_bytes_max, state_full: None }
+    fn activate(state: RegistryState, config: RegistryConfig, _: Inputs) -> RegistryCoordinator {
+        RegistryCoordinator { state, config, state_full: None }
     }
 
     fn handle(&mut self, request_id: RequestId, command: Command, _: Inputs) -> Output<Self::Reply> {
-        let planned = self.state.plan(&command);
+        let planned = self.state.plan(&command, self.config.last_skipped_id);
         match planned.and_then(|planned| self.check_size(&command, &planned.0).map(|()| planned)) {
             Ok((records, outcome)) => {
                 let mut output = Output::from_reply(request_id, Ok(outcome));
@@ -103,16 +120,16 @@ impl Coordinator for RegistryCoordinator {
         self.state_full.take()
     }
 
-    fn configure(&mut self, state_bytes_max: usize) {
-        self.state_bytes_max = state_bytes_max;
+    fn configure(&mut self, config: RegistryConfig) {
+        self.config = config;
     }
 }
 
 impl RegistryState {
     /// Returns the records that carry out a command, without those that would change nothing, and its outcome.
-    fn plan(&self, command: &Command) -> Planned {
+    fn plan(&self, command: &Command, last_skipped_id: i32) -> Planned {
         let (mut records, outcome) = match command {
-            Command::Register(registration) => self.plan_registration(registration),
+            Command::Register(registration) => self.plan_registration(registration, last_skipped_id),
             Command::DeleteSubject { subject, permanent } => self.plan_subject_deletion(subject, *permanent),
             Command::DeleteVersion { subject, version, permanent } => {
                 self.plan_version_deletion(subject, *version, *permanent)

@@ -36,7 +36,7 @@ mod tests;
 pub use association::{Association, AssociationKey, AssociationType};
 pub use command::{Basis, Command, Outcome, Registration};
 pub use error::{RegistryError, code};
-pub use machine::RegistryCoordinator;
+pub use machine::{RegistryConfig, RegistryCoordinator};
 pub(crate) use record::{Key, Record};
 pub use references::Dependency;
 pub use schema::{Definition, Guid, Metadata, Reference, RuleSet, SchemaType, Version};

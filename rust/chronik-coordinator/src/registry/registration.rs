@@ -57,6 +57,7 @@ impl RegistryState {
     pub(super) fn plan_registration(
         &self,
         registration: &Registration,
+        last_skipped_id: i32,
     ) -> Result<(Vec<Record>, Outcome), RegistryError> {
         let Registration { subject, basis, .. } = registration;
         names::check_subject(subject)?;
@@ -72,7 +73,7 @@ impl RegistryState {
         }
         self.check_mode_accepts(subject, registration.id)?;
         self.check_references_are_live(context, &definition.references)?;
-        let id = self.choose_id(registration, &definition)?;
+        let id = self.choose_id(registration, &definition, last_skipped_id)?;
         let version = Version {
             subject: subject.as_str().into(),
             number: self.choose_number(registration, id)?,
@@ -101,6 +102,7 @@ impl RegistryState {
         &self,
         registration: &Registration,
         definition: &Arc<Definition>,
+        last_skipped_id: i32,
     ) -> Result<i32, RegistryError> {
         let context = names::context_of(&registration.subject);
         if let Some(id) = registration.id {
@@ -115,7 +117,7 @@ impl RegistryState {
         let own = self.versions_with_definition(&registration.subject, definition).next_back();
         match own.or_else(|| self.find_definition(context, definition)) {
             Some(equal) if equal.context() == context => Ok(equal.id),
-            _ => self.max_id(context).checked_add(1).ok_or_else(|| {
+            _ => self.max_id(context).max(last_skipped_id).checked_add(1).ok_or_else(|| {
                 not_permitted(format!("Context '{context}' has used its highest id. Use another context."))
             }),
         }

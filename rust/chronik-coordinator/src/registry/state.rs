@@ -8,10 +8,12 @@ use chronik_wire::types::Offset;
 use super::association::{Association, AssociationKey, AssociationType};
 use super::error::RegistryError;
 use super::index::Index;
+use super::limits;
 use super::names::{self, DEFAULT_CONTEXT, GLOBAL_SCOPE};
 use super::record::{Context, Key, Record};
 use super::schema::{Definition, Guid, Version};
 use super::settings::{Config, Mode};
+use crate::coordinator::CoordinatorRecord;
 
 /// The versions of one subject. There is at least one, which may be soft-deleted.
 #[derive(Debug, Clone, Default)]
@@ -222,6 +224,16 @@ impl RegistryState {
     /// Returns the highest id that a context has ever had, or 0.
     pub fn max_id(&self, context: &str) -> i32 {
         self.contexts.get(context).map_or(0, |context| context.max_id)
+    }
+
+    /// Returns the records that make every context skip the ids that a lost cluster may have assigned after this
+    /// state.
+    pub fn skip_lost_ids(&self) -> Vec<CoordinatorRecord> {
+        let skip = |(name, context): (&String, &Context)| {
+            let max_id = context.max_id.saturating_add(limits::LOST_IDS_MAX);
+            Record::Context(name.clone(), Context { max_id, ..*context }).encode()
+        };
+        self.contexts.iter().map(skip).collect()
     }
 
     /// Returns the configuration that is set on the scope itself.

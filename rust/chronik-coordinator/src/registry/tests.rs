@@ -22,7 +22,11 @@ struct Registry {
 
 impl Registry {
     fn new() -> Registry {
-        let leader = RegistryCoordinator::activate(RegistryState::default(), limits::STATE_BYTES_MAX, INPUTS);
+        let leader = RegistryCoordinator::activate(
+            RegistryState::default(),
+            RegistryConfig::after_recoveries(0),
+            INPUTS,
+        );
         Registry { leader, log: Vec::new(), replica: RegistryState::default() }
     }
 
@@ -144,9 +148,28 @@ fn highest_id_survives_deletion_and_compaction() {
     registry.purge(":.team:a");
     registry.execute(Command::DeleteContext { context: ".team".to_owned() }).unwrap();
     assert_eq!(registry.replica.contexts().collect::<Vec<_>>(), ["."]);
-    registry.leader =
-        RegistryCoordinator::activate(registry.replay_compacted(), limits::STATE_BYTES_MAX, INPUTS);
+    registry.leader = RegistryCoordinator::activate(
+        registry.replay_compacted(),
+        RegistryConfig::after_recoveries(0),
+        INPUTS,
+    );
     assert_eq!(registry.register(":.team:a", "y"), Ok((2, 1)));
+}
+
+#[test]
+fn a_recovered_registry_skips_ids_in_known_and_unknown_contexts() {
+    let mut registry = Registry::new();
+    registry.leader.configure(RegistryConfig::after_recoveries(5));
+    assert_eq!(registry.register("a", "x"), Ok((5_000_001, 1)));
+    registry.log.extend(registry.replica.skip_lost_ids());
+    registry.leader = RegistryCoordinator::activate(
+        registry.replay_compacted(),
+        RegistryConfig::after_recoveries(1),
+        INPUTS,
+    );
+    assert_eq!(registry.register("b", "x"), Ok((5_000_001, 1)), "a known schema keeps its id");
+    assert_eq!(registry.register("b", "y"), Ok((6_000_002, 2)));
+    assert_eq!(registry.register(":.team:a", "z"), Ok((1_000_001, 1)));
 }
 
 #[test]
@@ -187,7 +210,9 @@ fn full_registry_rejects_growth_but_can_be_emptied() {
     let mut registry = Registry::new();
     registry.register("a", "x").unwrap();
     registry.execute(set_mode("", Mode::ReadOnly)).unwrap();
-    registry.leader.configure(registry.replica.size_bytes());
+    registry
+        .leader
+        .configure(RegistryConfig { state_bytes_max: registry.replica.size_bytes(), last_skipped_id: 0 });
     registry.execute(set_mode("", Mode::ReadWrite)).unwrap();
     assert_eq!(registry.register("b", "y").unwrap_err().code, code::TOO_LARGE);
     assert!(registry.leader.take_state_full_rejection().is_some());

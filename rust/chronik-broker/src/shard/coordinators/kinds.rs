@@ -6,7 +6,7 @@ use std::sync::Arc;
 use chronik_coordinator::CoordinatorChange;
 use chronik_coordinator::coordinator::{Coordinator, CoordinatorRecord, MarkerRequest};
 use chronik_coordinator::groups::{GroupReply, GroupRequest, Groups, GroupsConfig};
-use chronik_coordinator::registry::{self, Command, RegistryCoordinator, RegistryError};
+use chronik_coordinator::registry::{self, Command, RegistryConfig, RegistryCoordinator, RegistryError};
 use chronik_coordinator::share::{ShareConfig, ShareCoordinator, ShareReply, ShareRequest};
 use chronik_coordinator::transactions::{
     TransactionCoordinator, TransactionReply, TransactionRequest, TransactionsConfig,
@@ -157,8 +157,8 @@ impl CoordinatorKind for RegistryCoordinator {
         &coordinators.registry
     }
 
-    fn build_config(_: &BrokerConfig, _: &Arc<MetaImage>) -> usize {
-        registry::limits::STATE_BYTES_MAX
+    fn build_config(_: &BrokerConfig, image: &Arc<MetaImage>) -> RegistryConfig {
+        RegistryConfig::after_recoveries(image.recovery_count())
     }
 
     fn error_reply(_: &Command, error_code: ErrorCode) -> Self::Reply {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use chronik_coordinator::coordinator::{Coordinator, CoordinatorRecord, CoordinatorState, Inputs, RequestId};
-use chronik_coordinator::registry::{RegistryCoordinator, RegistryState, limits};
+use chronik_coordinator::registry::{RegistryConfig, RegistryCoordinator, RegistryState};
 use chronik_wire::types::Offset;
 
 use crate::FuzzOutcome;
@@ -38,7 +38,8 @@ fn apply_lines(data: &[u8]) -> (RegistryState, bool) {
             );
             is_accepted |= result.is_ok();
         } else if let Ok(command) = serde_json::from_slice(line) {
-            let mut leader = RegistryCoordinator::activate(state.clone(), limits::STATE_BYTES_MAX, INPUTS);
+            let mut leader =
+                RegistryCoordinator::activate(state.clone(), RegistryConfig::after_recoveries(0), INPUTS);
             for record in
                 leader.handle(RequestId(1), command, INPUTS).batches.iter().flat_map(|batch| &batch.records)
             {
