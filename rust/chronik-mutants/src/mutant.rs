@@ -319,6 +319,9 @@ mutants! {
     MissingVoterHibernates = "missing-voter-hibernates",
     /// A leader whose disk is full keeps its leadership. Caught by: rejected writes while a majority has space.
     FullDiskKeepsLeadership = "full-disk-keeps-leadership",
+    /// Throttled moves occupy the same slots for new members as repairs. Caught by: a corrupt replica that is not
+    /// replaced until the throttle is removed.
+    RepairsWaitBehindMoves = "repairs-wait-behind-moves",
 
     // Authorization.
     /// A request that fails authorization gets an error response but is executed anyway. Caught by: a
@@ -411,6 +414,7 @@ impl Mutant {
                 | Mutant::EmptyMarkerServed
                 | Mutant::MissingVoterHibernates
                 | Mutant::FullDiskKeepsLeadership
+                | Mutant::RepairsWaitBehindMoves
                 | Mutant::TombstoneDroppedEarly
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesDeletedEarly

@@ -140,10 +140,10 @@ pub const RAFT_MEMBERS_MAX: usize = 192;
 /// Maximum number of entries that a new member may lack when it is promoted to voter.
 pub const PROMOTION_LAG_MAX: u64 = 256;
 /// Maximum number of new members on one node that catch up at the same time with the groups that one shard
-/// leads. The others wait.
+/// leads. The others wait. Unthrottled members, throttled repairs and throttled moves are counted separately.
 pub const NEW_MEMBERS_PER_NODE_MAX: usize = 8;
 /// Maximum number of new members that catch up at the same time with the groups that one shard leads. Members
-/// on nodes that are down or unresponsive do not count.
+/// on nodes that are down or unresponsive do not count. It applies to each of the same three kinds.
 pub const NEW_MEMBERS_MAX: usize = 4 * NEW_MEMBERS_PER_NODE_MAX;
 /// How long a reassignment waits for an unresponsive member before it logs a warning, in milliseconds.
 pub const REASSIGNMENT_LOG_DELAY_MS: u64 = 10_000;

@@ -109,6 +109,11 @@ impl ReplicationThrottle {
         self.is_active.load(Ordering::Relaxed)
     }
 
+    /// Whether a throttle covers the route.
+    pub(crate) fn covers(&self, route: Route) -> bool {
+        self.is_active() && self.state.lock().rules.rates_for(route).next().is_some()
+    }
+
     /// Returns the maximum size of one message on a route, or `None` if no throttle covers the route.
     pub(crate) fn chunk_bytes(&self, route: Route) -> Option<u64> {
         let rate = self.state.lock().rules.rates_for(route).map(|(_, rate)| rate).min()?;

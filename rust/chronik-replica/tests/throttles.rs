@@ -183,3 +183,53 @@ fn a_throttled_follower_catches_up_over_an_unreliable_network() {
         assert_eq!(world.record_values(3), world.record_values(1), "seed {seed}");
     }
 }
+
+fn voters(members: &[(i32, u32)]) -> Vec<TargetMember> {
+    let voter = |&(node, generation)| TargetMember {
+        id: MemberId { node: NodeId(node), generation },
+        is_voter: true,
+    };
+    members.iter().map(voter).collect()
+}
+
+/// Creates a group on node 1, and starts to bring it to `target`, which includes a new member on node 2.
+fn start_copy(world: &mut World, number: i32, target: &[(i32, u32)]) {
+    world.open_replica(NodeId(1), key(number), TopicSettings::default());
+    world.settle();
+    world.host(1).set_target_members(key(number), voters(target));
+}
+
+fn create_new_member(world: &mut World, number: i32) {
+    let spec = ReplicaSpec {
+        generation: 1,
+        voter_status: Some(VoterStatus::Voter),
+        ..world.replica_spec(key(number), TopicSettings::default())
+    };
+    world.host(2).create_replica(spec).unwrap();
+}
+
+/// The moves never finish, because node 2 does not create their replicas.
+#[test]
+fn repairs_and_unthrottled_moves_overtake_throttled_moves() {
+    let mut world = World::new(2);
+    world.initial_members = 1;
+    let moves = limits::NEW_MEMBERS_PER_NODE_MAX as i32 + 1;
+    let (throttled_repair, unthrottled_move) = (moves, moves + 1);
+    (0..moves).for_each(|number| start_copy(&mut world, number, &[(2, 1)]));
+    world.run_ticks(20);
+    // The throttle is set after the moves have taken their slots.
+    let covered = (0..=throttled_repair).map(|number| (key(number).partition, NodeId(1))).collect();
+    let leaders = [(KEY.topic, ThrottledReplicas::Listed(covered))].into();
+    let throttle = throttle_leader(&mut world, RATE);
+    throttle.set_rules(ThrottleRules { leader_rate: Some(RATE), leaders, ..ThrottleRules::default() });
+    for (number, target) in [(throttled_repair, &[(1, 0), (2, 1)][..]), (unthrottled_move, &[(2, 1)])] {
+        start_copy(&mut world, number, target);
+        create_new_member(&mut world, number);
+        world.run_ticks(100);
+        let members = world.host(2).replica(key(number)).unwrap().membership().voters;
+        assert!(
+            members.contains(&MemberId { node: NodeId(2), generation: 1 }),
+            "group {number}: {members:?}"
+        );
+    }
+}

@@ -15,7 +15,9 @@ use super::raft_member::RaftMember;
 use crate::ids::{node_of, raft_id};
 use crate::limits;
 use crate::members::{MemberChange, MembershipStep, TargetMember};
+use crate::new_members::NewMember;
 use crate::shared::{Environment, Outbox, WorkQueues};
+use crate::throttle::Route;
 
 /// The target members of a group, and the leader's progress toward them.
 #[derive(Debug, Default)]
@@ -163,6 +165,10 @@ impl Reassignment {
             self.target.iter().any(|target| target.id.node == node && !members.is_voter(raft_id(target.id)))
         };
         queues.new_member_slots.release_except(key, is_catching_up);
+        let is_throttled = |follower| env.throttle.covers(Route { key, leader: member.node(), follower });
+        queues.new_member_slots.update_lanes(key, is_throttled);
+        // A move adds its member before it removes one, whereas a replacement removes the lost member first.
+        let is_repair = members.voters().len() < self.target.iter().filter(|target| target.is_voter).count();
 
         let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
         let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));
@@ -178,7 +184,10 @@ impl Reassignment {
         };
         let is_unchecked = is_injected(Mutant::RemovalIgnoresMajority);
         members.next_step(&self.target, member.raft_id(), |change| match change {
-            MemberChange::Add(new) => adding_members.try_take(key, new.node, down),
+            MemberChange::Add(new) => {
+                let kind = NewMember { is_throttled: is_throttled(new.node), is_repair };
+                adding_members.try_take(key, new.node, kind, down)
+            }
             // An additional live voter cannot cause the loss of a live majority, so a promotion relies on the
             // ISR and does not wait for new responses.
             MemberChange::Promote(new) => {
