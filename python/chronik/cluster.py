@@ -369,7 +369,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Raises:
             ClusterTimeoutError: The replicas could not be moved, for example because a node failed in the meantime.
             KafkaError: The removal would leave a partition or the metadata quorum without a live majority, would
-                fill a disk, or was cancelled.
+                fill a disk, or was cancelled. Or all replicas have moved except those of offline partitions.
 
         Example:
             cluster.remove_node(3)

@@ -6,8 +6,9 @@ import pytest
 
 import chronik
 from chronik._cli import limits
-from chronik.testing import wait_for
+from chronik.testing import Connection, wait_for
 from tests.support.cli import command_arguments, run, run_in_background, run_json, wait_for_text
+from tests.support.tiers import slow
 
 
 @pytest.fixture
@@ -67,11 +68,37 @@ def test_unsatisfiable_plans_change_nothing(cluster):
     assert "unknown node 9" in run(cluster, "cluster rebalance --exclude 9", code=2).errors
     assert counts(cluster, "replicas") == {1: 8, 2: 8, 3: 8, 4: 0}
 
+
+def test_a_partition_without_a_leader_does_not_block_the_others(cluster):
+    cluster.create_topic("single", partitions=4, replication_factor=1)
+    (index,) = (index for index in range(4) if cluster.leader("single", index).id == 3)
+    cluster.node(3).kill()
+    survivor = cluster.node(1)
+    wait_for(lambda: counts(survivor, "state")[3] == "down", 30)
+    assert [row["partition"] for row in run_json(survivor, "cluster rebalance --dry-run")["stuck"]] == [index]
+    errors = run(survivor, "cluster rebalance --exclude 3", code=1).errors
+    assert f"balanced except for 1 partition: single/{index} has no leader (replicas 3)" in errors
+    assert "--allow-empty" in errors
+    assert counts(survivor, "replicas") == {1: 9, 2: 9, 3: 1, 4: 9}
+
+    cluster.node(3).restart()
+    wait_for(lambda: counts(survivor, "state")[3] != "down", 30)
+    assert run(survivor, "cluster rebalance").lines[-1] == "the cluster is balanced"
+
+
+@slow("waits for the timeout")
+def test_a_move_to_a_dead_node_does_not_block_the_others(cluster):
     cluster.create_topic("single", replication_factor=1)
-    owner = cluster.leader("single")
-    owner.kill()
-    survivor = next(node for node in cluster.nodes if node.id != owner.id)
-    wait_for(lambda: "single/0 has no leader" in run(survivor, "cluster rebalance --timeout 1", code=1).errors, 60)
+    target = 2 if cluster.leader("single").id == 3 else 3
+    cluster.node(target).kill()
+    survivor = cluster.node(1)
+    move = {"name": "single", "partitions": [{"partition_index": 0, "replicas": [target]}]}
+    with Connection(survivor.bootstrap_servers, timeout=30) as connection:
+        connection.ask("AlterPartitionReassignments", 0, timeout_ms=30_000, topics=[move])
+    wait_for(lambda: counts(survivor, "state")[target] == "down", 30)
+    errors = run(survivor, "cluster rebalance --timeout 3", code=1).errors
+    assert f"single/0 is moving to node {target}, which is down. Start or remove" in errors
+    assert counts(survivor, "replicas")[target] == 1
 
 
 def test_a_plan_that_would_fill_a_disk_is_rejected(tmp_path, monkeypatch):

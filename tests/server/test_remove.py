@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import subprocess
 
+import pytest
+
 from chronik.testing import Connection, wait_for
+from tests.support import cli
+from tests.support.backups import values
 from tests.support.platforms import OWN_CONSOLE, interrupt
 from tests.support.tiers import slow
 
@@ -49,3 +53,35 @@ def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp
     code, message = run(processes.remove_command(3))
     assert code == 0
     assert "under-replicated until a node joins" in message
+
+
+@slow("runs three servers and three commands")
+@pytest.mark.parametrize("remedy", ["restart the node", "delete the topic", "elect"])
+def test_an_offline_partition_does_not_block_the_other_moves(processes, remedy):
+    address = processes[1].address
+    with Connection(address, timeout=30) as connection:
+        for name, replicas in [("scratch", [3, 1] if remedy == "elect" else [3]), ("orders", [3, 1, 2])]:
+            assignments = [{"partition_index": 0, "broker_ids": replicas}]
+            topic = {"name": name, "num_partitions": -1, "replication_factor": -1, "assignments": assignments}
+            assert connection.ask("CreateTopics", 4, topics=[topic], timeout_ms=30_000)["topics"][0]["error_code"] == 0
+    cli.run(address, "produce scratch", input=b"only copy\n")
+    processes.join(4)
+    processes[3].kill()
+    wait_for(lambda: len(processes[1].metadata().brokers) == 3, 30)
+
+    code, message = run(processes.remove_command(3))
+    assert code == 1
+    assert "all other replicas have moved, but partition scratch-0 cannot move" in message
+    assert "--allow-empty" in message
+    assert sorted(processes[1].metadata(["orders"]).topics[0].partitions[0].replicas) == [1, 2, 4]
+
+    if remedy == "restart the node":
+        processes[3].spawn()
+        wait_for(lambda: processes.leader("scratch") > 0, 60)
+        assert values(address, "scratch") == [b"only copy"]
+    elif remedy == "elect":
+        cli.run(address, "cluster elect --unclean --yes")
+        assert values(address, "scratch") == [b"only copy"]
+    else:
+        cli.run(address, "topics delete scratch")
+    assert run(processes.remove_command(3))[0] == 0

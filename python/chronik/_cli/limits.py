@@ -14,6 +14,8 @@ PROGRESS_REDRAW_SECONDS = 0.1
 REBALANCE_BATCH_PARTITIONS = 500
 # The disk space that a node must have left after it has received its new replicas.
 REBALANCE_FREE_BYTES_MIN = 128 << 20
+# The maximum number of partitions that an error of the command names.
+REBALANCE_PARTITIONS_NAMED_MAX = 5
 REBALANCE_POLL_SECONDS = 0.5
 # The interval between progress messages if standard error is not a terminal.
 REBALANCE_NOTICE_SECONDS = 5.0

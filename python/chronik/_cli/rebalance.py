@@ -20,6 +20,7 @@ from ..errors import AddressError, ChronikError, ClusterTimeoutError
 from . import limits
 from .background_tasks import NodeStorage, read_storage
 from .failures import UsageError
+from .stuck_partitions import StuckPartitions
 from .terminal import (
     Progress,
     can_redraw,
@@ -37,15 +38,19 @@ _Targets = dict[TopicPartition, list[int]]
 
 
 def rebalance(brokers: Brokers, options: Namespace) -> None:
-    """Prints the plan. Unless ``--dry-run`` is given, runs it and waits until the replicas and leaders have moved."""
-    if running := _list_reassignments(brokers):
+    """Prints the plan. Unless ``--dry-run`` is given, runs it and waits until the replicas and leaders have moved.
+
+    The partitions that cannot move do not hold up the others. They are reported at the end, as an error.
+    """
+    stuck = StuckPartitions(brokers)
+    if running := _list_reassignments(brokers, stuck):
         in_progress = f"{format_count(len(running), 'reassignment')} in progress"
         if options.dry_run:
             raise ChronikError(f"cannot plan with {in_progress}; follow the progress with `chronik cluster describe`")
         print_notice(f"waiting for {in_progress}")
-        _await_reassignments(brokers)
-    partitions = brokers.retry(partial(_read_partitions, brokers))
-    targets = _plan(brokers, partitions, set(options.exclude))
+        _await_reassignments(brokers, stuck)
+    partitions = stuck.read_others()
+    targets = _plan(brokers, partitions, set(options.exclude), stuck.nodes())
     storages = {node: read_storage(brokers, node) for node in brokers.nodes}
     plan = _describe_plan(brokers, partitions, targets, storages)
     _check_free_space(plan["moves"], storages)
@@ -53,42 +58,35 @@ def rebalance(brokers: Brokers, options: Namespace) -> None:
         print_lines(*_format_plan(plan))
         sys.stdout.flush()
     if options.dry_run:
-        print_result(options.json, plan | {"dry_run": True}, [])
+        print_result(options.json, plan | {"dry_run": True, "stuck": stuck.to_json()}, [])
+        if stuck:
+            print_notice(f"the plan leaves out {stuck}")
         print_notice("nothing was changed (--dry-run)")
         return
     if targets and not (options.yes or confirm(f"Reassign {format_count(len(targets), 'partition')}?")):
         raise ChronikError("cancelled; nothing was changed")
     for batch in _batches_by_topic(targets):
         brokers.retry(partial(_start_reassignments, brokers, batch, targets))
-    _await_reassignments(brokers)
-    brokers.retry(partial(_check_targets_reached, brokers, targets))
-    _elect_preferred_leaders(brokers)
-    print_result(options.json, plan | {"dry_run": False}, ["the cluster is balanced"])
+    _await_reassignments(brokers, stuck)
+    brokers.retry(partial(_check_targets_reached, stuck, targets))
+    _elect_preferred_leaders(brokers, stuck)
+    result = plan | {"dry_run": False, "stuck": stuck.to_json()}
+    print_result(options.json, result, [] if stuck else ["the cluster is balanced"])
+    if stuck:
+        sys.stdout.flush()
+        raise ChronikError(f"the cluster is balanced except for {stuck}. Then run the command again")
 
 
 def _name(key: TopicPartition) -> str:
     return f"{key[0]}/{key[1]}"
 
 
-def _read_partitions(brokers: Brokers) -> _Partitions:
-    """Returns the metadata of all partitions. Raises a retriable error if one has no leader, because it cannot move."""
-    partitions = {
-        (topic["name"], partition["partition_index"]): partition
-        for topic in brokers.metadata()["topics"]
-        for partition in topic["partitions"]
-    }
-    for key, partition in partitions.items():
-        if partition["leader_id"] not in brokers.nodes:
-            nodes = ",".join(map(str, partition["replica_nodes"]))
-            raise AddressError(f"partition {_name(key)} has no leader; it needs a majority of its replicas ({nodes})")
-    return partitions
-
-
-def _plan(brokers: Brokers, partitions: _Partitions, excluded: set[int]) -> _Targets:
+def _plan(brokers: Brokers, partitions: _Partitions, excluded: set[int], other_nodes: set[int]) -> _Targets:
     replicas = {key: partition["replica_nodes"] for key, partition in partitions.items()}
     known = set(brokers.nodes).union(*replicas.values())
-    if unknown := excluded - known:
-        raise UsageError(f"--exclude: unknown node {min(unknown)}; the nodes are {', '.join(map(str, sorted(known)))}")
+    if unknown := excluded - known - other_nodes:
+        nodes = ", ".join(map(str, sorted(known | other_nodes)))
+        raise UsageError(f"--exclude: unknown node {min(unknown)}; the nodes are {nodes}")
     for node in sorted(known - brokers.nodes.keys()):
         print_notice(f"node {node} is down, so its replicas have to move to other nodes")
     racks = {node: broker["rack"] for node, broker in brokers.nodes.items() if node not in excluded}
@@ -182,26 +180,23 @@ def _start_reassignments(brokers: Brokers, batch: dict[str, list[int]], targets:
                 raise_for_error(result["error_code"], action, result["error_message"])
 
 
-def _list_reassignments(brokers: Brokers) -> _Partitions:
-    """Returns the reassignments in progress. Fails if one cannot finish because a node stays down."""
+def _list_reassignments(brokers: Brokers, stuck: StuckPartitions) -> _Partitions:
+    """Returns the reassignments in progress, without those that cannot finish."""
 
     def attempt() -> _Partitions:
         response = brokers.request_controller("ListPartitionReassignments")
         raise_for_error(response["error_code"], "listing reassignments", response["error_message"])
-        running = {
+        return {
             (topic["name"], partition["partition_index"]): partition
             for topic in response["topics"]
             for partition in topic["partitions"]
         }
-        for key, partition in running.items():
-            if down := set(partition["adding_replicas"]) - brokers.nodes.keys():
-                raise AddressError(f"the move of {_name(key)} waits for node {min(down)}; start or remove that node")
-        if any(node not in brokers.nodes for partition in running.values() for node in partition["replicas"]):
-            # This fails if a partition has lost its majority.
-            _read_partitions(brokers)
-        return running
 
-    return brokers.retry(attempt)
+    running = brokers.retry(attempt)
+    if not running:
+        return running
+    movable = stuck.read_others(running)
+    return {key: partition for key, partition in running.items() if key in movable}
 
 
 def _bytes_left(brokers: Brokers, running: _Partitions) -> int:
@@ -217,12 +212,12 @@ def _bytes_left(brokers: Brokers, running: _Partitions) -> int:
     )
 
 
-def _await_reassignments(brokers: Brokers) -> None:
+def _await_reassignments(brokers: Brokers, stuck: StuckPartitions) -> None:
     """Waits without a deadline, because a large or throttled partition can take hours."""
-    total = _bytes_left(brokers, _list_reassignments(brokers))
+    total = _bytes_left(brokers, _list_reassignments(brokers, stuck))
     next_notice_at = clock.monotonic() + limits.REBALANCE_NOTICE_SECONDS
     with Progress("copying", "byte", total) as progress:
-        while running := _list_reassignments(brokers):
+        while running := _list_reassignments(brokers, stuck):
             if can_redraw(sys.stderr):
                 progress.show(max(0, total - _bytes_left(brokers, running)))
             elif clock.monotonic() >= next_notice_at:
@@ -232,17 +227,17 @@ def _await_reassignments(brokers: Brokers) -> None:
             time.sleep(limits.REBALANCE_POLL_SECONDS)
 
 
-def _check_targets_reached(brokers: Brokers, targets: _Targets) -> None:
-    for key, partition in _read_partitions(brokers).items():
+def _check_targets_reached(stuck: StuckPartitions, targets: _Targets) -> None:
+    for key, partition in stuck.read_others().items():
         if key in targets and partition["replica_nodes"] != targets[key]:
             raise ClusterTimeoutError(f"the move of {_name(key)} was cancelled or replaced; run the command again")
 
 
-def _elect_preferred_leaders(brokers: Brokers) -> None:
+def _elect_preferred_leaders(brokers: Brokers, stuck: StuckPartitions) -> None:
     """Repeats the elections until all have succeeded, because a replica that is catching up cannot lead yet."""
     backoff, fewest = brokers.backoff(), sys.maxsize
     while True:
-        partitions = brokers.retry(partial(_read_partitions, brokers))
+        partitions = stuck.read_others()
         left = {key: row for key, row in partitions.items() if row["leader_id"] != row["replica_nodes"][0]}
         if not left:
             return

@@ -86,6 +86,8 @@ pub struct RemovalCheck<'a> {
     pub live: &'a [NodeId],
     /// The nodes that the cluster was bootstrapped with.
     pub initial_members: &'a [NodeId],
+    /// Those partitions of the node to be removed that are known to have a live leader.
+    pub led: &'a BTreeSet<PartitionKey>,
     pub disks: &'a DiskUsage,
 }
 
@@ -102,7 +104,7 @@ impl RemovalCheck<'_> {
     /// Checks that `node` can be removed, and chooses the nodes that receive its replicas.
     ///
     /// # Errors
-    /// The controller would reject the removal, a partition or the metadata quorum would have no live
+    /// The controller would reject the removal, a partition or the metadata quorum would lose its live
     /// majority, or a receiver lacks disk space. Majorities are not checked if the removal is already in progress.
     pub fn check(&self, node: NodeId) -> Result<RemovalPlan, ItemError> {
         let mut drain = DrainBroker { id: node, live: self.live.to_vec() };
@@ -142,16 +144,14 @@ impl RemovalCheck<'_> {
             }
             has_majority
         };
-        let (mut offline, mut endangered) = (PartitionList::default(), PartitionList::default());
+        let mut endangered = PartitionList::default();
         for (key, topic, assignment) in self.image.partitions_on_node(node) {
-            let target = |assignment: &Assignment| assignment.target_members().copied().collect::<Vec<_>>();
-            let mut original = assignment.members.clone();
-            original.retain(|member| !assignment.adding.contains(&member.node));
-            // During a reassignment the voters change from the original replicas to the target, so the
-            // partition is offline only if neither has a majority.
-            if !has_majority(&original) && !has_majority(&target(assignment)) {
-                offline.push(&topic.name, key);
-            } else if after.assignment(key).is_some_and(|after| !has_majority(&target(after))) {
+            // The removal cannot harm a partition that is already offline, and does not wait for it to move the others.
+            if !self.is_offline(key, assignment)
+                && after
+                    .assignment(key)
+                    .is_some_and(|after| !has_majority(&after.target_members().copied().collect::<Vec<_>>()))
+            {
                 endangered.push(&topic.name, key);
             }
         }
@@ -164,23 +164,54 @@ impl RemovalCheck<'_> {
             }
             (false, true) => format!("would leave {endangered} without a live majority"),
             (true, false) => "would leave the metadata quorum without a live majority".to_owned(),
-            (true, true) if offline.is_empty() => return Ok(()),
-            (true, true) => format!("cannot finish without a live majority of {offline}"),
+            (true, true) => return Ok(()),
         };
+        let message = format!(
+            "Removing node {node} {problem}, because {}. Restart, readmit or remove the unavailable nodes first.",
+            self.describe_unavailable(&unavailable)
+        );
+        Err(ItemError::new(ErrorCode::INVALID_REQUEST, message))
+    }
+
+    /// Describes the offline partitions that have a replica on `node`, with the cause and the remedy. Returns `None` if
+    /// there are none.
+    pub fn describe_offline_partitions(&self, node: NodeId) -> Option<String> {
+        let (mut offline, mut unavailable) = (PartitionList::default(), BTreeSet::new());
+        for (key, topic, assignment) in self.image.partitions_on_node(node) {
+            if self.is_offline(key, assignment) {
+                offline.push(&topic.name, key);
+                let missing = assignment.members.iter().filter(|member| !self.can_vote(member));
+                unavailable.extend(missing.map(|member| member.node));
+            }
+        }
+        (!offline.is_empty()).then(|| {
+            format!(
+                "{offline} cannot move without a live majority, because {}. Restart the unavailable nodes with their \
+                 data. If the data is lost, run `chronik cluster elect --unclean`, with --allow-empty if no replica \
+                 is left, or delete the affected topics",
+                self.describe_unavailable(&unavailable)
+            )
+        })
+    }
+
+    /// Whether a partition has neither a leader nor a live majority of its original replicas. Only the leader shows
+    /// whether the new replicas of a reassignment have become voters.
+    pub fn is_offline(&self, key: PartitionKey, assignment: &Assignment) -> bool {
+        let mut original = assignment.members.clone();
+        original.retain(|member| !assignment.adding.contains(&member.node));
+        let has_majority =
+            2 * original.iter().filter(|member| self.can_vote(member)).count() > original.len();
+        !has_majority && !self.led.contains(&key)
+    }
+
+    fn describe_unavailable(&self, nodes: &BTreeSet<NodeId>) -> String {
         let (wiped, down): (BTreeSet<_>, BTreeSet<_>) =
-            unavailable.iter().partition(|node| self.live.contains(node));
+            nodes.iter().partition(|node| self.live.contains(node));
         let causes = [(down, "down"), (wiped, "on a disk that has not been readmitted")];
         let causes = causes.iter().filter(|(nodes, _)| !nodes.is_empty());
         let causes: Vec<String> =
             causes.map(|(nodes, state)| format!("{} {state}", format_nodes_with_verb(nodes))).collect();
-        let remedy = if offline.is_empty() {
-            "Restart, readmit or remove the unavailable nodes first."
-        } else {
-            "Restart the unavailable nodes with their data. If the data is lost, run \
-             `chronik cluster elect --unclean` or delete the affected topics."
-        };
-        let message = format!("Removing node {node} {problem}, because {}. {remedy}", causes.join(" and "));
-        Err(ItemError::new(ErrorCode::INVALID_REQUEST, message))
+        causes.join(" and ")
     }
 
     /// Whether a member's node is alive and still runs on the member's disk.
@@ -209,7 +240,7 @@ impl RemovalCheck<'_> {
                 down.insert(*successor);
             }
         }
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.describe_offline_partitions(node));
         if !shrinking.is_empty() {
             let consequence = if after.level >= Level::V2 {
                 "they stay under-replicated until a node joins, which then receives the missing replicas"

@@ -61,7 +61,8 @@ impl TestCluster {
 
     fn plan_removal(&self, node: i32, live: &[i32], disks: &DiskUsage) -> Result<RemovalPlan, String> {
         let (live, initial_members) = (&nodes(live), &nodes(&[1, 2, 3]));
-        let check = RemovalCheck { image: &self.0.image, live, initial_members, disks };
+        let check =
+            RemovalCheck { image: &self.0.image, live, initial_members, led: &BTreeSet::new(), disks };
         check.check(NodeId(node)).map_err(|error| error.message)
     }
 
@@ -124,9 +125,9 @@ fn removing_a_live_node_while_another_is_down_is_rejected_at_every_level() {
 }
 
 #[test]
-fn an_unclean_election_makes_the_dead_nodes_of_an_offline_partition_removable() {
+fn an_unclean_election_ends_the_warning_about_an_offline_partition() {
     let mut cluster = TestCluster::new(Level::V4, 5, &[4, 5, 3]);
-    assert!(cluster.check_removal(5, &[1, 2, 3]).unwrap_err().contains("--unclean"));
+    assert!(cluster.check_removal(5, &[1, 2, 3]).unwrap()[0].contains("--unclean"));
     let elect = |election| {
         Action::ElectUnclean(ElectUnclean {
             elections: [((KEY.topic, KEY.partition), election)].into(),
@@ -151,7 +152,7 @@ fn an_unclean_election_makes_the_dead_nodes_of_an_offline_partition_removable() 
     }
     cluster.apply(elect(current));
     cluster.assert_target(&[1, 2, 3], 3);
-    assert!(cluster.check_removal(5, &[1, 2, 3]).is_ok());
+    assert_eq!(cluster.check_removal(5, &[1, 2, 3]), Ok(vec![]));
 }
 
 #[test]
@@ -166,9 +167,16 @@ fn wiped_disk_does_not_count_toward_a_majority() {
 }
 
 #[test]
-fn a_dead_node_with_the_only_replica_cannot_be_removed() {
-    let error = TestCluster::new(Level::V2, 3, &[3]).check_removal(3, &[1, 2]).unwrap_err();
-    assert!(error.contains("partition t-0") && error.contains("delete the affected topics"), "{error}");
+fn the_only_replica_on_a_dead_node_is_reported_before_and_after_the_removal_starts() {
+    let mut cluster = TestCluster::new(Level::V2, 3, &[3]);
+    for _ in 0..2 {
+        let warning = cluster.check_removal(3, &[1, 2]).unwrap().remove(0);
+        assert!(
+            warning.starts_with("partition t-0 cannot move without a live majority, because node 3 is down")
+        );
+        assert!(warning.contains("--allow-empty"), "{warning}");
+        cluster.drain(3);
+    }
 }
 
 #[test]

@@ -179,6 +179,7 @@ fn removal_error(node: NodeId, error: RemovalError) -> ClusterError {
             limits::DRAIN_TIMEOUT,
             "call remove_node again to continue, or cancel_removal",
         ),
+        RemovalError::Blocked(_) => membership_error(node, error.to_string(), ErrorCode::INVALID_REQUEST),
         RemovalError::Cancelled(_) => {
             membership_error(node, error.to_string(), ErrorCode::NO_REASSIGNMENT_IN_PROGRESS)
         }

@@ -46,7 +46,8 @@ impl<'a> RemovalClient<'a> {
     /// long its replicas take to move. The cluster then notifies the node's process, which exits.
     ///
     /// # Errors
-    /// The cluster rejects the removal, the removal is cancelled, or no other node responds.
+    /// The cluster rejects the removal, the removal is cancelled, only offline partitions are left on the node, or
+    /// no other node responds.
     pub fn remove(mut self) -> Result<(), NodeError> {
         let node = self.node;
         let failed = |problem: String| NodeError::Removal { node, problem };

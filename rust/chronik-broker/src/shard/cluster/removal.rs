@@ -44,6 +44,9 @@ pub enum RemovalError {
     /// The removal is still in progress at the deadline.
     #[error("the removal has not finished: {0}")]
     Unfinished(RemovalProgress),
+    /// Only offline partitions are left on the node. The text names them and the remedy.
+    #[error("all other replicas have moved, but {0}. Then repeat the removal")]
+    Blocked(String),
     /// Another caller cancelled the removal.
     #[error("the removal of node {0} was cancelled")]
     Cancelled(NodeId),
@@ -74,7 +77,11 @@ impl fmt::Display for RemovalProgress {
             write!(formatter, "; {} down", format_nodes_with_verb(&self.down))?;
         }
         if !self.leaderless.is_empty() {
-            write!(formatter, "; there is no leader for {}", self.leaderless)?;
+            write!(
+                formatter,
+                "; there is no leader for {}, which may need `chronik cluster elect --unclean`",
+                self.leaderless
+            )?;
         }
         if !self.reassigned.is_empty() {
             write!(
@@ -149,9 +156,7 @@ impl Removal {
         }
         // The removal may have been started through another node.
         self.catch_up_with_metadata(deadline_ms).await?;
-        let is_drained_or_cancelled =
-            |image: &MetaImage| !image.is_draining(node) || image.partitions_on_node(node).next().is_none();
-        let is_unused = self.controller.await_image(deadline_ms, is_drained_or_cancelled).await
+        let is_unused = self.await_replica_moves(node, deadline_ms).await?
             && self.await_metadata_group_target(node, self.metadata.image().offset, deadline_ms).await?;
         let image = self.metadata.image();
         if !image.brokers.contains_key(&node) {
@@ -176,6 +181,50 @@ impl Removal {
         }
     }
 
+    /// Waits until `node` has no replicas or its removal is cancelled. Returns false if the deadline passes first.
+    async fn await_replica_moves(&self, node: NodeId, deadline_ms: u64) -> Result<bool, RemovalError> {
+        let is_drained_or_cancelled =
+            |image: &MetaImage| !image.is_draining(node) || image.partitions_on_node(node).next().is_none();
+        loop {
+            // The partitions must be offline before and after the wait, so that an election does not end the removal.
+            let was_blocked = self.describe_blockage(node).is_some();
+            let until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
+            if self.controller.await_image(until_ms, is_drained_or_cancelled).await {
+                return Ok(true);
+            }
+            if let Some(reason) = self.describe_blockage(node).filter(|_| was_blocked) {
+                return Err(RemovalError::Blocked(reason));
+            }
+            if until_ms == deadline_ms {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Describes the partitions that are left on `node`, if all of them are offline.
+    fn describe_blockage(&self, node: NodeId) -> Option<String> {
+        self.with_check(node, &DiskUsage::default(), |check| {
+            let mut left = check.image.partitions_on_node(node);
+            left.all(|(key, _, assignment)| check.is_offline(key, assignment))
+                .then(|| check.describe_offline_partitions(node))?
+        })
+    }
+
+    /// Calls `inspect` with this node's current knowledge of the cluster.
+    fn with_check<T>(
+        &self,
+        node: NodeId,
+        disks: &DiskUsage,
+        inspect: impl FnOnce(RemovalCheck<'_>) -> T,
+    ) -> T {
+        let image = &self.metadata.image();
+        let (live, led) = &self.view.with(|view| {
+            let keys = image.partitions_on_node(node).map(|(key, ..)| key);
+            (view.live_nodes(), keys.filter(|key| view.live_leader(*key).is_some()).collect())
+        });
+        inspect(RemovalCheck { image, live, initial_members: &self.config.voters, led, disks })
+    }
+
     /// Cancels a removal. The node's replicas move back to it in the background.
     pub(crate) async fn cancel(&self, node: NodeId, deadline_ms: u64) -> Result<(), RemovalError> {
         let offset = self.send_command(Action::CancelRemoval { id: node }, deadline_ms).await?;
@@ -195,11 +244,10 @@ impl Removal {
         // check for up to one peer timeout.
         let retry_until_ms = deadline_ms.min(self.runtime.now_ms() + self.config.peer_timeout_ms);
         loop {
-            let (image, live) = (self.metadata.image(), self.view.with(|view| view.live_nodes()));
-            let has_down_brokers = image.brokers.keys().any(|broker| !live.contains(broker));
-            let check =
-                RemovalCheck { image: &image, live: &live, initial_members: &self.config.voters, disks };
-            match check.check(node) {
+            let (result, has_down_brokers) = self.with_check(node, disks, |check| {
+                (check.check(node), check.image.brokers.keys().any(|broker| !check.live.contains(broker)))
+            });
+            match result {
                 Ok(plan) => return Ok(plan),
                 Err(_) if has_down_brokers && self.runtime.now_ms() < retry_until_ms => {
                     self.sleep_until_next_poll(retry_until_ms).await
