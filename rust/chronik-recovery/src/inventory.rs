@@ -29,7 +29,7 @@ pub struct Inventory {
 }
 
 /// What a node has of one partition.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct PartitionData {
     pub key: PartitionKey,
     pub topic: Arc<Topic>,
@@ -94,6 +94,28 @@ impl PartitionData {
             self.condition = Condition::BeingAdded;
         }
         Ok(replica.into_log())
+    }
+
+    /// Reads the replica of `node`, to find its condition and its offsets. Returns its readable part.
+    pub(crate) fn verify(
+        &mut self,
+        node: NodeId,
+        disk: &dyn Disk,
+        progress: &Progress,
+    ) -> Result<Option<PartitionLog>, LogError> {
+        let Some(frozen) = self.capture(disk, progress)? else { return Ok(None) };
+        let dir = self.directory();
+        let log = match progress.count_as(self.size_bytes, || open_frozen(&frozen, &dir))? {
+            Ok(log) => self.check_membership(node, log)?,
+            Err(cause) => {
+                self.condition = Condition::Corrupt(cause);
+                let frozen: Arc<dyn Disk> = frozen;
+                Salvage::plan(&frozen, &dir)?.apply()?;
+                PartitionLog::open(frozen, &dir, log_config(false))?
+            }
+        };
+        self.offsets = log.log_start()..log.log_end();
+        Ok(Some(log))
     }
 
     /// Captures the files of the replica, or marks it as missing.
@@ -178,18 +200,7 @@ impl Inventory {
         self.partitions.iter_mut().try_for_each(|partition| partition.capture(disk, progress).map(drop))?;
         progress.begin("verifying", self.size_bytes());
         for partition in &mut self.partitions {
-            let Some(frozen) = partition.capture(disk, progress)? else { continue };
-            let dir = partition.directory();
-            let log = match progress.count_as(partition.size_bytes, || open_frozen(&frozen, &dir))? {
-                Ok(log) => partition.check_membership(self.node, log)?,
-                Err(cause) => {
-                    partition.condition = Condition::Corrupt(cause);
-                    let frozen: Arc<dyn Disk> = frozen;
-                    Salvage::plan(&frozen, &dir)?.apply()?;
-                    PartitionLog::open(frozen, &dir, log_config(false))?
-                }
-            };
-            partition.offsets = log.log_start()..log.log_end();
+            let Some(log) = partition.verify(self.node, disk, progress)? else { continue };
             self.term = self.term.max(Term(log.hard_state().term.0 % UNCLEAN_ELECTION_TERM_GAP));
         }
         Ok(())
