@@ -259,6 +259,16 @@ def test_recover_from_one_node(operator):
 
 
 @LONG
+def test_recover_from_several_disks(operator):
+    operator.destroy(3)
+    operator.produce()
+    operator.follow("Several surviving disks")
+    operator.check_output("Several surviving disks")
+    operator.follow("Start the new cluster")
+    operator.check_cluster(1, 2, 3)
+
+
+@LONG
 def test_back_up_and_restore(operator):
     operator.follow("Back up a node")
     operator.check_output("Back up a node")

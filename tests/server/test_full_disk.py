@@ -250,3 +250,17 @@ def test_a_removal_that_would_fill_a_disk_is_rejected_until_there_is_space(volum
     assert remove().returncode == 0
     replicas = processes[1].metadata(["large"]).topics[0].partitions[0].replicas
     assert sorted(replicas) == [1, 2, 5 if remedy == "add a node" else 4]
+
+
+def test_a_recovery_from_other_disks_is_rejected_until_the_copies_fit(volume, processes):
+    processes[1].kill()
+    with admin_client(processes[2]) as admin:
+        admin.create_topics([NewTopic("orders", -1, -1, replica_assignments={0: [2]})])
+    run(processes[2].address, "produce orders", input=b"first\n")
+    processes.kill()
+    assert volume.run("cp", "-r", processes[1].data, volume.data) == 0
+    recover = [SERVER, "recover", "--data-dir", volume.data, "--from", processes[2].data]
+    volume.fill(free_bytes=128 * MIB)
+    assert volume.run(*recover) == 1
+    volume.fill(free_bytes=130 * MIB)
+    assert volume.run(*recover) == 0

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 
 import pytest
 from confluent_kafka import TopicPartition
 
 from chronik.testing import Connection, wait_for
+from tests.support import journals
 from tests.support.backups import TIMEOUT, command, committed_offset, consumer, corrupt_record, serve, tree, values
 from tests.support.cli import run
+from tests.support.tiers import slow
 
 
 def create_topic(processes, name, replicas):
@@ -115,3 +118,100 @@ def test_corrupt_data_is_discarded_only_on_request(processes, tmp_path):
         assert values(server.address, "orders") == [b"intact"]
     assert f"Kept {unused.name}, an unused replica of orders-0" in (data / "node/recovered").read_text()
     assert (unused / "diverged").exists()
+
+
+def replica_with(data, value):
+    (directory,) = {path.parent for path in data.glob("*/*.log") if value in path.read_bytes()}
+    return directory
+
+
+@slow("runs three servers and several commands")
+def test_each_partition_comes_from_its_best_surviving_replica(processes, tmp_path):
+    one, two, three = (tmp_path / f"data{id}" for id in (1, 2, 3))
+    address = processes[2].address
+    for name, replicas in [("orders", [2, 1, 3]), ("mine", [1]), ("theirs", [2]), ("gone", [3]), ("rot", [2, 1, 3])]:
+        create_topic(processes, name, replicas)
+        produce(address, name, f"first of {name}".encode())
+    for name in (b"orders", b"rot"):
+        wait_until_stored(one, b"first of " + name)
+    processes[1].kill()
+    run(address, "topics create later --partitions 1 --replication-factor 2")
+    for name in ("orders", "later", "rot"):
+        produce(address, name, f"second of {name}".encode())
+    assert "in use by a running node" in command(one, "recover", "--from", two, code=1)
+    processes.kill()
+    corrupt_record(two, b"first of rot")
+
+    copy, foreign = shutil.copytree(two, tmp_path / "copy"), tmp_path / "foreign"
+    with serve(foreign):
+        pass
+    before = tree(one), tree(two)
+    for sources, message in [
+        ([two, two], "pass each disk only once"),
+        ([two, copy], "or a copy of it"),
+        ([one], "pass each disk only once"),
+        ([foreign], "belongs to cluster"),
+        ([tmp_path / "missing"], "holds no data of a cluster"),
+    ]:
+        assert message in command(one, "recover", *(f"--from={source}" for source in sources), code=1)
+    assert f"gone-0 0 1 {three} intact" in command(one, "recover", "--dry-run", "--from", two, "--from", three)
+    dry_run = command(one, "recover", "--dry-run", "--from", two)
+    assert (tree(one), tree(two)) == before
+
+    replaced = replica_with(one, b"first of orders")
+    for report in (dry_run, command(one, "recover", "--from", two)):
+        assert f"{two} is the disk of node 2, with the most recent metadata" in report
+        assert f"orders-0 0 2 {two} intact; node 3 may have more" in report
+        assert f"mine-0 0 1 {one} intact" in report
+        assert f"rot-0 0 1 {one} intact; the replica in {two} is corrupt" in report
+        assert "gone-0 0 0 - LOST" in report
+    assert tree(two) == before[1]
+    assert tree(replaced).items() >= {path: data for path, data in before[0].items() if path.parent == replaced}.items()
+
+    processes[1].start()
+    for id in (2, 3):
+        shutil.rmtree(processes[id].data)
+        processes[id].start()
+    create_topic(processes, "new", [1, 2, 3])
+    wait_for(lambda: in_sync_counts(address)["orders"] == 3, TIMEOUT)
+    assert values(address, "orders") == [b"first of orders", b"second of orders"]
+    assert values(address, "later") == [b"second of later"]
+    assert [values(address, name) for name in ("mine", "theirs")] == [[b"first of mine"], [b"first of theirs"]]
+    assert any(b"first of orders" in path.read_bytes() for path in replaced.glob("*.log"))
+
+
+@slow("runs three servers and several commands")
+def test_the_only_replica_on_another_disk_is_salvaged_on_request(processes, tmp_path):
+    one, two = tmp_path / "data1", tmp_path / "data2"
+    create_topic(processes, "orders", [2])
+    for value in (b"intact", b"rotten", b"later"):
+        produce(processes[2].address, "orders", value)
+    processes.kill()
+    corrupt_record(two, b"rotten")
+    before = tree(two)
+    assert "pass --discard-corrupt" in command(one, "recover", "--from", two, code=1)
+    assert f"orders-0 0 1 {two} CORRUPT" in command(one, "recover", "--from", two, "--discard-corrupt")
+    assert tree(two) == before
+    with serve(one) as server:
+        assert values(server.address, "orders") == [b"intact"]
+
+
+@slow("a node needs 1,000 syncs to create a journal")
+def test_another_disk_is_accepted_once_its_node_has_replayed_its_journal(processes, tmp_path):
+    one, two = tmp_path / "data1", tmp_path / "data2"
+    create_topic(processes, journals.TOPIC, [2])
+    processes.wait_until_healthy([journals.TOPIC])
+    written = []
+    with Connection(processes[2].address, timeout=TIMEOUT) as connection:
+        wait_for(lambda: journals.produce(connection, written, 100) or (two / "node/journal").exists(), TIMEOUT)
+        journals.produce(connection, written, 100)
+        (segment,) = replica_with(two, written[-1].encode()).glob("*.log")
+        length = segment.stat().st_size
+        journals.produce(connection, written, 5)
+    processes.kill()
+    os.truncate(segment, length)
+    assert "start the node once" in command(one, "recover", "--from", two, code=1)
+    processes[2].spawn()
+    processes[2].wait_for_log("restored recent writes from the journal")
+    processes[2].terminate()
+    assert f"orders-0 0 {len(written)} {two} intact" in command(one, "recover", "--from", two)

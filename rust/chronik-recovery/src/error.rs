@@ -18,6 +18,23 @@ pub enum RecoveryError {
     CorruptMetadata(String),
     #[error("{partition} is corrupt: {cause}; {remedy}")]
     CorruptPartition { partition: String, cause: String, remedy: &'static str },
+    #[error("{name}: {cause}")]
+    InSource { name: String, cause: Box<RecoveryError> },
+    #[error("the directory holds no data of a cluster; pass the data directory of a node to --from")]
+    EmptySource,
+    #[error("the directory belongs to cluster {found}, not to {expected}; leave it out")]
+    ForeignSource { found: String, expected: String },
+    #[error("the directory is the same as {0}, or a copy of it; pass each disk only once")]
+    RepeatedSource(String),
+    #[error(
+        "an interrupted recovery has changed the directory; leave it out, or finish that recovery instead"
+    )]
+    RecoveringSource,
+    #[error(
+        "copying the replicas of the other directories needs {needed_mib} MiB of free disk space, but {free_mib} MiB \
+         are free; free some space, or move the data directory to a larger volume"
+    )]
+    NoSpace { needed_mib: u64, free_mib: u64 },
     /// The caller should start the backup again.
     #[error("{0} was compacted beyond the instant of the backup; try again")]
     Overtaken(String),

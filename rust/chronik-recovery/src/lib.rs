@@ -1,7 +1,8 @@
-//! Backs up a running node, and makes a new cluster from a backup or from one surviving data directory.
+//! Backs up a running node, and makes a new cluster from a backup or from surviving data directories.
 //!
 //! - [`BackupStart`] and [`Backup`] copy the logs of a node as of one instant into a file (`backup`, `archive`).
 //! - An [`Inventory`] verifies the logs of a disk, and lists what they hold and lack (`inventory`, `report`).
+//! - [`Survivors`] brings the best replicas of several disks together on one of them (`survivors`, `gather`).
 //! - [`recover`] makes the disk the only member of a new cluster (`new_cluster`, `transactions`).
 //! - [`restore`] extracts a backup to an empty disk, and then recovers that disk.
 //!
@@ -13,6 +14,7 @@
 mod archive;
 mod backup;
 mod error;
+mod gather;
 mod inventory;
 pub mod limits;
 mod logs;
@@ -20,12 +22,15 @@ mod new_cluster;
 mod progress;
 mod report;
 mod restore;
+mod survivors;
 mod transactions;
 
 pub use archive::{BackupHeader, BackupReader};
 pub use backup::{Backup, BackupStart};
 pub use error::RecoveryError;
+pub use gather::has_chosen_replicas;
 pub use inventory::{Condition, Inventory, PartitionData};
 pub use new_cluster::{NewCluster, recover};
 pub use progress::Progress;
 pub use restore::restore;
+pub use survivors::{Source, Survivors};

@@ -27,17 +27,22 @@ use chronik_log::{
     Disk, DiskHistory, LogError, NodeIdentity, PartitionLog, ReplicaRegistry, Salvage, StoredLevels, Term,
     is_unwritten, mark_diverged, recovery_marker,
 };
+use chronik_metadata::MetaImage;
 use chronik_replica::{MemberId, OfflineReplica, StateMachine};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::level::Level;
 use chronik_wire::types::{DirectoryId, Offset, PartitionIndex, PartitionKey, TopicId};
 
 use crate::error::RecoveryError;
+use crate::gather;
 use crate::inventory::{Condition, Inventory, PartitionData, metadata_directory};
 use crate::limits;
 use crate::logs::log_config;
 use crate::progress::Progress;
 use crate::transactions::PreparedCommits;
+
+pub(crate) const DISCARD_CORRUPT_REMEDY: &str =
+    "pass --discard-corrupt to keep only its readable part, which --dry-run shows";
 
 /// The random ids and the creation time of a new cluster.
 #[derive(Debug, Clone)]
@@ -61,17 +66,12 @@ pub fn recover(
     progress: &Progress,
 ) -> Result<String, RecoveryError> {
     if !discard_corrupt {
-        inventory.reject_corruption(
-            "pass --discard-corrupt to keep only its readable part, which --dry-run shows",
-        )?;
+        inventory.reject_corruption(DISCARD_CORRUPT_REMEDY)?;
     }
     // An interrupted run has the complete report. The partitions that it has changed now look intact.
-    let earlier = recovery_marker::read(&**disk)?.filter(|report| !report.is_empty());
-    let report = earlier.unwrap_or_else(|| inventory.report());
+    let report = gather::resume(&**disk, inventory)?.unwrap_or_else(|| inventory.report());
     recovery_marker::write(&**disk, &report)?;
-    // Lock out the releases that do not know the marker.
-    NodeIdentity::open(Arc::clone(disk), cluster.directory, inventory.node)?
-        .raise_levels(StoredLevels::at(Level::LATEST))?;
+    lock_out_earlier_releases(disk, inventory, cluster)?;
 
     let mut recovery = Recovery {
         disk,
@@ -87,6 +87,33 @@ pub fn recover(
     recovery_marker::write(&**disk, &recovery.report)?;
     recovery_marker::finish(&**disk)?;
     Ok(recovery.report)
+}
+
+/// Keeps the releases that do not know the marker from starting on the disk.
+pub(crate) fn lock_out_earlier_releases(
+    disk: &Arc<dyn Disk>,
+    inventory: &Inventory,
+    cluster: &NewCluster,
+) -> Result<(), LogError> {
+    NodeIdentity::open(Arc::clone(disk), cluster.directory, inventory.node)?
+        .raise_levels(StoredLevels::at(Level::LATEST))
+}
+
+/// Atomically replaces the metadata log with a snapshot of `image`.
+pub(crate) fn replace_metadata(
+    disk: &Arc<dyn Disk>,
+    inventory: &Inventory,
+    image: MetaImage,
+) -> Result<(), LogError> {
+    let log = PartitionLog::open(Arc::clone(disk), &metadata_directory(), log_config(true))?;
+    // The image may be from another disk, whose log is longer.
+    let (term, end) = (new_term(inventory, &log, 0), log.log_end().max(Offset(image.offset.0 + 1)));
+    OfflineReplica::replace_with_snapshot(log, inventory.node, metadata_state_machine(image), term, end)
+}
+
+/// Returns the first term of a log in the new cluster. `group_term` is the term in which its old Raft group began.
+fn new_term(inventory: &Inventory, log: &PartitionLog, group_term: u64) -> Term {
+    Term(log.hard_state().term.0.max(group_term + inventory.term.0) + limits::LOST_TERMS_MAX)
 }
 
 struct Recovery<'a> {
@@ -144,7 +171,7 @@ impl Recovery<'_> {
         machine: Option<Box<dyn StateMachine>>,
     ) -> Result<OfflineReplica, LogError> {
         let log = PartitionLog::open(Arc::clone(self.disk), &partition.directory(), log_config(true))?;
-        let term = self.new_term(&log, partition.assignment().first_term());
+        let term = new_term(self.inventory, &log, partition.assignment().first_term());
         let mut replica = OfflineReplica::open(log, &partition.assignment().initial_members, machine, term)?;
         self.report += &self.commits.end_open_transactions(partition, &mut replica, self.cluster.now_ms)?;
         Ok(replica)
@@ -183,11 +210,6 @@ impl Recovery<'_> {
             }))?;
         }
         Ok(replica)
-    }
-
-    /// Returns the first term of a log in the new cluster. `group_term` is the term in which its old Raft group began.
-    fn new_term(&self, log: &PartitionLog, group_term: u64) -> Term {
-        Term(log.hard_state().term.0.max(group_term + self.inventory.term.0) + limits::LOST_TERMS_MAX)
     }
 
     /// Protects the directories of replaced replicas, which the node would delete at its start. They may now hold the
@@ -231,9 +253,7 @@ impl Recovery<'_> {
         let generations: BTreeMap<_, _> = replicas.chain([(PartitionKey::META, 0)]).collect();
         let image =
             self.inventory.image.for_new_cluster(cluster_id, node, *directory, |key| generations[&key]);
-        let log = PartitionLog::open(Arc::clone(disk), &metadata_directory(), log_config(true))?;
-        let term = self.new_term(&log, 0);
-        OfflineReplica::replace_with_snapshot(log, node, metadata_state_machine(image), term)?;
+        replace_metadata(disk, self.inventory, image)?;
         ReplicaRegistry::new(Arc::clone(disk), generations.into_iter().collect()).store()?;
         DiskHistory::default().store(&**disk)?;
         NodeIdentity::reset_to_new_cluster(&**disk, *directory, node)

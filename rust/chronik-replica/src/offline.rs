@@ -9,7 +9,7 @@ use std::fmt::Display;
 use bytes::Bytes;
 use chronik_log::{Entry, EntryKind, HardState, Index, LogError, PartitionLog, Snapshot, Term};
 use chronik_wire::batch::BatchBuilder;
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, Offset};
 
 use crate::batch::{self, ProducerEffect};
 use crate::config::StateMachine;
@@ -108,7 +108,7 @@ impl OfflineReplica {
     }
 
     /// Atomically replaces `log` with a snapshot of `state_machine`, in a group that consists of the initial member
-    /// `node`. Offsets continue from the end of the log.
+    /// `node`. Offsets continue from `end`, which must not be below the end of the log.
     ///
     /// # Errors
     /// The disk fails.
@@ -117,14 +117,15 @@ impl OfflineReplica {
         node: NodeId,
         state_machine: Box<dyn StateMachine>,
         term: Term,
+        end: Offset,
     ) -> Result<(), LogError> {
         enter_term(&mut log, term)?;
         let state = ReplicatedState { state_machine: Some(state_machine), ..ReplicatedState::default() };
         log.install_snapshot(&Snapshot {
             index: log.last_index().next(),
             term,
-            next_offset: log.log_end(),
-            log_start: log.log_end(),
+            next_offset: end,
+            log_start: end,
             conf_state: Members::from_voters([MemberId::initial(node)]).encode(),
             state_machine: state.encode(Some(0)),
             prefix: Bytes::new(),

@@ -2,12 +2,13 @@
 //! a running node, new ids, and the state of the old cluster's nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{File, TryLockError};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
 use chronik_broker::DiskUser;
-use chronik_log::Disk;
+use chronik_log::{Disk, ReadOnlyDisk};
 use chronik_wire::types::{DirectoryId, NodeId};
 
 use super::joining::{admin_handshake, build_runtime};
@@ -33,6 +34,34 @@ impl LockedDirectory {
     /// The directory is in use or not writable.
     pub fn open(path: &Path) -> Result<LockedDirectory, NodeError> {
         open_data_dir(path, DiskUser::OfflineTool).map(|(disk, lock)| LockedDirectory { disk, _lock: lock })
+    }
+}
+
+/// A data directory that is only read, and on which no node can start until this value is dropped.
+#[derive(Debug)]
+pub struct StoppedDirectory {
+    pub disk: Arc<dyn Disk>,
+    _lock: Option<File>,
+}
+
+impl StoppedDirectory {
+    /// Takes a shared lock, which also works on a read-only volume. No node runs on a directory without a lock file.
+    ///
+    /// # Errors
+    /// The directory is in use, or its lock file is unreadable.
+    pub fn open(path: &Path) -> Result<StoppedDirectory, NodeError> {
+        let failed = |problem: String| NodeError::DataDirectory { path: path.display().to_string(), problem };
+        let lock = match File::open(path.join("lock")) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            opened => Some(opened.map_err(|error| failed(format!("cannot open its lock file: {error}")))?),
+        };
+        match lock.as_ref().map_or(Ok(()), File::try_lock_shared) {
+            Ok(()) => Ok(StoppedDirectory { disk: Arc::new(ReadOnlyDisk::new(path)), _lock: lock }),
+            Err(TryLockError::WouldBlock) => {
+                Err(failed("in use by a running node; stop that node".to_owned()))
+            }
+            Err(TryLockError::Error(error)) => Err(failed(format!("cannot lock it: {error}"))),
+        }
     }
 }
 

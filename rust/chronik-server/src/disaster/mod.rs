@@ -33,7 +33,7 @@ pub(crate) enum DisasterCommand {
         dry_run: bool,
     },
     /// Make this stopped node the only member of a new cluster, after the majority of its cluster was lost
-    /// permanently. Writes that the node had not received are lost. This cannot be undone.
+    /// permanently. Writes that no given disk had received are lost. This cannot be undone.
     Recover {
         /// Only report what would be kept and lost
         #[arg(long)]
@@ -41,6 +41,10 @@ pub(crate) enum DisasterCommand {
         /// Keep only the readable part of each corrupt partition, instead of failing
         #[arg(long)]
         discard_corrupt: bool,
+        /// The data directory of another stopped node, which is only read. Each partition is taken from its best
+        /// replica. Repeat the flag for each surviving disk
+        #[arg(long, value_name = "DIR")]
+        from: Vec<PathBuf>,
     },
 }
 
@@ -53,8 +57,8 @@ pub(crate) fn run(command: &DisasterCommand, settings: &Settings) -> Result<(), 
             .map_err(|error| format!("cannot back up {directory}: {error}")),
         DisasterCommand::Restore { file, dry_run } => restore::run(settings, file, *dry_run)
             .map_err(|error| format!("cannot restore {}: {error}", file.display())),
-        DisasterCommand::Recover { dry_run, discard_corrupt } => {
-            recover::run(settings, *dry_run, *discard_corrupt)
+        DisasterCommand::Recover { dry_run, discard_corrupt, from } => {
+            recover::run(settings, from, *dry_run, *discard_corrupt)
                 .map_err(|error| format!("cannot recover {directory}: {error}"))
         }
     }

@@ -23,6 +23,8 @@ mod report;
 mod server;
 mod servers;
 mod snapshots;
+#[cfg(test)]
+mod surviving_disks;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
