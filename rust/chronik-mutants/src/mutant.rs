@@ -414,7 +414,6 @@ impl Mutant {
                 | Mutant::EmptyMarkerServed
                 | Mutant::MissingVoterHibernates
                 | Mutant::FullDiskKeepsLeadership
-                | Mutant::RepairsWaitBehindMoves
                 | Mutant::TombstoneDroppedEarly
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesDeletedEarly

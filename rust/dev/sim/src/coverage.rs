@@ -102,6 +102,8 @@ observed_paths! {
     nodes_joined: "a node joins",
     nodes_left: "a node leaves permanently",
     partitions_moved: "a partition moves",
+    moves_throttled: "a partition moves under a throttle",
+    repairs_overtook_moves: "a lost replica is replaced while throttled moves are pending",
     disks_readmitted: "a wiped disk is readmitted",
     opens_refused: "a file cannot be opened for lack of file descriptors",
     shortages_outlived: "a node survives a shortage of file descriptors without a restart",

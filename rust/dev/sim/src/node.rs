@@ -26,7 +26,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::engine::TaskOwner;
 use crate::environment::{Environment, Event, Incarnation};
 use crate::journal::SimulatedJournal;
-use crate::plan::{ClusterPlan, SyncPlan};
+use crate::plan::{Balancing, ClusterPlan, SyncPlan};
 use crate::random::{Random, SharedRandom};
 
 /// Wall-clock time at the start of a simulation, in milliseconds since the epoch.
@@ -460,11 +460,24 @@ fn broker_config(plan: &ClusterPlan) -> BTreeMap<String, String> {
     ];
     // Anonymous clients are super users, so the authorizer restricts only authenticated clients.
     let authorizer = ("authorizer.class.name".to_owned(), "StandardAuthorizer".to_owned());
-    let scrubbing = [("log.dirs", "/data"), ("chronik.scrub.interval.ms", "1000")];
-    let scrubbing =
-        scrubbing.into_iter().filter(|_| plan.scrubs).map(|(key, value)| (key.into(), value.into()));
-    let settings = settings.into_iter().map(|(key, value)| (key.to_owned(), value.to_string()));
-    settings.chain([authorizer]).chain(scrubbing).collect()
+    let mut config: BTreeMap<_, _> = settings
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value.to_string()))
+        .chain([authorizer])
+        .collect();
+    if let Some(balancing) = plan.balancing {
+        let balances_replicas = balancing == Balancing::LeadersAndReplicas;
+        config.insert("leader.imbalance.check.interval.seconds".to_owned(), "2".to_owned());
+        config.insert("chronik.auto.replica.rebalance.enable".to_owned(), balances_replicas.to_string());
+        // Some outages are longer, so that replicas leave a node that then returns.
+        config.insert("chronik.dead.node.timeout.ms".to_owned(), "3000".to_owned());
+    }
+    if plan.scrubs {
+        // A node scrubs only if it has a data directory.
+        config.insert("log.dirs".to_owned(), "/data".to_owned());
+        config.insert("chronik.scrub.interval.ms".to_owned(), "1000".to_owned());
+    }
+    config
 }
 
 /// Returns SASL/PLAIN settings without static users, so passwords are verified against the SCRAM credentials

@@ -4,6 +4,7 @@
 //! All randomness during the run (latencies, which bytes survive a crash, what clients write) derives from
 //! the plan's seed, so the plan fully determines the run.
 
+mod balancing;
 mod conditions;
 mod draw;
 mod lost_majorities;
@@ -16,6 +17,7 @@ use chronik_wire::level::Level;
 use serde::{Deserialize, Serialize};
 
 use crate::random::Random;
+pub use balancing::Balancing;
 
 /// The topic for which unclean elections are requested.
 pub(crate) const REBUILT_TOPIC: &str = "rebuilt";
@@ -95,6 +97,9 @@ pub struct ClusterPlan {
     /// The highest cluster level that the previous release supports, if it is not level 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_level: Option<u16>,
+    /// What the cluster balances by itself. If it is set, the schedule ends with a repair during throttled moves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub balancing: Option<Balancing>,
     /// Whether the read gate is disabled, so that replicas serve reads without confirming that they are up to
     /// date. This is a negative control: the checker must then find stale reads.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -468,6 +473,11 @@ pub enum FaultKind {
     },
     /// An operator tries to raise the cluster level until that succeeds.
     RaiseLevel,
+    /// An operator throttles the replication of all topics, and lifts the throttle when the fault ends.
+    Throttle {
+        /// The leader rate and the follower rate of every node.
+        bytes_per_second: u64,
+    },
 }
 
 /// The kind of operation that fails in a [`FaultKind::BadDisk`] fault.
@@ -561,6 +571,7 @@ impl FaultKind {
             FaultKind::Upgrade { .. } => "upgrade",
             FaultKind::RollBack { .. } => "rollback",
             FaultKind::RaiseLevel => "level raised",
+            FaultKind::Throttle { .. } => "replication throttle",
         }
     }
 }
@@ -570,10 +581,14 @@ impl Plan {
     pub fn draw(seed: u64, duration_ms: u64) -> Plan {
         let mut plan = Plan::draw_without_read_conditions(seed, duration_ms);
         reads::add_read_conditions(&mut plan, &mut Random::new(seed ^ 0x0072_6561_6473));
+        if Random::new(seed ^ 0x7468_726f_7474_6c65).chance(300) {
+            plan.add_balancing();
+        }
         plan
     }
 
-    /// Like [`Plan::draw`], but without wide readers, idle partitions, distance and weaker read consistency.
+    /// Like [`Plan::draw`], but without wide readers, idle partitions, distance, weaker read consistency and
+    /// balancing.
     pub fn draw_without_read_conditions(seed: u64, duration_ms: u64) -> Plan {
         draw::draw_plan(seed, duration_ms)
     }

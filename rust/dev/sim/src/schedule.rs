@@ -5,7 +5,7 @@
 //! 3. Recovery: all faults are healed. Clients must finish, nodes must restart, membership changes and
 //!    background work must complete, and the replicas must become identical.
 //! 4. Final reads: every healthy replica is read to its end. Among distant nodes, a consumer in each rack
-//!    must be served too.
+//!    must be served too. In a plan with balancing, a repair must then overtake throttled moves.
 //! 5. Checks: the history is validated, and the violations found by the auditor and the clients are
 //!    collected.
 //!
@@ -246,6 +246,13 @@ impl Schedule {
             self.findings.push(Finding::new("liveness", format!("60 s after the last fault, {text}")));
         }
         self.run_final_reads(topics);
+        let repaired = topics.iter().flat_map(Topic::topic_partitions).next();
+        if let Some(repaired) = repaired.filter(|_| self.simulation.plan.cluster.balancing.is_some())
+            && self.findings.is_empty()
+            && let Err(text) = self.simulation.repair_during_throttled_moves(repaired.partition_key())
+        {
+            self.findings.push(Finding::new("liveness", text));
+        }
     }
 
     /// Runs until `problem` returns `None`. Returns the problem that remains after [`BACKGROUND_US`].

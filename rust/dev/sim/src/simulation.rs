@@ -19,12 +19,14 @@ mod liveness;
 mod membership;
 mod node_disk;
 mod placement;
+mod repair_drill;
 mod report;
 mod server;
 mod servers;
 mod snapshots;
 #[cfg(test)]
 mod surviving_disks;
+mod throttles;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -166,8 +168,8 @@ impl Simulation {
         equality::describe_divergence(&self.servers)
     }
 
-    /// Describes background work that should have finished: an incomplete ISR, a compaction backlog or a
-    /// reassignment.
+    /// Describes background work that should have finished: an incomplete ISR, a compaction backlog, a
+    /// reassignment or balancing.
     pub(crate) fn describe_unfinished_work(&self) -> Option<String> {
         liveness::describe_unfinished_work(&self.servers, self.env.now_us())
     }

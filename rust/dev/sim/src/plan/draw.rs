@@ -86,6 +86,7 @@ fn draw_cluster(random: &mut Random) -> ClusterPlan {
         previous_release: false,
         previous_level: None,
         compacted: small_segments && segment_bytes.is_multiple_of(3),
+        balancing: None,
         gate_off: false,
     }
 }

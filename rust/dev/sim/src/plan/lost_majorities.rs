@@ -13,6 +13,7 @@ impl Plan {
             return false;
         }
         if !std::mem::replace(&mut self.workload.unclean_elections, true) {
+            self.cluster.balancing = None;
             self.faults.retain(|fault| is_compatible(&fault.kind));
             let mut random = Random::new(self.seed ^ 0x0075_6e63_6c65_616e);
             let mut at_ms = random.between(500, 2_000);
@@ -67,5 +68,6 @@ fn is_compatible(kind: &FaultKind) -> bool {
             | FaultKind::RemoveNode { .. }
             | FaultKind::RemoveWrongNode { .. }
             | FaultKind::Reassign { .. }
+            | FaultKind::Throttle { .. }
     )
 }

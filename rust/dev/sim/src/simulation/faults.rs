@@ -213,6 +213,9 @@ impl Simulation {
                 releases::install_release(servers, NodeId(*node), level)
             }
             FaultKind::RaiseLevel => changes.raise_cluster_level(),
+            FaultKind::Throttle { bytes_per_second } => {
+                changes.throttle(*bytes_per_second, env.now_us() + fault.for_ms * 1_000)
+            }
         }
     }
 
@@ -335,6 +338,7 @@ impl Simulation {
             | FaultKind::Transfer { .. }
             | FaultKind::AddNode
             | FaultKind::RaiseLevel
+            | FaultKind::Throttle { .. }
             | FaultKind::RemoveNode { .. }
             | FaultKind::Reassign { .. } => {}
         }

@@ -1,9 +1,11 @@
 //! Background work that must finish by itself once the faults are over, without any request from a client.
 
+use chronik_metadata::MetaImage;
 use chronik_wire::types::PartitionKey;
 
 use super::report::describe_replicas;
 use super::servers::Servers;
+use crate::plan::Balancing;
 
 /// Describes the first unfinished background work, if any.
 pub(super) fn describe_unfinished_work(servers: &Servers, now_us: u64) -> Option<String> {
@@ -20,7 +22,26 @@ pub(super) fn describe_unfinished_work(servers: &Servers, now_us: u64) -> Option
             return Some(format!("{key:?}: {text}; {}", describe_replicas(servers, key)));
         }
     }
-    None
+    describe_imbalance(servers, &image)
+}
+
+/// Describes what the balancing of the plan has left undone. A corrupt disk may prevent it.
+fn describe_imbalance(servers: &Servers, image: &MetaImage) -> Option<String> {
+    let balancing = servers.plan().balancing.filter(|_| !servers.is_any_disk_corrupt())?;
+    let mut partitions = image.topics().flat_map(|topic| topic.keyed_partitions());
+    if let Some((key, assignment)) =
+        partitions.find(|(key, found)| servers.leader(*key) != Some(found.designated))
+    {
+        let replicas = describe_replicas(servers, key);
+        return Some(format!(
+            "{key:?}: node {} has not taken back its leadership; {replicas}",
+            assignment.designated
+        ));
+    }
+    let counts: Vec<usize> = image.brokers.keys().map(|id| image.partitions_on_node(*id).count()).collect();
+    let spread = counts.iter().max()? - counts.iter().min()?;
+    (balancing == Balancing::LeadersAndReplicas && spread > 1)
+        .then(|| format!("the nodes have {counts:?} replicas"))
 }
 
 /// Describes a node whose Metadata responses omit a healthy replica from the ISR, if there is one.

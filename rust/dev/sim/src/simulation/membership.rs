@@ -1,5 +1,5 @@
 //! Drives membership changes as an administrator would: adding and removing nodes, reassigning partitions,
-//! readmitting wiped disks, repairing nodes and raising the cluster level.
+//! readmitting wiped disks, repairing nodes, setting throttles and raising the cluster level.
 //!
 //! Each change has a goal. The changes are polled periodically, and the next request of each is sent through
 //! a random node, and retried, until the goal is reached. For example, a node removal sends `DrainBroker`,
@@ -10,7 +10,7 @@ use std::rc::Rc;
 
 use chronik_broker::Broker;
 use chronik_metadata::command::{AlterReassignment, AlterReassignments, DrainBroker};
-use chronik_metadata::{Action, MetaImage};
+use chronik_metadata::{Action, Assignment, MetaImage};
 use chronik_wire::level::Level;
 use chronik_wire::types::{NodeId, PartitionKey};
 
@@ -18,6 +18,7 @@ use super::node_disk::Integrity;
 use super::report::describe_replicas;
 use super::server::Server;
 use super::servers::Servers;
+use super::throttles;
 use crate::coverage::CoverageCounters;
 use crate::engine::TaskOwner;
 use crate::environment::{Environment, Event};
@@ -32,6 +33,8 @@ const ATTEMPT_TIMEOUT_MS: u64 = 2_000;
 /// Time after a node's crash at which an operator removes another one, in microseconds. The crashed node's last
 /// delayed message has arrived by then. Until it has, a leader cannot distinguish that node from a live one.
 const WRONG_REMOVAL_DELAY_US: u64 = LATE_US_MAX + 500_000;
+/// Time after the end of a throttle in which a delayed request can still set it again, in microseconds.
+const THROTTLE_REQUEST_US_MAX: u64 = LATE_US_MAX + 5_000_000;
 /// Maximum number of nodes that are added to the initial ones.
 const ADDED_NODES_MAX: usize = 2;
 
@@ -55,6 +58,10 @@ enum ChangeGoal {
     Repaired(NodeId),
     /// Every running node is at the latest cluster level.
     LevelRaised,
+    /// All topics are throttled to this rate until this time, in simulated microseconds, and not afterwards.
+    Throttled(u64, u64),
+    /// The controller has responded to this action.
+    Submitted(Action),
 }
 
 impl ChangeGoal {
@@ -246,6 +253,15 @@ impl MembershipChanges {
         self.start_change(ChangeGoal::LevelRaised)
     }
 
+    pub(super) fn throttle(&mut self, bytes_per_second: u64, until_us: u64) -> bool {
+        self.start_change(ChangeGoal::Throttled(bytes_per_second, until_us))
+    }
+
+    /// Sends an action to the controller until it responds.
+    pub(super) fn submit(&mut self, action: Action) {
+        self.start_change(ChangeGoal::Submitted(action));
+    }
+
     /// Advances every change, drops the completed ones, and schedules the next poll.
     pub(super) fn poll(&mut self, servers: &mut Servers) {
         let Some(image) = servers.newest_image() else {
@@ -372,6 +388,24 @@ impl MembershipChanges {
                 }
             }
             ChangeGoal::Repaired(id) => return self.advance_repair(id, change, servers, image),
+            ChangeGoal::Submitted(_) if accepted || change.attempt.get() == AttemptState::Rejected => {
+                return false;
+            }
+            ChangeGoal::Submitted(action) => self.call_controller(&change.attempt, servers, |_| action),
+            ChangeGoal::Throttled(rate, until_us) => {
+                let (now_us, is_set) = (self.env.now_us(), throttles::is_set(image));
+                if is_set != (now_us < until_us) {
+                    self.call_controller(&change.attempt, servers, |_| match is_set {
+                        true => throttles::lift(),
+                        false => throttles::set_for_all_topics(rate),
+                    });
+                } else if is_set
+                    && image.topics().flat_map(|topic| &topic.partitions).any(Assignment::is_reassigning)
+                {
+                    self.coverage.record_rare_path("moves_throttled");
+                }
+                return is_set || now_us < until_us + THROTTLE_REQUEST_US_MAX;
+            }
             ChangeGoal::LevelRaised => {
                 let is_raised = |node: &Node| node.broker.node().membership.active_level() == Level::LATEST;
                 if image.level == Level::LATEST && servers.running().all(|(_, node)| is_raised(node)) {

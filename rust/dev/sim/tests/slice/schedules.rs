@@ -76,6 +76,19 @@ fn partitions_that_lose_their_majority_are_rebuilt() {
 
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
+fn clusters_balance_themselves_and_repairs_overtake_throttled_moves() {
+    let plans = (1..).map(|seed| Plan::draw_without_read_conditions(seed, DURATION_MS));
+    let mut paths = std::collections::BTreeSet::new();
+    for plan in plans.filter_map(|mut plan| plan.add_balancing().then_some(plan)).take(5) {
+        let outcome = run(&plan, OutputMode::Quiet);
+        assert!(outcome.findings.is_empty(), "{}", describe_findings(&outcome));
+        paths.extend(outcome.counters.into_keys());
+    }
+    assert!(paths.contains("moves_throttled") && paths.contains("repairs_overtook_moves"));
+}
+
+#[test]
+#[ignore = "long; `make test-extended` runs it"]
 fn regression_schedules_pass() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("regressions");
     let paths: Vec<_> = std::fs::read_dir(folder)
