@@ -48,12 +48,14 @@ pub(crate) struct Route {
     pub(crate) key: PartitionKey,
     pub(crate) leader: NodeId,
     pub(crate) follower: NodeId,
+    /// Whether the group has all its voters without this follower. Such a route yields its budget to the others.
+    pub(crate) is_move: bool,
 }
 
 impl ThrottleRules {
     /// Returns the limits that apply to a route, each with the node that it protects.
     fn rates_for(&self, route: Route) -> impl Iterator<Item = (NodeId, u64)> + use<> {
-        let Route { key, leader, follower } = route;
+        let Route { key, leader, follower, .. } = route;
         let limit = |topics: &BTreeMap<TopicId, ThrottledReplicas>, node, rate: Option<u64>| {
             topics.get(&key.topic)?.contains(key.partition, node).then_some((node, rate?))
         };
@@ -68,6 +70,9 @@ struct Bucket {
     /// In thousandths of a byte, so that frequent refills lose nothing to rounding.
     balance: i128,
     refilled_ms: u64,
+    /// Until when moves get no budget, because a repair has been waiting for it. The groups ask in a fixed order, so
+    /// the first move would otherwise take all of it.
+    held_for_repairs_until_ms: u64,
 }
 
 impl Bucket {
@@ -125,9 +130,17 @@ impl ReplicationThrottle {
     pub(crate) fn has_budget(&self, route: Route, now_ms: u64) -> bool {
         let ThrottleState { rules, buckets } = &mut *self.state.lock();
         rules.rates_for(route).all(|(node, rate)| {
-            let bucket = buckets.entry(node).or_insert(Bucket { balance: 0, refilled_ms: now_ms });
+            let bucket = buckets.entry(node).or_insert(Bucket {
+                balance: 0,
+                refilled_ms: now_ms,
+                held_for_repairs_until_ms: 0,
+            });
             bucket.refill(rate, now_ms);
-            bucket.balance > 0
+            if !route.is_move && bucket.balance <= 0 {
+                // The repair asks again on its next tick, and no budget is lost within this time.
+                bucket.held_for_repairs_until_ms = now_ms + limits::THROTTLE_BURST_MS;
+            }
+            bucket.balance > 0 && (!route.is_move || now_ms >= bucket.held_for_repairs_until_ms)
         })
     }
 

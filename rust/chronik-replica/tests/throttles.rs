@@ -233,3 +233,38 @@ fn repairs_and_unthrottled_moves_overtake_throttled_moves() {
         );
     }
 }
+
+#[test]
+fn a_throttled_repair_gets_the_rate_before_the_moves() {
+    for (repaired, moved) in [(0, 1..4), (3, 0..3)] {
+        let mut world = World::new(2);
+        world.initial_members = 1;
+        throttle_leader(&mut world, RATE);
+        for number in 0..4 {
+            world.open_replica(NodeId(1), key(number), TopicSettings::default());
+            world.tick_until("node 1 leads", |world| world.established_leader(key(number)).is_some());
+            for _ in 0..RECORDS {
+                let record = batch(&[&"x".repeat(RECORD_BYTES)]);
+                let mut response = world.host(1).append(key(number), record, Acks::All, u64::MAX);
+                world.wait_for_response(&mut response).unwrap();
+            }
+            create_new_member(&mut world, number);
+        }
+        moved.clone().for_each(|number| world.host(1).set_target_members(key(number), voters(&[(2, 1)])));
+        world.run_ticks(20);
+        world.host(1).set_target_members(key(repaired), voters(&[(1, 0), (2, 1)]));
+        let has_copied = |world: &mut World, number| {
+            world.host(2).replica(key(number)).unwrap().high_watermark() == Offset(RECORDS)
+        };
+        // One partition takes four seconds at the full rate.
+        let started_ms = world.now_ms;
+        while !has_copied(&mut world, repaired) {
+            assert!(world.now_ms < started_ms + 5_000, "the repair of group {repaired} waits for the moves");
+            world.tick();
+        }
+        while !moved.clone().all(|number| has_copied(&mut world, number)) {
+            assert!(world.now_ms < started_ms + 20_000, "the moves do not resume");
+            world.tick();
+        }
+    }
+}

@@ -152,6 +152,12 @@ impl Reassignment {
         self.target.is_empty() || self.target.iter().any(|target| target.is_voter && raft_id(target.id) == id)
     }
 
+    /// Whether the group has fewer voters than its target. A move adds its member before it removes one, whereas a
+    /// replacement removes the lost member first.
+    pub(super) fn is_repairing(&self, member: &RaftMember) -> bool {
+        member.members().voters().len() < self.target.iter().filter(|target| target.is_voter).count()
+    }
+
     fn choose_next_step(
         &mut self,
         member: &RaftMember,
@@ -165,10 +171,10 @@ impl Reassignment {
             self.target.iter().any(|target| target.id.node == node && !members.is_voter(raft_id(target.id)))
         };
         queues.new_member_slots.release_except(key, is_catching_up);
-        let is_throttled = |follower| env.throttle.covers(Route { key, leader: member.node(), follower });
+        let is_repair = self.is_repairing(member);
+        let route = |follower| Route { key, leader: member.node(), follower, is_move: !is_repair };
+        let is_throttled = |follower| env.throttle.covers(route(follower));
         queues.new_member_slots.update_lanes(key, is_throttled);
-        // A move adds its member before it removes one, whereas a replacement removes the lost member first.
-        let is_repair = members.voters().len() < self.target.iter().filter(|target| target.is_voter).count();
 
         let waited_ms = now_ms - *self.progress.since_ms.get_or_insert(now_ms);
         let within_ms = waited_ms.checked_sub(1).map(|ms| ms.min(queues.unresponsive_timeout_ms(env)));

@@ -18,7 +18,7 @@ impl Replica {
     /// Updates the set of throttled followers from the throttle's rules and the ISR.
     pub(super) fn select_throttled_followers(&mut self, env: &Environment, queues: &WorkQueues) {
         if !env.throttle.is_active() || !self.member.is_leader() {
-            return self.member.set_throttled_followers(&[], env);
+            return self.member.set_throttled_followers(&[], false, env);
         }
         let Replica { member, followers, settings, .. } = &*self;
         let (isr, lag_max_ms) = (&followers.isr, settings.replica_lag_max_ms);
@@ -34,7 +34,8 @@ impl Replica {
             !is_needed && !isr.contains(*node, lag_max_ms, env.now_ms)
         };
         let candidates: SmallVec<[NodeId; 4]> = member.other_members().filter(may_throttle).collect();
-        self.member.set_throttled_followers(&candidates, env);
+        let is_repairing = self.reassignment.is_repairing(&self.member);
+        self.member.set_throttled_followers(&candidates, is_repairing, env);
     }
 
     /// Sends what the throttle has delayed, as far as its budget allows. Called on every tick of a leader.

@@ -41,13 +41,19 @@ enum NextAppend {
 impl RaftMember {
     /// Throttles those of `candidates` that a throttle covers, and no other followers. A follower that is no
     /// longer throttled resumes with its next heartbeat response (see `flow_control`).
-    pub(in crate::replica) fn set_throttled_followers(&mut self, candidates: &[NodeId], env: &Environment) {
+    pub(in crate::replica) fn set_throttled_followers(
+        &mut self,
+        candidates: &[NodeId],
+        is_repairing: bool,
+        env: &Environment,
+    ) {
         let mut before = std::mem::take(&mut self.throttled);
         for &follower in candidates {
-            let route = Route { key: self.key, leader: self.node, follower };
+            let is_move = !is_repairing && !self.is_voter(follower);
+            let route = Route { key: self.key, leader: self.node, follower, is_move };
             let Some(chunk_bytes) = env.throttle.chunk_bytes(route) else { continue };
             self.throttled.push(match before.iter().position(|known| known.route.follower == follower) {
-                Some(position) => ThrottledFollower { chunk_bytes, ..before.swap_remove(position) },
+                Some(position) => ThrottledFollower { route, chunk_bytes, ..before.swap_remove(position) },
                 None => ThrottledFollower {
                     route,
                     chunk_bytes,
