@@ -145,11 +145,14 @@ def test_each_partition_comes_from_its_best_surviving_replica(processes, tmp_pat
     copy, foreign = shutil.copytree(two, tmp_path / "copy"), tmp_path / "foreign"
     with serve(foreign):
         pass
+    interrupted = shutil.copytree(three, tmp_path / "interrupted")
+    (interrupted / "node/recovering").touch()
     before = tree(one), tree(two)
     for sources, message in [
         ([two, two], "pass each disk only once"),
         ([two, copy], "or a copy of it"),
         ([one], "pass each disk only once"),
+        ([interrupted], "an interrupted recovery has changed the directory"),
         ([foreign], "belongs to cluster"),
         ([tmp_path / "missing"], "holds no data of a cluster"),
     ]:
