@@ -63,6 +63,22 @@ impl FrozenLog {
         Err(DiskError::from_io("capture", Path::new(dir), cause).into())
     }
 
+    /// Like [`capture`](Self::capture), for files that no longer change.
+    ///
+    /// # Errors
+    /// The state file cannot be read.
+    pub fn from_files(
+        dir: &str,
+        files: impl IntoIterator<Item = (String, Arc<dyn DiskFile>)>,
+        bytes_read: &Arc<AtomicU64>,
+    ) -> Result<FrozenLog, LogError> {
+        let frozen =
+            FrozenLog { dir: dir.to_owned(), files: Mutex::default(), bytes_read: Arc::clone(bytes_read) };
+        files.into_iter().for_each(|(name, file)| frozen.add_file(&name, file));
+        frozen.copy_state_file()?;
+        Ok(frozen)
+    }
+
     /// Returns the name and content of each file that the log needs.
     pub fn files(&self) -> Vec<(String, Arc<dyn DiskFile>)> {
         let mut files = self.files.lock().clone();
@@ -72,12 +88,8 @@ impl FrozenLog {
 
     /// Opens each file before those that it refers to. Returns false if a segment or compacted file is missing.
     fn open_files(&self, disk: &dyn Disk) -> Result<bool, LogError> {
-        // The state file is copied, because the node overwrites it in place.
-        if self.open_file(disk, STATE_FILE)? {
-            let file = self.open(&self.dir, STATE_FILE)?;
-            let length = file.len().min(RECORD_END) as usize;
-            self.create_or_replace(&self.dir, STATE_FILE)?.write_at(0, &file.read_at(0, length, length)?)?;
-        }
+        self.open_file(disk, STATE_FILE)?;
+        self.copy_state_file()?;
         self.open_file(disk, MANIFEST_FILE)?;
         let (state, manifest) = read_layout(self, &self.dir);
         // A listing can miss a segment that is created meanwhile and still show its successor. A second listing has
@@ -102,10 +114,21 @@ impl FrozenLog {
 
     /// Adds a file to the view. Returns false if it does not exist.
     fn open_file(&self, disk: &dyn Disk, name: &str) -> Result<bool, DiskError> {
-        let file = match disk.open(&self.dir, name) {
+        match disk.open(&self.dir, name) {
             Err(DiskError::NotFound { .. }) => return Ok(false),
-            opened => opened?,
-        };
+            opened => self.add_file(name, opened?),
+        }
+        Ok(true)
+    }
+
+    /// Moves the state file to memory, because a node overwrites it in place, and so does opening the log.
+    fn copy_state_file(&self) -> Result<(), DiskError> {
+        let Ok(file) = self.open(&self.dir, STATE_FILE) else { return Ok(()) };
+        let length = file.len().min(RECORD_END) as usize;
+        self.create_or_replace(&self.dir, STATE_FILE)?.write_at(0, &file.read_at(0, length, length)?)
+    }
+
+    fn add_file(&self, name: &str, file: Arc<dyn DiskFile>) {
         let frozen = FrozenFile {
             path: format!("{}/{name}", self.dir),
             length: file.len().into(),
@@ -113,7 +136,6 @@ impl FrozenLog {
             bytes_read: Arc::clone(&self.bytes_read),
         };
         self.files.lock().insert(name.to_owned(), Arc::new(frozen));
-        Ok(true)
     }
 
     /// Whether the real log has only grown since its state and manifest were captured.

@@ -36,7 +36,8 @@
 //! - *Scrubbing*: [`begin_scrub`](PartitionLog::begin_scrub) returns a job that verifies one of the
 //!   [`scrub_files`](PartitionLog::scrub_files) again.
 //! - *Inspection*: [`inspect`] reads the files of a log without opening it, even while a node is using them.
-//! - *Copying*: a [`FrozenLog`] keeps the files of a running log as they were at one moment.
+//! - *Copying*: [`pin`](PartitionLog::pin) keeps the committed part of a running log for a backup. A [`FrozenLog`]
+//!   verifies files without changing them.
 //!
 //! # On disk
 //! Each partition has a directory with these files:
@@ -120,7 +121,9 @@ pub use history::{DiskEpoch, DiskHistory, Lineage};
 pub use identity::{
     InitialMembers, NodeIdentity, StoredLevels, read_identity, read_levels, read_owner, verify_identity,
 };
-pub use log::{CorruptPart, EntryAddress, FoundBatch, PartitionLog, ReadResult, RecoveryReport, Salvage};
+pub use log::{
+    CorruptPart, EntryAddress, FoundBatch, PartitionLog, PinnedLog, ReadResult, RecoveryReport, Salvage,
+};
 pub use position::{Index, Term};
 pub use registry::{ReplicaId, ReplicaRegistry};
 pub use scrub_job::{ScrubFile, ScrubJob, ScrubStep};
@@ -132,6 +135,6 @@ pub use set_aside::{
 };
 pub use snapshot::Snapshot;
 pub use snapshot_job::{SnapshotJob, SnapshotJobReport};
-pub use state::{HardState, lacks_last_segment_record};
+pub use state::{HardState, STATE_FILE, lacks_last_segment_record};
 pub use sync::{SyncBatch, SyncDone};
 pub use terms::EpochEnd;

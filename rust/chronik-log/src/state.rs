@@ -16,6 +16,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use chronik_wire::crc::crc32c;
 use chronik_wire::types::Offset;
 
@@ -37,7 +38,7 @@ pub struct HardState {
 }
 
 /// Name of the state file in a partition's directory.
-pub(crate) const STATE_FILE: &str = "state";
+pub const STATE_FILE: &str = "state";
 
 const SLOT_BYTES: usize = 72;
 /// Position of the first byte of a slot that its CRC covers.
@@ -76,6 +77,11 @@ impl LogState {
     /// Whether the segment with this generation and first index belongs to the log.
     pub(crate) fn has_segment(&self, generation: u64, first_index: Index) -> bool {
         generation == self.generation && first_index >= self.first_index
+    }
+
+    /// Returns the content of a state file that has only this state.
+    pub(crate) fn to_file(self) -> Bytes {
+        Bytes::copy_from_slice(&self.encode(0, 1))
     }
 
     fn encode(&self, slot: usize, sequence: u64) -> [u8; SLOT_BYTES] {

@@ -19,11 +19,12 @@ use parking_lot::{Mutex, MutexGuard};
 use super::directory_syncs::DirectorySyncer;
 use super::non_blocking::{self, ColdBytes};
 use super::open_files::Descriptor;
+use super::pins::Pins;
 use super::read_only::ReadOnlyDisk;
 use super::reading::{list_directories, list_names, read_file};
 use super::removal::{BackgroundRemover, is_pending_removal};
 use super::reserve::DiskReserve;
-use super::{Disk, DiskError, DiskFile, LinkState, platform, sharing};
+use super::{Disk, DiskError, DiskFile, LinkState, PinnedFile, platform, sharing};
 use crate::limits::LINK_CHECK_INTERVAL_MS;
 
 /// A data directory on the file system, with one subdirectory per partition.
@@ -33,6 +34,7 @@ pub struct FileDisk {
     /// Newly created directories whose entry in the root directory is not yet durable.
     unsynced_dirs: Mutex<BTreeSet<String>>,
     remover: BackgroundRemover,
+    pins: Pins,
     reserve: DiskReserve,
     directory_syncer: DirectorySyncer,
 }
@@ -48,6 +50,7 @@ impl FileDisk {
             root: root.to_path_buf(),
             unsynced_dirs: Mutex::default(),
             remover: BackgroundRemover::default(),
+            pins: Pins::open(root)?,
             reserve: DiskReserve::in_dir(root),
             directory_syncer: DirectorySyncer::open(root)?,
         };
@@ -105,6 +108,7 @@ impl Disk for FileDisk {
 
     fn remove_dirs(&self, dirs: &[String]) -> Result<(), DiskError> {
         let paths: Vec<PathBuf> = dirs.iter().map(|dir| self.root.join(dir)).collect();
+        paths.iter().for_each(|path| self.pins.keep(path));
         let (renamed, failure) = self.remover.remove_dirs(&paths);
         self.directory_syncer.sync(&self.root)?;
         renamed.into_iter().for_each(|path| self.remover.enqueue_dir(path));
@@ -122,19 +126,25 @@ impl Disk for FileDisk {
         self.open_path(OpenOptions::new().read(true).write(true), self.root.join(dir).join(name))
     }
 
+    fn pin(&self, dir: &str, name: &str) -> PinnedFile {
+        self.pins.pin(self.root.join(dir).join(name))
+    }
+
     fn uncached_view(&self) -> Option<Arc<dyn Disk>> {
         Some(Arc::new(ReadOnlyDisk::uncached(&self.root)))
     }
 
     fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError> {
         let path = self.root.join(dir).join(name);
+        self.pins.keep(&path);
         self.remover.remove_file(&path).map_err(|source| DiskError::from_io("remove", &path, source))
     }
 
     fn rename(&self, dir: &str, from: &str, to: &str) -> Result<(), DiskError> {
-        let path = self.root.join(dir).join(from);
-        platform::rename(&path, &self.root.join(dir).join(to))
-            .map_err(|source| DiskError::from_io("rename", &path, source))
+        let (path, target) = (self.root.join(dir).join(from), self.root.join(dir).join(to));
+        self.pins.keep(&path);
+        self.pins.keep(&target);
+        platform::rename(&path, &target).map_err(|source| DiskError::from_io("rename", &path, source))
     }
 
     fn sync_dir(&self, dir: &str) -> Result<(), DiskError> {

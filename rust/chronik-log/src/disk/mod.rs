@@ -21,6 +21,8 @@ mod non_blocking;
 #[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod open_files;
 #[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
+mod pins;
+#[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod platform;
 #[allow(clippy::disallowed_methods, reason = "this module performs file I/O")]
 mod read_only;
@@ -140,6 +142,9 @@ pub trait AppendJournal {
 /// A call that blocks until queued appends are durable.
 pub type PendingCommit = Box<dyn FnOnce() -> Result<(), DiskError> + Send + Sync>;
 
+/// A call that opens a [pinned](Disk::pin) file for reading.
+pub type PinnedFile = Arc<dyn Fn() -> Result<Arc<dyn DiskFile>, DiskError> + Send + Sync>;
+
 /// A set of directories, one per partition, that contain named files.
 pub trait Disk: Send + Sync + fmt::Debug {
     /// Returns the sorted names of all directories.
@@ -175,6 +180,16 @@ pub trait Disk: Send + Sync + fmt::Debug {
 
     /// Opens an existing file.
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError>;
+
+    /// Keeps a file readable until the result is dropped, even if the file is removed or replaced meanwhile. Errors
+    /// are reported when the file is opened.
+    fn pin(&self, dir: &str, name: &str) -> PinnedFile {
+        let (file, path) = (self.open(dir, name).map_err(|error| error.to_string()), format!("{dir}/{name}"));
+        Arc::new(move || {
+            file.clone()
+                .map_err(|cause| DiskError::from_io("pin", path.as_ref(), std::io::Error::other(cause)))
+        })
+    }
 
     /// Returns a read-only view whose reads bypass the page cache, or `None` if the disk has no such cache.
     fn uncached_view(&self) -> Option<Arc<dyn Disk>> {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::open_files::retry_if_out_of_descriptors;
 use super::reading::{list_directories, list_names, read_file};
 use super::{Disk, DiskError, DiskFile, uncached};
 
@@ -25,7 +26,7 @@ impl ReadOnlyDisk {
     }
 
     /// Creates a view whose reads bypass the page cache. Each read opens its file by name.
-    pub(super) fn uncached(root: &Path) -> ReadOnlyDisk {
+    pub fn uncached(root: &Path) -> ReadOnlyDisk {
         ReadOnlyDisk { bypasses_cache: true, ..ReadOnlyDisk::new(root) }
     }
 
@@ -56,10 +57,8 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
-        let path = self.root.join(dir).join(name);
-        let file = File::open(&path).map_err(|source| DiskError::from_io("open", &path, source))?;
-        let length = file.metadata().map_err(|source| DiskError::from_io("inspect", &path, source))?.len();
-        Ok(Arc::new(ReadOnlyFile { file: (!self.bypasses_cache).then_some(file), path, length }))
+        let opened = ReadOnlyFile::open(&self.root.join(dir).join(name))?;
+        Ok(Arc::new(if self.bypasses_cache { ReadOnlyFile { file: None, ..opened } } else { opened }))
     }
 
     fn remove(&self, dir: &str, name: &str) -> Result<(), DiskError> {
@@ -86,6 +85,20 @@ struct ReadOnlyFile {
     file: Option<File>,
     path: PathBuf,
     length: u64,
+}
+
+impl ReadOnlyFile {
+    fn open(path: &Path) -> Result<ReadOnlyFile, DiskError> {
+        let file = retry_if_out_of_descriptors(|| File::open(path));
+        let file = file.map_err(|source| DiskError::from_io("open", path, source))?;
+        let length = file.metadata().map_err(|source| DiskError::from_io("inspect", path, source))?.len();
+        Ok(ReadOnlyFile { file: Some(file), path: path.to_path_buf(), length })
+    }
+}
+
+/// Opens a file, which stays readable after it has lost its name.
+pub(super) fn open_read_only(path: &Path) -> Result<Arc<dyn DiskFile>, DiskError> {
+    Ok(Arc::new(ReadOnlyFile::open(path)?))
 }
 
 impl DiskFile for ReadOnlyFile {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Journal, JournalConfig};
-use crate::disk::{AppendJournal, Disk, DiskError, DiskFile};
+use crate::disk::{AppendJournal, Disk, DiskError, DiskFile, PinnedFile};
 
 /// A disk whose logs share a [`Journal`]. Its disk reserve excludes the part that is kept for a replay.
 #[derive(Debug)]
@@ -69,6 +69,10 @@ impl Disk for JournaledDisk {
 
     fn open(&self, dir: &str, name: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         self.inner.open(dir, name)
+    }
+
+    fn pin(&self, dir: &str, name: &str) -> PinnedFile {
+        self.inner.pin(dir, name)
     }
 
     fn uncached_view(&self) -> Option<Arc<dyn Disk>> {

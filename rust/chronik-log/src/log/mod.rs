@@ -19,6 +19,7 @@ mod install;
 mod invariants;
 mod kafka_read;
 mod leftovers;
+mod pin;
 mod raft_read;
 mod read;
 mod recovery;
@@ -51,6 +52,7 @@ use crate::tail::TailCache;
 use crate::terms::TermTable;
 
 pub use kafka_read::{FoundBatch, ReadResult};
+pub use pin::PinnedLog;
 pub use recovery_report::RecoveryReport;
 pub use repair::{CorruptPart, EntryAddress};
 pub use salvage::Salvage;
