@@ -109,6 +109,8 @@ mutants: check-tools ## check that every mutant (injected bug) is detected and t
 	$(CARGO) test --locked --quiet --target-dir target/mutants -p chronik-log -p chronik-replica -p chronik-coordinator \
 	  -p chronik-broker --features chronik-log/mutants,chronik-replica/mutants,chronik-coordinator/mutants,chronik-broker/mutants \
 	  scenarios_kill_their_mutants
+	$(CARGO) test --locked --quiet --profile sim --target-dir target/mutants -p chronik-sim --features mutants \
+	  --test slice scenarios_kill_their_mutants
 	$(SIM) --features mutants --target-dir target/mutants -- mutants $(MUTANTS_ARGS)
 
 .PHONY: model

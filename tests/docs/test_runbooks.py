@@ -270,8 +270,8 @@ def test_recover_from_several_disks(operator):
 
 @LONG
 def test_back_up_and_restore(operator):
-    operator.follow("Back up a node")
-    operator.check_output("Back up a node")
+    operator.follow("Make a backup")
+    operator.check_output("Make a backup")
     operator.destroy(1, 2, 3)
     operator.follow("Restore a backup")
     operator.follow("Start the new cluster")

@@ -2,26 +2,29 @@
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import re
 import shutil
 import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime
 
 import pytest
 from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 
 import chronik
 from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.backups import (
+    SETTINGS,
     TIMEOUT,
+    Endpoints,
     command,
     committed_offset,
     consumer,
     corrupt_record,
-    read,
     serve,
     transactional_producer,
     tree,
@@ -31,7 +34,7 @@ from tests.support.cli import run, wait_for_text
 from tests.support.platforms import IS_WINDOWS
 from tests.support.ports import free_ports
 from tests.support.registry import Registry, record
-from tests.support.servers import SERVER
+from tests.support.servers import SERVER, server_cluster, set_flags, single_server
 from tests.support.tiers import slow
 from tests.tools.stored_data import DATA_DIR, read_contents, read_users_acls_and_quotas, unpack
 
@@ -39,7 +42,9 @@ from tests.tools.stored_data import DATA_DIR, read_contents, read_users_acls_and
 SAMPLE = DATA_DIR / "backups" / "version-1.backup"
 ENTRY_MAGIC = bytes.fromhex("c40e1fe7")
 FOREVER = {"retention.ms": "-1", "segment.ms": str(10**15)}
-takes_backups = slow("each backup waits a second for replication")
+SECRET = "a-secret-that-only-these-tests-use"
+PURGED_RECORDS = 20_000
+takes_backups = slow("starts several servers")
 
 
 def fill(server):
@@ -139,9 +144,13 @@ def test_backup_of_a_replacement_replica_is_incomplete_until_it_votes(tmp_path):
         node.wipe()
         node.restart()
         wait_for(lambda: any(b"first" in path.read_bytes() for path in data.glob("*/*.log")), TIMEOUT)
-        assert "no complete replica" in command(data, "backup", tmp_path / "early", code=1)
+        assert "has no backup endpoint" in command(data, "backup", tmp_path / "running", code=1)
+        node.stop()
+        early = shutil.copytree(data, tmp_path / "copy", ignore=shutil.ignore_patterns("lock"))
+        assert "no complete replica" in command(early, "backup", tmp_path / "early", code=1)
+        node.restart()
         node.readmit()
-        command(data, "backup", tmp_path / "late")
+    assert "only what this node had received" in command(data, "backup", tmp_path / "late")
     # Without its promotion, which is in its log, the new replica could still be copying.
     for segment in data.glob("*/*.log"):
         if b"first" in segment.read_bytes():
@@ -151,7 +160,43 @@ def test_backup_of_a_replacement_replica_is_incomplete_until_it_votes(tmp_path):
     assert "no complete replica" in command(data, "backup", tmp_path / "empty", code=1)
 
 
-def write_transactions(server, done, stop):
+def cluster_of(folder, size, **settings):
+    """Prepares servers that authenticate each other. Topics have three replicas."""
+    ports = {id: dict(zip(("kafka", "raft", "registry"), free_ports(3), strict=True)) for id in range(1, size + 1)}
+    config = {**SETTINGS, "chronik.raft.secret": SECRET, "default.replication.factor": 3, **settings}
+    servers = server_cluster(folder, ports=ports)
+    for server in servers.values():
+        server.command += [f"--schema-registry={server.ports['registry']}", *set_flags(config)]
+    return servers
+
+
+def create_on(server, topic, replicas, **config):
+    new = {"name": topic, "num_partitions": -1, "replication_factor": -1}
+    new |= {"assignments": [{"partition_index": 0, "broker_ids": replicas}]}
+    new |= {"configs": [{"name": name, "value": value} for name, value in config.items()]}
+    with Connection(server.address, timeout=TIMEOUT) as connection:
+        assert connection.ask("CreateTopics", 4, topics=[new], timeout_ms=30_000)["topics"][0]["error_code"] == 0
+
+
+def produce(server, topic, *records):
+    errors = []
+    with Producer({"bootstrap.servers": server.address, "enable.idempotence": True}) as producer:
+        for value in records:
+            producer.produce(topic, value, partition=0, on_delivery=lambda error, _: errors.append(error))
+        producer.flush(TIMEOUT)
+    assert errors == [None] * len(records)
+
+
+@contextlib.contextmanager
+def restored(file):
+    """Restores a backup next to its file, and runs the new cluster."""
+    data = file.with_suffix(".restored")
+    node = re.search(r"Start it with node id (\d+)", command(data, "restore", file))[1]
+    with serve(data, f"--node-id={node}") as server:
+        yield server
+
+
+def run_transactions(server, done, stop):
     """Transaction n writes n to each topic and commits the offset n. Its schema is registered first."""
     producer, registry = transactional_producer(server.address), Registry.of(server)
     with consumer(server.address) as reader:
@@ -166,34 +211,209 @@ def write_transactions(server, done, stop):
             done.append(number)
 
 
-@takes_backups
-def test_backup_is_consistent_under_transactions_retention_and_compaction(tmp_path):
-    old, new, file = tmp_path / "old", tmp_path / "new", tmp_path / "backup"
-    done, stop = [], threading.Event()
-    with serve(old) as server, Connection(server.address, timeout=TIMEOUT) as connection, ThreadPoolExecutor() as pool:
-        connection.create_topic("left")
-        connection.create_topic("right")
-        connection.create_topic("expiring", config={"segment.ms": "50", "retention.ms": "200"})
-        compaction = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "min.compaction.lag.ms": "700"}
-        connection.create_topic("compacted", config={"segment.ms": "50", **compaction})
-        writer = pool.submit(write_transactions, server, done, stop)
+def move_and_purge(server, stop):
+    """Moves record n from one topic to another, without a transaction."""
+    admin = AdminClient({"bootstrap.servers": server.address})
+    with Producer({"bootstrap.servers": server.address, "linger.ms": 0}) as producer:
+        for number in itertools.takewhile(lambda _: not stop.is_set(), range(PURGED_RECORDS)):
+            producer.produce("moved", str(number))
+            producer.flush(TIMEOUT)
+            for purge in admin.delete_records([TopicPartition("purged", 0, number + 1)]).values():
+                purge.result(TIMEOUT)
+
+
+def create_and_delete_topics(server, stop):
+    with Connection(server.address, timeout=TIMEOUT) as connection:
+        while not stop.is_set():
+            connection.create_topic("temporary", partitions=3, timeout_ms=30_000)
+            connection.delete_topic("temporary", timeout_ms=30_000)
+
+
+@pytest.mark.extended(reason="runs five servers under load, and restores several backups")
+def test_five_nodes_under_transactions_purges_compaction_and_topic_changes_give_consistent_backups(tmp_path):
+    done, stop, acknowledged = [], threading.Event(), {}
+    with cluster_of(tmp_path, 5) as servers, ThreadPoolExecutor() as pool:
+        first = servers[1]
+        endpoints = Endpoints(first.address, f"http://127.0.0.1:{first.ports['registry']}")
+        compaction = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": "50"}
+        for topic, replicas, config in [
+            ("left", [1, 2, 3], {}),
+            ("right", [4, 5, 2], {}),
+            ("purged", [5, 4, 3], {}),
+            ("moved", [2, 1, 5], {}),
+            ("compacted", [3, 4, 5], compaction),
+            ("expiring", [4, 1, 2], {"segment.ms": "50", "retention.ms": "200"}),
+        ]:
+            create_on(first, topic, replicas, **config)
+        produce(first, "purged", *map(str, range(PURGED_RECORDS)))
+        clients = [pool.submit(run_transactions, endpoints, done, stop)]
+        clients += [pool.submit(client, first, stop) for client in (move_and_purge, create_and_delete_topics)]
+        # The first commands go through a node, and the last connects to the peer listeners from elsewhere.
+        remote = ["--node-id=9", f"--join=127.0.0.1:{servers[3].ports['raft']}", f"--set=chronik.raft.secret={SECRET}"]
         try:
-            wait_for(lambda: any(old.glob("*/compacted")) and connection.list_offsets("expiring", -2).offset, TIMEOUT)
-            acknowledged = len(done)
-            instant = re.search(r"as of (\S+)Z", command(old, "backup", file))[1]
+            wait_for(lambda: len(done) > 10 and any(servers[3].data.glob("*/compacted")), TIMEOUT)
+            for data, *flags in ([first.data], [servers[5].data], [tmp_path / "none", *remote]):
+                file = tmp_path / f"backup-{data.name}"
+                acknowledged[file] = len(done)
+                command(data, "backup", file, *flags)
         finally:
             stop.set()
-            writer.result()
-    command(new, "restore", file)
-    with serve(new) as server:
-        count = committed_offset(server.address, "left")
-        assert count >= acknowledged
-        expected = [b"%d" % number for number in range(1, count + 1)]
-        assert values(server.address, "left") == values(server.address, "right") == expected
-        assert values(server.address, "compacted")[-3:] == expected[-3:]
-        assert f"subject-{count}" in Registry.of(server).get("/subjects")
-        _, produced_ms = read(server.address, "left")[-1].timestamp()
-        assert produced_ms <= round(datetime.fromisoformat(f"{instant}+00:00").timestamp() * 1000)
+            for client in clients:
+                client.result()
+    for file, count_min in acknowledged.items():
+        with restored(file) as server:
+            count = committed_offset(server.address, "left")
+            assert count >= count_min
+            expected = [b"%d" % number for number in range(1, count + 1)]
+            assert values(server.address, "left") == values(server.address, "right") == expected
+            assert values(server.address, "compacted")[-3:] == expected[-3:]
+            assert f"subject-{count}" in Registry.of(server).get("/subjects")
+            moved, left = values(server.address, "moved"), values(server.address, "purged")
+            assert len(left) < PURGED_RECORDS == len({*moved, *left})
+
+
+@takes_backups
+def test_node_that_is_stopped_or_behind_gives_a_complete_backup(tmp_path):
+    records = [bytes(100_000)] * 50
+    with cluster_of(tmp_path, 3, **{"replica.lag.time.max.ms": 1000}) as servers:
+        create_on(servers[1], "orders", [3, 1, 2], **{"leader.replication.throttled.replicas": "*"})
+        run(servers[1].address, "configs set --cluster leader.replication.throttled.rate=1000")
+        behind = servers[3]
+        behind.terminate()
+        produce(servers[1], "orders", *records)
+        assert "secret or certificate" in command(behind.data, "backup", tmp_path / "stopped", code=1)
+        command(behind.data, "backup", tmp_path / "stopped", f"--set=chronik.raft.secret={SECRET}")
+        behind.spawn()
+        wait_for(lambda: behind.metadata() and (behind.data / "backup.endpoint").exists(), TIMEOUT)
+        command(behind.data, "backup", tmp_path / "behind")
+        assert sum(path.stat().st_size for path in behind.data.glob("*/*.log")) < len(b"".join(records))
+    for name in ("stopped", "behind"):
+        with restored(tmp_path / name) as server:
+            assert values(server.address, "orders") == records
+
+
+@takes_backups
+def test_unavailable_partition_or_majority_fails_the_backup_and_the_remedies_work(tmp_path):
+    with cluster_of(tmp_path, 3) as servers:
+        data = servers[1].data
+        for topic, replicas in [("orders", [3, 2, 1]), ("alone", [3])]:
+            create_on(servers[1], topic, replicas)
+            produce(servers[1], topic, b"first")
+        servers[3].kill()
+        error = command(data, "backup", tmp_path / "failed", code=1)
+        assert re.search(r"1 of 2 partitions .* alone-0 \(node 3: cannot connect .* pass --allow-incomplete", error)
+        command(data, "backup", tmp_path / "partial", "--allow-incomplete")
+        servers[2].kill()
+        assert "or stop all nodes" in command(data, "backup", tmp_path / "minority", "--allow-incomplete", code=1)
+        servers[1].kill()
+        command(data, "backup", tmp_path / "minority", "--allow-incomplete")
+        servers.start()
+        command(data, "backup", tmp_path / "complete")
+    for name, alone in [("partial", []), ("complete", [b"first"])]:
+        with restored(tmp_path / name) as server:
+            assert (values(server.address, "orders"), values(server.address, "alone")) == ([b"first"], alone)
+
+
+@takes_backups
+def test_corrupt_replicas_are_taken_from_the_last_intact_one(tmp_path):
+    with cluster_of(tmp_path, 3) as servers:
+        create_on(servers[1], "orders", [1, 2, 3])
+        produce(servers[1], "orders", b"first")
+        for data in (servers[1].data, servers[2].data):
+            wait_for(lambda data=data: any(b"first" in path.read_bytes() for path in data.glob("*/*.log")), TIMEOUT)
+            corrupt_in_place(data, b"first")
+        command(servers[1].data, "backup", tmp_path / "backup")
+    with restored(tmp_path / "backup") as server:
+        assert values(server.address, "orders") == [b"first"]
+
+
+def corrupt_in_place(data, text):
+    """Changes `text` in the one segment that has it, to which a node may be appending."""
+    (segment,) = (path for path in data.glob("*/*.log") if text in path.read_bytes())
+    with segment.open("r+b") as file:
+        file.seek(segment.read_bytes().index(text))
+        file.write(text.upper())
+
+
+@takes_backups
+def test_single_node_with_corrupt_metadata_and_a_corrupt_partition_backs_up_the_rest(tmp_path):
+    data = tmp_path / "data"
+
+    def back_up_the_rest(file):
+        error = command(data, "backup", file, code=1)
+        assert re.search("refunds-0 is corrupt.* pass --allow-incomplete", error)
+        assert not file.exists()
+        command(data, "backup", file, "--allow-incomplete")
+        with restored(file) as new:
+            assert (values(new.address, "orders"), values(new.address, "refunds")) == ([b"first"], [])
+
+    with single_server(data) as server:
+        for topic, value in [("orders", b"first"), ("refunds", b"second")]:
+            create_on(server, topic, [1])
+            produce(server, topic, value)
+        corrupt_in_place(data, b"second")
+        metadata = data / f"{1:032}-0"
+        intact = shutil.copytree(metadata, tmp_path / "metadata")
+        corrupt_in_place(data, b"orders")
+        back_up_the_rest(tmp_path / "running")
+    assert "otherwise copy the data directory" in command(data, "backup", tmp_path / "stopped", code=1)
+    shutil.copytree(intact, metadata, dirs_exist_ok=True)
+    back_up_the_rest(tmp_path / "stopped")
+
+
+@takes_backups
+def test_files_that_are_deleted_while_the_backup_is_written_stay_in_it_and_are_freed_afterwards(tmp_path):
+    data, records = tmp_path / "data", [bytes([number]) * 500_000 for number in range(10)]
+    with serve(data) as server, Connection(server.address, timeout=TIMEOUT) as connection:
+        for topic in ("deleted", "purged"):
+            connection.create_topic(topic, config={"segment.bytes": str(2**20)})
+            produce(server, topic, *records)
+        segments = [path for path in data.glob("*/*.log") if path.stat().st_size > 500_000]
+        with subprocess.Popen([SERVER, "backup", "-", "--data-dir", data], stdout=subprocess.PIPE) as backup:
+            # The cut precedes the first byte, and the command then blocks on the pipe.
+            start = backup.stdout.read(1)
+            connection.delete_topic("deleted")
+            admin = AdminClient({"bootstrap.servers": server.address})
+            for purge in admin.delete_records([TopicPartition("purged", 0, len(records))]).values():
+                purge.result(TIMEOUT)
+            wait_for(lambda: not any(path.exists() for path in segments), TIMEOUT)
+            assert any(data.glob("backup.pinned-*"))
+            (tmp_path / "backup").write_bytes(start + backup.stdout.read())
+        assert backup.returncode == 0
+        wait_for(lambda: not any(data.glob("backup.pinned-*")), TIMEOUT)
+    with restored(tmp_path / "backup") as server:
+        assert values(server.address, "deleted") == values(server.address, "purged") == records
+
+
+@takes_backups
+def test_backup_needs_the_secret_of_the_cluster_or_of_the_data_directory(tmp_path):
+    file, raft = tmp_path / "backup", f"127.0.0.1:{free_ports(1)[0]}"
+    join = ["--node-id=1", f"--join={raft}"]
+    with single_server(tmp_path / "data", f"--raft-addr={raft}", settings={"chronik.raft.secret": SECRET}) as server:
+        for flags in ([], [f"--set=chronik.raft.secret={SECRET.upper()}"]):
+            assert "cannot reach the cluster" in command(tmp_path / "none", "backup", file, *join, *flags, code=1)
+        endpoint = server.data / "backup.endpoint"
+        assert IS_WINDOWS or endpoint.stat().st_mode & 0o077 == 0
+        endpoint.write_text(endpoint.read_text() + "0")
+        assert "node 1 does not respond" in command(server.data, "backup", file, code=1)
+        assert not any(tmp_path.glob("backup*"))
+        endpoint.unlink()
+        command(server.data, "backup", file, *join, f"--set=chronik.raft.secret={SECRET}")
+
+
+@pytest.mark.skipif(shutil.which("prlimit") is None, reason="needs prlimit")
+@pytest.mark.extended(reason="creates 1,000 partitions")
+def test_many_partitions_need_few_file_descriptors(tmp_path):
+    data = tmp_path / "data"
+
+    def back_up(name):
+        subprocess.run(["prlimit", "-n32", SERVER, "backup", tmp_path / name, "--data-dir", data], check=True)
+
+    with single_server(data, "--durability=os", program=["prlimit", "-n512", SERVER]) as server:
+        with Connection(server.address, timeout=TIMEOUT) as connection:
+            connection.create_topic("orders", partitions=1000, timeout_ms=TIMEOUT * 1000)
+        back_up("running")
+    back_up("stopped")
 
 
 @takes_backups

@@ -48,9 +48,6 @@ def test_survivor_becomes_a_new_cluster_that_fences_old_members_and_grows_again(
         reader.commit(offsets=offsets, asynchronous=False)
     wait_until_stored(data, b"before")
     wait_until_stored(data, b"checkpoint")
-    assert command(data, "backup", tmp_path / "backup", "--allow-incomplete").endswith(
-        "are empty or incomplete: elsewhere: 0"
-    )
     assert "in use by another node" in command(data, "recover", code=1)
     processes[3].kill()
     produce(processes[1].address, "orders", b"lost")

@@ -12,6 +12,7 @@ use chronik_wire::level::Level;
 use chronik_wire::messages::describe_log_dirs::WorkProgress;
 use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey, TopicId};
 
+use crate::api::backup::BackupSession;
 use crate::api::dispatch;
 use crate::api::health::{HealthProblem, readiness, readmission, safe_to_stop};
 use crate::api::inspection::{self, Inventory};
@@ -240,6 +241,11 @@ impl Broker {
         deadline_ms: u64,
     ) -> Result<(), RaiseError> {
         self.parts.cluster.raise_level(level, validate_only, deadline_ms).await
+    }
+
+    /// Opens a session through which a backup reads this node's replicas.
+    pub fn open_backup_session(&self) -> BackupSession {
+        BackupSession::new(Rc::clone(&self.parts))
     }
 
     /// Submits `action` to the controller and returns its reply.

@@ -23,7 +23,7 @@ pub mod testing;
 
 pub use api::features::CLUSTER_LEVEL_FEATURE;
 pub use api::required_permissions::required_permissions;
-pub use api::{health, inspection};
+pub use api::{backup, health, inspection};
 pub use broker::Broker;
 pub use chronik_coordinator::groups::{GroupControl, GroupControlError};
 pub use chronik_log::SetAsideReason;

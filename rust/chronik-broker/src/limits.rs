@@ -256,3 +256,16 @@ pub const REPLICAS_RECOVERING_MAX: usize = 64;
 pub const ROLLBACK_RECOVERY_PAUSE_MS: u64 = 500;
 /// Time for which a replica that is suspended after an unclean stop lets better ones try to elect a leader.
 pub const BETTER_REPLICAS_WAIT_MS: u64 = 20_000;
+
+/// Maximum time for which one pause of a backup delays transaction commits and DeleteRecords requests, in milliseconds.
+pub const BACKUP_PAUSE_MS_MAX: u64 = 5_000;
+/// Maximum time for which a backup waits for the commits that began before its pause, in milliseconds.
+pub const BACKUP_DRAIN_MS_MAX: u64 = 1_000;
+/// Maximum time for which one request of a backup waits at the read gates, in milliseconds.
+pub const BACKUP_GATE_MS_MAX: u64 = 1_000;
+/// Pause before a backup enters the read gate of a replica again, in milliseconds.
+pub const BACKUP_GATE_RETRY_MS: u64 = 10;
+/// Maximum partitions in one request of a backup.
+pub const BACKUP_PARTITIONS_MAX: usize = 8_192;
+/// Maximum size of one read of a backup, in bytes.
+pub const BACKUP_READ_BYTES_MAX: usize = 1 << 20;

@@ -9,6 +9,7 @@ mod administration;
 mod apis;
 mod authentication;
 mod authorization;
+mod backups;
 mod balancing;
 mod configs;
 mod delegation_tokens;

@@ -366,6 +366,13 @@ mutants! {
     /// A recreated topic gets the id of the deleted one, and so inherits its files, read gate and fetch
     /// sessions. Caught by: `garbage`, `inconsistent-offset`.
     TopicIdReused = "topic-id-reused",
+
+    // Backups.
+    /// A backup reads a replica without passing its read gate. Caught by: a backup that lacks committed records.
+    BackupUngated = "backup-ungated",
+    /// A backup neither pauses nor detects the transaction commits during its cut. Caught by: a restored transaction
+    /// whose records and committed offsets disagree.
+    BackupIgnoresCommits = "backup-ignores-commits",
 }
 
 impl Mutant {
@@ -375,6 +382,8 @@ impl Mutant {
         matches!(
             self,
             Mutant::TermsNotTruncated
+                | Mutant::BackupUngated
+                | Mutant::BackupIgnoresCommits
                 | Mutant::StatusVotersIgnored
                 | Mutant::NonVoterCounted
                 | Mutant::LearnerHasStatus

@@ -42,6 +42,7 @@ fn every_mutant_that_needs_a_directed_test_has_one() {
             collect_rust_files(&entry.path(), &mut files);
         }
     }
+    collect_rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../dev/sim/tests"), &mut files);
     let texts: Vec<String> = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
     let killed: BTreeSet<&str> = texts.iter().flat_map(|text| mutants_listed_in_kill_test(text)).collect();
     assert!(killed.len() > 20, "too few mutants found in directed tests: {killed:?}");

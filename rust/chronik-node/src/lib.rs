@@ -56,7 +56,8 @@ pub use self::security_review::{
 };
 pub use self::server::offline;
 pub use self::server::{
-    AutoReadmit, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient, default_shard_count,
+    AutoReadmit, BackupClient, LevelClient, NodeOptions, NodeRelease, NodeServer, RemovalClient,
+    default_shard_count,
 };
 pub use self::shard::profile::{Profile, ProfileError};
 pub use self::system::data_dir::Durability;

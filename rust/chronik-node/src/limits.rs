@@ -157,6 +157,18 @@ pub const PEER_ADMIN_FRAME_BYTES_MAX: usize = 1 << 20;
 /// The timeout for the response to a join request. Other admin requests on the peer port get this much time
 /// in addition to the timeout of their operation.
 pub const PEER_ADMIN_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// The maximum size of a response in a backup session. The largest one lists the files of a log.
+pub const BACKUP_RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// How long a backup waits for the response to a request that needs no disk.
+pub const BACKUP_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a backup waits for the response to a request that reads the disk.
+pub const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a node keeps a backup session, and the files that it has pinned, without a request.
+pub const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(600);
+/// The interval at which a backup that makes progress keeps all its sessions open.
+pub const BACKUP_PING_INTERVAL: Duration = Duration::from_secs(30);
+/// The maximum number of connections to a node's local backup endpoint. A backup needs one per node of the cluster.
+pub const BACKUP_LOCAL_CONNECTIONS_MAX: usize = 256;
 /// The timeout for all nodes to store a new cluster level when `chronik-server level` raises it.
 pub const RAISE_LEVEL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause before a joining node sends its join request to the same addresses again.

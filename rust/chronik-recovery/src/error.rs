@@ -4,6 +4,8 @@ use std::io;
 
 use chronik_log::{DiskError, LogError};
 
+use crate::limits::BACKUP_ATTEMPTS_MAX;
+
 /// Why a backup, a restore or a recovery failed.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
@@ -35,9 +37,15 @@ pub enum RecoveryError {
          are free; free some space, or move the data directory to a larger volume"
     )]
     NoSpace { needed_mib: u64, free_mib: u64 },
-    /// The caller should start the backup again.
-    #[error("{0} was compacted beyond the instant of the backup; try again")]
-    Overtaken(String),
+    #[error(
+        "{0}; try again when a majority of the nodes is running, or stop all nodes and back up the data directory \
+         of one"
+    )]
+    NoMetadata(String),
+    #[error(
+        "none of {BACKUP_ATTEMPTS_MAX} attempts gave a consistent backup; in the last one, {0}; try again"
+    )]
+    NoValidCut(String),
     #[error("the file is not a chronik backup; use a file that `chronik-server backup` wrote")]
     NotABackup,
     #[error(

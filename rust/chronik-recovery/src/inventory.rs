@@ -39,6 +39,8 @@ pub struct PartitionData {
     /// The generation of the node's replica, or an unused one if it has none.
     pub(crate) generation: u32,
     pub(crate) size_bytes: u64,
+    /// Whether the log is from the backup of a running cluster, and thus complete and consistent with the others.
+    pub(crate) is_from_cut: bool,
 }
 
 /// The state of a node's replica.
@@ -86,7 +88,7 @@ impl PartitionData {
         log: PartitionLog,
     ) -> Result<PartitionLog, LogError> {
         let member = MemberId { node, generation: self.generation };
-        if member == MemberId::initial(node) {
+        if member == MemberId::initial(node) || self.is_from_cut {
             return Ok(log);
         }
         let replica = self.replay(log)?;
@@ -180,6 +182,8 @@ impl Inventory {
                     offsets: Offset::ZERO..Offset::ZERO,
                     generation: 0,
                     size_bytes: 0,
+                    // A node registers before it gets a replica, but such a backup leaves out all nodes.
+                    is_from_cut: image.brokers.is_empty(),
                 };
                 match assignment.member(node) {
                     Some(member) => partition.generation = member.generation,

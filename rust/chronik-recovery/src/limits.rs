@@ -3,11 +3,18 @@
 /// Maximum size of the payload of one frame of a backup file, which is also the size of a read.
 pub const FRAME_BYTES_MAX: usize = 1 << 20;
 
-/// How long a backup waits after its instant, so that the node's followers receive the writes before that instant.
-pub const REPLICATION_WAIT_MS: u64 = 1_000;
+/// Maximum number of cuts that a backup takes until one is valid.
+pub(crate) const BACKUP_ATTEMPTS_MAX: u32 = 10;
 
-/// Maximum number of attempts of a backup that is overtaken by compaction. Each one halves the wait.
-pub const BACKUP_ATTEMPTS_MAX: u32 = 8;
+/// Maximum number of times that a backup tries a replica of a partition before it counts the partition as
+/// unavailable. Each try waits at the read gate for up to a second.
+pub(crate) const SURVEY_ROUNDS_MAX: usize = 10;
+
+/// The same while the backup delays commits. If a partition needs more, the backup resumes them and starts again.
+pub(crate) const PAUSED_ROUNDS_MAX: usize = 2;
+
+/// Maximum number of missing partitions that the warning of a backup lists.
+pub(crate) const LISTED_PARTITIONS_MAX: usize = 50;
 
 /// The distance between two points of a log's sparse index. It is large, so that memory does not grow with the log.
 pub(crate) const INDEX_INTERVAL_BYTES: u32 = 4 << 20;

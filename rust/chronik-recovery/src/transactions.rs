@@ -69,7 +69,8 @@ impl PreparedCommits {
         if open.epoch != epoch || !prepared.partitions().any(|found| *found == own) {
             return Ok(false);
         }
-        if prepared.bumps_epoch() {
+        // A cut includes no later transaction of a producer whose commit is prepared.
+        if prepared.bumps_epoch() || partition.is_from_cut {
             return Ok(true);
         }
         // Consecutive transactions have the same epoch. The marker of the previous one was written before this one

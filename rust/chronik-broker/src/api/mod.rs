@@ -6,6 +6,7 @@ mod active_fetch;
 mod admin;
 mod authentication;
 pub(crate) mod authorization;
+pub mod backup;
 mod coordinator_routing;
 pub(crate) mod dispatch;
 mod execution;

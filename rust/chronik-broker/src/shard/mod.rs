@@ -3,7 +3,7 @@
 
 pub(crate) mod admin;
 pub(crate) mod balancing;
-mod blocking;
+pub(crate) mod blocking;
 pub(crate) mod cluster;
 pub(crate) mod cold_reads;
 pub(crate) mod context;

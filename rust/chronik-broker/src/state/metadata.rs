@@ -59,6 +59,11 @@ impl MetadataState {
         self.controller.lock().dry_run(&command.action)
     }
 
+    /// Encodes the controller's state.
+    pub(crate) fn snapshot(&self) -> Bytes {
+        self.controller.lock().snapshot()
+    }
+
     /// Checks that `action` would not make the metadata exceed its size limit.
     pub(crate) fn check_size_limit(&self, action: &Action) -> Result<(), ItemError> {
         self.controller.lock().check_size_limit(action, chronik_metadata::limits::SETTINGS_BYTES_MAX)
@@ -142,7 +147,7 @@ impl StateMachine for MetadataStateMachine {
     }
 
     fn snapshot(&self) -> Bytes {
-        self.state.controller.lock().snapshot()
+        self.state.snapshot()
     }
 
     fn restore(&mut self, snapshot: &Bytes) -> Result<(), StateMachineError> {

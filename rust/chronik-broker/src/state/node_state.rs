@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use crate::state::authentication::credentials::CredentialStore;
 use crate::state::authorization::access_control::AccessControl;
 use crate::state::background_tasks::BackgroundTasks;
+use crate::state::backup_pause::BackupPause;
 use crate::state::cluster::node_membership::NodeMembership;
 use crate::state::cluster::readiness_state::ReadinessState;
 use crate::state::cluster::shared_view::SharedView;
@@ -65,6 +66,7 @@ pub struct NodeState {
     pub(crate) coordinators: Arc<NodeCoordinators>,
     pub(crate) share: Arc<ShareTable>,
     pub(crate) credentials: CredentialStore,
+    pub(crate) backup_pause: BackupPause,
     pub(crate) quotas: ClientQuotas,
     pub(crate) replication_throttle: Arc<ReplicationThrottle>,
     /// The statuses by which reads are confirmed, and the watches on partitions.
@@ -100,6 +102,7 @@ impl NodeState {
             share: Arc::default(),
             readiness: ReadinessState::new(),
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),
+            backup_pause: BackupPause::default(),
             quotas: ClientQuotas::default(),
             replication_throttle: Arc::default(),
             statuses: StatusBoard::new(config.incarnation),

@@ -1,5 +1,6 @@
 //! A standalone node, whose peers run in other processes. This is what `chronik-server` runs.
 
+mod backup;
 mod disk_space;
 mod http;
 mod joining;
@@ -10,6 +11,7 @@ mod removal;
 mod second_cluster;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -24,6 +26,7 @@ use chronik_wire::types::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+pub use self::backup::BackupClient;
 use self::disk_space::DiskSpaceMonitor;
 pub use self::levels::{LevelClient, NodeRelease};
 pub use self::options::{AutoReadmit, NodeOptions};
@@ -38,6 +41,7 @@ use crate::network::address::HostPort;
 use crate::network::admission::{ClientLocation, ConnectionLimiter};
 use crate::network::kafka_listeners::{KafkaListener, kafka_listeners};
 use crate::network::ports::BoundPort;
+use crate::peers::tcp::backup_endpoint::BackupEndpoint;
 use crate::peers::tcp::{PeerSecurity, PeersConfig, hash_identifier};
 use crate::security_review::review_security;
 use crate::shard::port::ShardPort;
@@ -222,7 +226,25 @@ impl NodeServer {
         if let Some(disk_space) = disk_space {
             server.spawn_disk_space_monitor(disk_space)?;
         }
+        if let Some(data_dir) = &options.data_dir {
+            server.start_backup_endpoint(data_dir.clone())?;
+        }
         Ok(server)
+    }
+
+    /// A failure is only logged, because a node must also start on a full disk.
+    fn start_backup_endpoint(&self, data_dir: PathBuf) -> Result<(), NodeError> {
+        let node = self.node;
+        let start =
+            move |shard: Rc<Shard>| launch::ready_future(BackupEndpoint::start(node, &data_dir, &shard));
+        if let Err(error) = self.wait_for_startup_step(&self.ports[0].call(start))? {
+            tracing::warn!(
+                %error,
+                "cannot open the backup endpoint; until the next start, `chronik-server backup` needs --join with a \
+                 Raft address, or a stopped node"
+            );
+        }
+        Ok(())
     }
 
     fn spawn_disk_space_monitor(&self, disk_space: DiskSpaceMonitor) -> Result<(), NodeError> {

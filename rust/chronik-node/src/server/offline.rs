@@ -45,23 +45,24 @@ pub struct StoppedDirectory {
 }
 
 impl StoppedDirectory {
-    /// Takes a shared lock, which also works on a read-only volume. No node runs on a directory without a lock file.
+    /// Takes a shared lock, which also works on a read-only volume. Returns `None` if a node is running on the
+    /// directory.
     ///
     /// # Errors
-    /// The directory is in use, or its lock file is unreadable.
-    pub fn open(path: &Path) -> Result<StoppedDirectory, NodeError> {
-        let failed = |problem: String| NodeError::DataDirectory { path: path.display().to_string(), problem };
+    /// The lock file exists, but cannot be opened.
+    pub fn open(path: &Path) -> Result<Option<StoppedDirectory>, NodeError> {
         let lock = match File::open(path.join("lock")) {
+            // A copy of a directory may lack the file.
             Err(error) if error.kind() == ErrorKind::NotFound => None,
-            opened => Some(opened.map_err(|error| failed(format!("cannot open its lock file: {error}")))?),
+            opened => Some(opened.map_err(|error| NodeError::DataDirectory {
+                path: path.display().to_string(),
+                problem: format!("cannot open its lock file: {error}; run the command as the node's user"),
+            })?),
         };
-        match lock.as_ref().map_or(Ok(()), File::try_lock_shared) {
-            Ok(()) => Ok(StoppedDirectory { disk: Arc::new(ReadOnlyDisk::new(path)), _lock: lock }),
-            Err(TryLockError::WouldBlock) => {
-                Err(failed("in use by a running node; stop that node".to_owned()))
-            }
-            Err(TryLockError::Error(error)) => Err(failed(format!("cannot lock it: {error}"))),
-        }
+        // Other errors come from file systems without locks, on which no node runs.
+        let is_running =
+            matches!(lock.as_ref().map(File::try_lock_shared), Some(Err(TryLockError::WouldBlock)));
+        Ok((!is_running).then(|| StoppedDirectory { disk: Arc::new(ReadOnlyDisk::new(path)), _lock: lock }))
     }
 }
 

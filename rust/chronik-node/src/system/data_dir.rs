@@ -104,7 +104,8 @@ pub(crate) fn open_data_dir(
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
             return Err(failed(
-                "in use by another node; stop that node or choose another directory".to_owned(),
+                "in use by another node or a backup; stop that process or choose another directory"
+                    .to_owned(),
             ));
         }
         Err(TryLockError::Error(error)) => return Err(failed_at("lock", &path, error)),

@@ -1,44 +1,45 @@
-//! `chronik-server backup`. It only reads the data directory, so it needs no connection to the node.
+//! `chronik-server backup`: writes the file, and reports what it lacks.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
 
-use chronik_log::{Disk, ReadOnlyDisk};
-use chronik_recovery::limits::{BACKUP_ATTEMPTS_MAX, REPLICATION_WAIT_MS};
-use chronik_recovery::{Backup, BackupStart, Progress, RecoveryError};
+use chronik_recovery::{Backup, RecoveryError};
 
-use super::common::{CommandResult, STANDARD_STREAM, describe_backup, wall_ms};
+use super::backup_source::BackupSource;
+use super::common::{CommandResult, STANDARD_STREAM, describe_backup};
 use super::progress::with_progress;
 use crate::settings::Settings;
 use crate::{output, platform};
 
 pub(super) fn run(settings: &Settings, path: &Path, allow_incomplete: bool) -> CommandResult {
-    let disk: Arc<dyn Disk> = Arc::new(ReadOnlyDisk::new(&settings.data_dir.value));
     let is_streamed = path == Path::new(STANDARD_STREAM);
     if is_streamed && io::stdout().is_terminal() {
         return Err("standard output is a terminal; redirect it, or name a file".into());
     }
-    let backup = if is_streamed { write_to(&disk, io::stdout().lock())? } else { write_file(&disk, path)? };
+    let source = BackupSource::find(settings)?;
+    let backup = match is_streamed {
+        true => write_to(&source, io::stdout().lock(), allow_incomplete)?,
+        false => write_file(path, |file| write_to(&source, file, allow_incomplete))?,
+    };
     let summary = format!("Backed up {}.", describe_backup(&backup.header));
     if is_streamed {
         output::write_stderr_line(summary);
     } else {
         output::write_stdout(&format!("{summary}\n"))?;
     }
-    let Some(warning) = backup.inventory.missing_data_warning() else { return Ok(()) };
+    let Some(warning) = backup.warning else { return Ok(()) };
     output::write_stderr_line(warning);
     if allow_incomplete {
         return Ok(());
     }
     // A scheduled job sees only the exit code. The file is kept, because it is better than no backup.
-    Err("the backup was written, but lacks partitions; give this node a replica of each, or pass --allow-incomplete".into())
+    let remedy = source.remedy_for_missing_partitions();
+    Err(format!("the backup was written, but lacks partitions; {remedy}, or pass --allow-incomplete").into())
 }
 
 /// Writes the backup under a temporary name first, so that `path` is either complete or absent.
-fn write_file(disk: &Arc<dyn Disk>, path: &Path) -> CommandResult<Backup> {
+fn write_file(path: &Path, write: impl FnOnce(&File) -> CommandResult<Backup>) -> CommandResult<Backup> {
     if path.symlink_metadata().is_ok() {
         return Err(format!("{} already exists; remove it, or choose another name", path.display()).into());
     }
@@ -51,7 +52,7 @@ fn write_file(disk: &Arc<dyn Disk>, path: &Path) -> CommandResult<Backup> {
         }
         _ => format!("cannot create {}: {error}", path.display()),
     })?;
-    let written = write_to(disk, &file).and_then(|backup| {
+    let written = write(&file).and_then(|backup| {
         file.sync_all().and_then(|()| fs::rename(&partial, path)).map_err(RecoveryError::Write)?;
         Ok(backup)
     });
@@ -72,23 +73,17 @@ fn create_locked(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-fn write_to(disk: &Arc<dyn Disk>, out: impl Write) -> Result<Backup, RecoveryError> {
+fn write_to(source: &BackupSource, out: impl Write, allow_incomplete: bool) -> CommandResult<Backup> {
     with_progress(|progress| {
-        let backup = capture(disk, progress)?;
-        backup.write(BufWriter::new(out), progress).map(|()| backup)
-    })
-}
-
-fn capture(disk: &Arc<dyn Disk>, progress: &Progress) -> Result<Backup, RecoveryError> {
-    let mut attempts = 0;
-    loop {
-        let start = BackupStart::read(disk)?;
-        let instant_ms = wall_ms();
-        std::thread::sleep(Duration::from_millis(REPLICATION_WAIT_MS >> attempts));
-        attempts += 1;
-        match Backup::capture(&**disk, &start, instant_ms, progress) {
-            Err(RecoveryError::Overtaken(_)) if attempts < BACKUP_ATTEMPTS_MAX => {}
-            result => return result,
+        let backup = source.capture(progress)?;
+        if let Some(corruption) = backup.corruption.as_ref().filter(|_| !allow_incomplete) {
+            return Err(
+                format!("{corruption}; pass --allow-incomplete to back up all other partitions").into()
+            );
         }
-    }
+        match backup.write(BufWriter::new(out), progress) {
+            Err(RecoveryError::Log(error)) => Err(format!("{error}; try again").into()),
+            written => Ok(written.map(|()| backup)?),
+        }
+    })
 }

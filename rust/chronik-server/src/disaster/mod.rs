@@ -2,6 +2,7 @@
 //! cluster's nodes; `chronik-recovery` does the work.
 
 mod backup;
+mod backup_source;
 mod common;
 mod progress;
 mod recover;
@@ -16,11 +17,11 @@ use crate::settings::Settings;
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
 pub(crate) enum DisasterCommand {
-    /// Write a consistent, checksummed copy of this node's data to a file. The node may be running.
+    /// Write a consistent, checksummed copy of a running cluster to a file, or of this node if no node runs.
     Backup {
         /// The file to create, or - for standard output
         file: PathBuf,
-        /// Succeed even if this node has no replica of some partitions
+        /// Succeed even if some partitions are unavailable or corrupt, and leave them out
         #[arg(long)]
         allow_incomplete: bool,
     },

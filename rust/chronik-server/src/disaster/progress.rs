@@ -31,7 +31,10 @@ fn print_until(finished: &Receiver<()>, progress: &Progress) -> io::Result<()> {
     while finished.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
         let Some((phase, done, total)) = progress.current() else { continue };
         let percent = done.saturating_mul(100).checked_div(total).unwrap_or(100);
-        let line = format!("{phase}: {} of {} ({percent}%)", format_size(done), format_size(total));
+        let line = match total {
+            0 => phase.to_owned(),
+            _ => format!("{phase}: {} of {} ({percent}%)", format_size(done), format_size(total)),
+        };
         if is_terminal {
             write!(out, "{CLEAR_LINE}{line}")?;
         } else {

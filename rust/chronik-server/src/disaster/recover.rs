@@ -112,7 +112,11 @@ fn lock_other_directories(target: &Path, from: &[PathBuf]) -> CommandResult<Vec<
         let cause = RecoveryError::RepeatedSource(target.display().to_string());
         return Err(format!("{}: {cause}", same.display()).into());
     }
-    Ok(from.iter().map(|other| StoppedDirectory::open(other)).collect::<Result<_, _>>()?)
+    let lock = |other: &PathBuf| {
+        let in_use = || format!("{} is in use by a running node; stop that node", other.display());
+        Ok(StoppedDirectory::open(other)?.ok_or_else(in_use)?)
+    };
+    from.iter().map(lock).collect()
 }
 
 /// Recovering such disks is not an error, because their machines may be gone. Starting them loses less, though.

@@ -10,6 +10,7 @@
 //!
 //! [`placement`], [`equality`], [`liveness`], [`expectations`] and [`report`] only inspect the cluster.
 
+mod backup;
 mod disaster;
 mod equality;
 mod expectations;

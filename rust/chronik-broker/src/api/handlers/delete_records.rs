@@ -3,7 +3,7 @@
 //! The partition's leader passes the read gate to confirm its high watermark, and then proposes the new log
 //! start offset. The response is sent once that entry is committed and applied. Offset -1 means the high
 //! watermark, and an offset below the current log start changes nothing. On the pinned address, the request
-//! is forwarded to the leader.
+//! is forwarded to the leader. The request waits while a backup takes its cut.
 //!
 //! Errors, per partition:
 //!
@@ -45,13 +45,16 @@ const HIGH_WATERMARK: i64 = -1;
 const FORWARD_VERSION: i16 = 2;
 
 pub(crate) async fn handle(
-    context: Context,
+    mut context: Context,
     request: DeleteRecordsRequest,
 ) -> HandlerResult<DeleteRecordsResponse> {
     let count: usize = request.topics.iter().map(|topic| topic.partitions.len()).sum();
     if count > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many partitions in DeleteRecords request"));
     }
+    context.broker.node.backup_pause.wait_until_over().await;
+    // The wait for a backup does not count toward the request's timeouts.
+    context.arrived_ms = context.broker.runtime.now_ms();
     let deadline_ms = context.deadline_ms(request.timeout_ms.max(limits::QUORUM_WAIT_MS_MIN));
     let requested: Vec<_> = request
         .topics

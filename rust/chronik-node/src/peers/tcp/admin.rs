@@ -1,8 +1,8 @@
 //! Admin requests on the peer listener, which joining nodes and the `chronik-server` subcommands send: list
-//! the members, raise the cluster level, or remove a node.
+//! the members, raise the cluster level, remove a node, or open a backup session.
 //!
 //! A connection whose handshake has no target node carries a single request and its response, and is then
-//! closed. This module defines their size-limited wire format and the client side. The server side is in
+//! closed, unless it continues as a `backup` session. This module defines their size-limited wire format and the client side. The server side is in
 //! `inbound_handlers`.
 
 use std::collections::BTreeMap;
@@ -38,6 +38,8 @@ pub(crate) enum AdminRequest {
     FinishRemoval(NodeId),
     /// Cancels a removal.
     CancelRemoval(NodeId),
+    /// Turns the connection into a backup session. Only for nodes that support level 6.
+    Backup,
 }
 
 /// The response to an [`AdminRequest`].
@@ -52,7 +54,7 @@ pub(crate) enum AdminResponse {
     },
     /// The response to `Remove` and `FinishRemoval` when the node is no longer a member.
     Removed,
-    /// The response to `StartRemoval` and `CancelRemoval`, with warnings for the operator.
+    /// The response to `StartRemoval`, `CancelRemoval` and `Backup`, with warnings for the operator.
     Accepted(Vec<String>),
     /// The response to `FinishRemoval` while the removal is in progress. The text describes the remaining
     /// work and what it is waiting for.
@@ -70,6 +72,7 @@ coded_enum!(AdminRequest, "admin request" {
     3 => FinishRemoval(node),
     4 => CancelRemoval(node),
     8 => RaiseLevel(level),
+    16 => Backup,
 });
 
 coded_enum!(AdminResponse, "admin response" {
@@ -118,7 +121,7 @@ impl AdminRequest {
     pub(crate) fn timeout(&self) -> Duration {
         match self {
             AdminRequest::RaiseLevel(_) => limits::RAISE_LEVEL_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
-            AdminRequest::Join => limits::PEER_ADMIN_REQUEST_TIMEOUT,
+            AdminRequest::Join | AdminRequest::Backup => limits::PEER_ADMIN_REQUEST_TIMEOUT,
             AdminRequest::Remove(_) => limits::DRAIN_TIMEOUT + limits::PEER_ADMIN_REQUEST_TIMEOUT,
             AdminRequest::StartRemoval(_)
             | AdminRequest::FinishRemoval(_)
@@ -135,7 +138,7 @@ impl AdminRequest {
     pub(crate) async fn receive(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<AdminRequest, HandshakeError> {
-        Ok(Coded::get(&mut receive_frame(stream).await?)?)
+        Ok(Coded::get(&mut receive_frame(stream, limits::PEER_ADMIN_FRAME_BYTES_MAX).await?)?)
     }
 }
 
@@ -149,7 +152,7 @@ impl AdminResponse {
     pub(crate) async fn receive(
         stream: &mut (impl AsyncRead + Unpin),
     ) -> Result<AdminResponse, HandshakeError> {
-        Ok(Coded::get(&mut receive_frame(stream).await?)?)
+        Ok(Coded::get(&mut receive_frame(stream, limits::PEER_ADMIN_FRAME_BYTES_MAX).await?)?)
     }
 }
 
@@ -181,9 +184,12 @@ pub(crate) async fn fetch_handshake(
     Ok(dial::dial(address, &own, security).await?.1)
 }
 
-async fn receive_frame(stream: &mut (impl AsyncRead + Unpin)) -> Result<Reader, HandshakeError> {
+pub(super) async fn receive_frame(
+    stream: &mut (impl AsyncRead + Unpin),
+    bytes_max: usize,
+) -> Result<Reader, HandshakeError> {
     let length = stream.read_u32().await? as usize;
-    if length > limits::PEER_ADMIN_FRAME_BYTES_MAX {
+    if length > bytes_max {
         return Err(HandshakeError::NotAPeer);
     }
     // Grow the buffer as bytes arrive instead of allocating the announced length.
@@ -268,6 +274,7 @@ mod tests {
             (AdminRequest::FinishRemoval(NodeId(9)), b"\x03\0\0\0\x09"),
             (AdminRequest::CancelRemoval(NodeId(9)), b"\x04\0\0\0\x09"),
             (AdminRequest::RaiseLevel(Level::V2), b"\x08\0\x02"),
+            (AdminRequest::Backup, b"\x10"),
         ] {
             let mut bytes = Vec::new();
             run(request.send(&mut bytes)).unwrap();

@@ -14,6 +14,7 @@ use chronik_wire::types::NodeId;
 
 use super::addresses::AddressSource;
 use super::admin::{AdminRequest, AdminResponse};
+use super::backup::BackupTarget;
 use super::stream::PeerStream;
 use super::{ANY_NODE, Handshake, HandshakeError, Peers};
 use crate::limits;
@@ -92,6 +93,10 @@ impl Peers {
             return Ok(AdminResponse::Rejected(reason).send(stream).await?);
         }
         let response = match request {
+            AdminRequest::Backup => {
+                let target = BackupTarget::own(self.config.node, shard);
+                return BackupTarget::serve(target, AdminResponse::Accepted(Vec::new()), stream).await;
+            }
             AdminRequest::RaiseLevel(level) => self.raise_level(level, shard).await,
             AdminRequest::Join => match self.check_id_not_in_use(requester, shard) {
                 Ok(()) => self.handle_join(),
@@ -129,12 +134,15 @@ impl Peers {
                 self.config.node
             ));
         }
+        AdminResponse::Members { initial_members, nodes: self.member_addresses() }
+    }
+
+    /// Returns the addresses of the other members.
+    pub(super) fn member_addresses(&self) -> BTreeMap<NodeId, String> {
         let known = self.known.borrow();
         let joining = self.joining.borrow();
         let members = known.iter().filter(|(node, _)| !joining.contains(node));
-        let nodes: BTreeMap<NodeId, String> =
-            members.map(|(node, known)| (*node, known.outbound.preferred_address())).collect();
-        AdminResponse::Members { initial_members, nodes }
+        members.map(|(node, known)| (*node, known.outbound.preferred_address())).collect()
     }
 
     /// Handles a request that starts, finishes or cancels a node removal. Returns `None` if this node is
@@ -146,7 +154,7 @@ impl Peers {
         };
         let deadline_after = |limit: Duration| now_ms + limit.as_millis() as u64;
         let outcome = match request {
-            AdminRequest::Join | AdminRequest::RaiseLevel(_) => return None,
+            AdminRequest::Join | AdminRequest::RaiseLevel(_) | AdminRequest::Backup => return None,
             AdminRequest::Remove(node) => {
                 match broker.start_removal(node, deadline_after(limits::ADMIN_TIMEOUT)).await {
                     Ok(_) => broker

@@ -11,6 +11,8 @@
 
 mod addresses;
 pub(crate) mod admin;
+pub(crate) mod backup;
+pub(crate) mod backup_endpoint;
 mod dial;
 mod dialer;
 pub(crate) mod directory;

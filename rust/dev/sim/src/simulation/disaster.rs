@@ -14,15 +14,14 @@ use bytes::Bytes;
 use chronik_broker::check_identity_or_prepare_new_disk;
 use chronik_broker::stored::partition_of_directory;
 use chronik_log::{Disk, FrozenLog, LogConfig, MemDisk, PartitionLog, UnsyncedPolicy, read_identity};
-use chronik_recovery::{
-    Backup, BackupReader, BackupStart, Inventory, NewCluster, Progress, RecoveryError, recover, restore,
-};
+use chronik_recovery::{Backup, BackupReader, Inventory, NewCluster, Progress, recover, restore};
 use chronik_wire::types::{DirectoryId, NodeId, PartitionKey};
 
 use super::Simulation;
+use super::backup::SimulatedSessions;
 use crate::auditor::Auditor;
 use crate::client::{Topic, Workload, check_copies, create_topics};
-use crate::plan::{FaultKind, Noise, Plan, SyncPlan};
+use crate::plan::{FaultKind, Plan, SyncPlan};
 use crate::random::Random;
 use crate::schedule::OutputMode;
 
@@ -32,8 +31,10 @@ const CLIENTS_MS: u64 = 3_000;
 const LIVENESS_US: u64 = 90_000_000;
 /// Simulated time between two checks of the new cluster, in microseconds.
 const POLL_US: u64 = 200_000;
-/// Maximum simulated time between the captures of two logs of a backup, in microseconds.
-const CAPTURE_US_MAX: u64 = 300_000;
+/// Simulated time for which backups are taken under faults, in milliseconds.
+const BACKUP_FAULTS_MS: u64 = 15_000;
+/// Maximum simulated time between two backups, in microseconds.
+const BACKUP_INTERVAL_US_MAX: u64 = 500_000;
 /// Number of power cuts during a recovery, and the maximum number of disk operations before each.
 const POWER_CUTS: (usize, u64) = (4, 200);
 
@@ -44,7 +45,8 @@ type Checked<T = ()> = Result<T, Box<dyn Error>>;
 pub enum Disaster {
     /// One node survives a run with faults. Its recovery is interrupted by power cuts, and must keep every batch.
     Recover,
-    /// A backup captures the logs of a node at different times. Exactly-once copies must stay exact across its restore.
+    /// Backups are taken under faults. Each one that succeeds must have all that was committed before it began, and
+    /// exactly-once copies must stay exact across a restore.
     Restore,
 }
 
@@ -91,8 +93,9 @@ pub fn run_disaster(disaster: Disaster, seed: u64) -> Result<(), Box<dyn Error>>
 }
 
 fn draw_plan(disaster: Disaster, seed: u64) -> Plan {
-    let mut plan = Plan::draw_without_read_conditions(seed, CLIENTS_MS);
-    let Plan { cluster, network, workload, faults, .. } = &mut plan;
+    let faults_ms = if disaster == Disaster::Restore { BACKUP_FAULTS_MS } else { CLIENTS_MS };
+    let mut plan = Plan::draw_without_read_conditions(seed, faults_ms);
+    let Plan { cluster, workload, faults, .. } = &mut plan;
     (cluster.durability, cluster.previous_release) = (SyncPlan::Fsync, false);
     // These clients expect a cluster without earlier data.
     (workload.users, workload.registry_clients, workload.topic_churn) = (false, 0, false);
@@ -102,8 +105,6 @@ fn draw_plan(disaster: Disaster, seed: u64) -> Plan {
     workload.pause_ms = 40;
     faults.retain(|fault| !matches!(fault.kind, FaultKind::Rewind));
     if disaster == Disaster::Restore {
-        faults.clear();
-        network.noise = Noise::default();
         // Copies can be counted only if no records are deleted.
         (cluster.retention_bytes, cluster.retention_ms, workload.deletes_records) = (0, 0, false);
         workload.copiers = 2;
@@ -198,35 +199,51 @@ impl Simulation {
         }
     }
 
+    /// Takes backups while the faults last and one afterwards, and checks each. Restores one of those that succeed.
     fn back_up_and_restore(&mut self, random: &mut Random) -> Checked<(NodeId, MemDisk)> {
-        let (node, original, instant_ms) = self.pick_node(random)?;
-        let start = BackupStart::read(&(Arc::new(original.clone()) as Arc<dyn Disk>))?;
-        self.run_for(CAPTURE_US_MAX);
-        // The simulation cannot run during a call, so the backup reads a disk whose logs are from different times.
-        let skewed = MemDisk::new();
-        for dir in original.list_dirs()? {
-            skewed.create_dir(&dir)?;
-            for name in original.list(&dir)? {
-                let file = original.open(&dir, &name)?;
-                skewed.create(&dir, &name)?.append(&[file.read_at(
-                    0,
-                    file.len() as usize,
-                    file.len() as usize,
-                )?])?;
-            }
-            self.run_for(random.below(CAPTURE_US_MAX));
+        let mut restored = Vec::new();
+        while self.env.now_us() < BACKUP_FAULTS_MS * 1_000 {
+            restored.extend(self.back_up(random)?.ok());
+            self.run_for(random.below(BACKUP_INTERVAL_US_MAX));
         }
-        let (mut archive, progress, files) = (Vec::new(), Progress::default(), MemDisk::new());
-        match Backup::capture(&skewed, &start, instant_ms, &progress) {
-            Err(RecoveryError::Overtaken(_)) if self.env.now_us() < LIVENESS_US => {
-                return self.back_up_and_restore(random);
+        self.end_fault_phase();
+        let until_us = self.env.now_us() + LIVENESS_US;
+        while let Err(reason) = self.back_up(random)?.map(|backup| restored.push(backup)) {
+            if self.env.now_us() >= until_us {
+                return Err(format!("no backup succeeds without faults: {reason}").into());
             }
-            backup => backup?.write(&mut archive, &progress)?,
+            self.run_for(POLL_US);
         }
+        Ok(random.pick(&restored).ok_or("no backup succeeded")?.clone())
+    }
+
+    /// Takes a backup and restores it. It may fail, which is the inner error, but if it succeeds, it must have
+    /// everything that was committed before it began.
+    fn back_up(&mut self, random: &mut Random) -> Checked<Result<(NodeId, MemDisk), String>> {
+        let (node, _, now_ms) = self.pick_node(random)?;
+        let (committed, contacts) = (self.committed_ends(), self.servers.ids());
+        let (mut archive, progress) = (Vec::new(), Progress::default());
+        let sessions = &mut SimulatedSessions::new(self, random.fork(3));
+        let written = Backup::of_cluster(sessions, &contacts, node, now_ms, &progress)
+            .and_then(|backup| backup.write(&mut archive, &progress).map(|()| backup.warning));
+        if let Some(reason) = written.unwrap_or_else(|error| Some(error.to_string())) {
+            return Ok(Err(reason));
+        }
+        let files = MemDisk::new();
         let disk: Arc<dyn Disk> = Arc::new(files.clone());
-        restore(BackupReader::open(archive.as_slice())?, &disk, &new_cluster(instant_ms, random), &progress)?;
+        restore(BackupReader::open(archive.as_slice())?, &disk, &new_cluster(now_ms, random), &progress)?;
         files.crash(UnsyncedPolicy::Drop);
-        Ok((node, files))
+        let mut inventory = Inventory::read(&files)?;
+        inventory.verify(&files, &progress)?;
+        for partition in &inventory.partitions {
+            let (name, end) = (partition.name(), partition.offsets.end);
+            if let Some(expected) = committed.get(&partition.key).filter(|expected| **expected > end) {
+                return Err(
+                    format!("the backup of {name} ends at {end}, but {expected} was committed").into()
+                );
+            }
+        }
+        Ok(Ok((node, files)))
     }
 
     /// Restarts the nodes at `now_us`: `survivor` on a copy of `disk`, and the others on empty disks.

@@ -17,12 +17,26 @@ fn recovery_survives_power_cuts_and_regains_the_replication_factor() {
 
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
-fn restored_backup_keeps_exactly_once_copies_exact() {
-    assert_scenarios_pass(Disaster::Restore, 1..10);
+fn backups_under_faults_are_complete_and_keep_exactly_once_copies_exact() {
+    assert_scenarios_pass(Disaster::Restore, 1..8);
 }
 
 #[test]
 #[ignore = "long; `make test-extended` runs it"]
 fn more_recoveries_pass() {
     assert_scenarios_pass(Disaster::Recover, 2..20);
+}
+
+#[cfg(feature = "mutants")]
+#[test]
+fn scenarios_kill_their_mutants() {
+    use chronik_mutants::{Mutant, inject};
+    for mutant in [Mutant::BackupUngated, Mutant::BackupIgnoresCommits] {
+        let _guard = inject(mutant);
+        assert!(
+            (1..40).any(|seed| run_disaster(Disaster::Restore, seed).is_err()),
+            "{} survives",
+            mutant.name()
+        );
+    }
 }
