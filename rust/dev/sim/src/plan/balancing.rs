@@ -70,4 +70,5 @@ fn needs_unchanged_cluster(kind: &FaultKind) -> bool {
 
 fn loses_data(kind: &FaultKind) -> bool {
     matches!(kind, FaultKind::BitFlip { .. } | FaultKind::Wipe { .. } | FaultKind::Delete { .. })
+        || matches!(kind, FaultKind::Rot { .. } | FaultKind::Unmount { .. } | FaultKind::LoseUnsynced { .. })
 }
