@@ -106,6 +106,7 @@ def test_corrupt_data_is_discarded_only_on_request(processes, tmp_path):
     (segment,) = (path for path in data.glob("*/*.log") if b"rotten" in path.read_bytes())
     corrupt_record(data, b"rotten")
     unused = shutil.copytree(segment.parent, segment.parent.with_name(f"{segment.parent.name}-7"))
+    unknown = shutil.copytree(segment.parent, data / f"{7:032}-0")
     before = tree(data)
     assert "pass --discard-corrupt" in command(data, "recover", code=1)
     assert "orders-0 0 1 CORRUPT" in command(data, "recover", "--dry-run")
@@ -115,6 +116,7 @@ def test_corrupt_data_is_discarded_only_on_request(processes, tmp_path):
         assert values(server.address, "orders") == [b"intact"]
     assert f"Kept {unused.name}, an unused replica of orders-0" in (data / "node/recovered").read_text()
     assert (unused / "diverged").exists()
+    assert (unknown / "unknown-topic").exists()
 
 
 def replica_with(data, value):

@@ -84,6 +84,8 @@ pub fn recover(
     recovery.recover_partitions(progress)?;
     recovery.keep_unused_replicas()?;
     recovery.replace_metadata_and_identity()?;
+    // The surviving metadata may be older than some topics.
+    chronik_broker::set_aside_unknown_topics(disk)?;
     recovery_marker::write(&**disk, &recovery.report)?;
     recovery_marker::finish(&**disk)?;
     Ok(recovery.report)
