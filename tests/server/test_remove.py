@@ -56,7 +56,7 @@ def test_a_removal_is_interrupted_cancelled_rejected_and_finished(processes, tmp
 
 
 @slow("runs three servers and three commands")
-@pytest.mark.parametrize("remedy", ["restart the node", "delete the topic", "elect"])
+@pytest.mark.parametrize("remedy", ["restart the node", "delete the topic", "elect", "start empty"])
 def test_an_offline_partition_does_not_block_the_other_moves(processes, remedy):
     address = processes[1].address
     with Connection(address, timeout=30) as connection:
@@ -82,6 +82,10 @@ def test_an_offline_partition_does_not_block_the_other_moves(processes, remedy):
     elif remedy == "elect":
         cli.run(address, "cluster elect --unclean --yes")
         assert values(address, "scratch") == [b"only copy"]
+    elif remedy == "start empty":
+        cli.run(address, "cluster elect --unclean --allow-empty --yes")
+        cli.run(address, "produce scratch", input=b"new\n")
+        assert values(address, "scratch") == [b"new"]
     else:
         cli.run(address, "topics delete scratch")
     assert run(processes.remove_command(3))[0] == 0
