@@ -234,3 +234,14 @@ def test_connection_rejects_an_invalid_request_before_sending_it(
         assert isinstance(raised.value, chronik.ChronikError)
         # The invalid request was not sent, so the connection is still usable.
         assert connection.ask("ApiVersions", 0)["error_code"] == 0
+
+
+def test_an_interrupt_while_a_request_is_encoded_reaches_the_caller(chronik_cluster):
+    class Interrupted(str):
+        __slots__ = ()
+
+        def __str__(self):
+            raise KeyboardInterrupt
+
+    with Connection(chronik_cluster.nodes[0].bootstrap_servers) as connection, pytest.raises(KeyboardInterrupt):
+        connection.ask("Metadata", 7, topics=[{Interrupted("name"): "orders"}])

@@ -14,7 +14,7 @@ use chronik_wire::messages::consumer_protocol::{ConsumerProtocolAssignment, Cons
 use chronik_wire::types::TopicId;
 use pyo3::IntoPyObjectExt;
 use pyo3::conversion::FromPyObjectOwned;
-use pyo3::exceptions::{PyTypeError, PyValueError};
+use pyo3::exceptions::{PyException, PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
 
@@ -172,7 +172,8 @@ fn write_fields(
 ) -> Result<(), BindingError> {
     let values = value.map(|value| value.cast::<PyDict>()).transpose().map_err(PyErr::from)?;
     for name in values.iter().flat_map(|values| values.keys()) {
-        let name = name.to_string();
+        // `str` runs signal handlers, and `Display` would discard their KeyboardInterrupt.
+        let name: String = name.str()?.extract()?;
         if !fields_in_version(schema, layout).any(|field| field.name() == name) {
             let known: Vec<_> = fields_in_version(schema, layout).map(FieldSchema::name).collect();
             let (schema, version, known) = (schema.name, layout.version, known.join(", "));
@@ -218,6 +219,9 @@ fn write_field(
     let layout = layout.with_nullable(field.nullable.contains(&layout.version));
     write_value(field.kind, value, writer, layout).map_err(|failure| match failure {
         BindingError::Python(error) => Python::attach(|py| {
+            if !error.is_instance_of::<PyException>(py) {
+                return BindingError::Python(error);
+            }
             let text = format!("{}: {}", field.path, error.value(py));
             let is_type_error = error.is_instance_of::<PyTypeError>(py);
             if is_type_error { BindingError::RequestType(text) } else { BindingError::Request(text) }
