@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import chronik
 from chronik._cli import elections
+from chronik._kafka.client.brokers import Brokers
 from chronik.testing import wait_for
 from tests.support.cli import run, run_json
 from tests.support.registry import Registry, record
@@ -30,6 +31,21 @@ def test_preferred_election_moves_the_leader_back(chronik_cluster, topic):
     wait_for(lambda: all(describe(node, topic)["leader"] == other for node in chronik_cluster.nodes), 60)
     assert run(chronik_cluster, "cluster elect -p 0 --topic", topic).lines == [f"{topic}/0: elected"]
     assert chronik_cluster.leader(topic).id == preferred
+
+
+def test_an_election_waits_for_a_controller(chronik_cluster, topic, monkeypatch):
+    request_any, controllers = Brokers.request_any, iter([-1] * 3)
+
+    def hide_controller(self, api, **fields):
+        response = request_any(self, api, **fields)
+        if api == "Metadata" and fields["topics"] == []:
+            response["controller_id"] = next(controllers, response["controller_id"])
+        return response
+
+    monkeypatch.setattr(Brokers, "request_any", hide_controller)
+    result = run(chronik_cluster, "cluster elect --unclean --topic", topic, code=1)
+    assert "A majority of its voters is alive" in result.lines[0]
+    assert not list(controllers)
 
 
 def test_unclean_election_is_rejected_with_the_reason(chronik_cluster, topic, monkeypatch):

@@ -116,10 +116,13 @@ class Brokers:
         )
 
     def request_controller(self, api: str, /, **fields: object) -> FieldDict:
-        """Sends one request to the controller, which may use the full operation timeout to complete it."""
-        self.metadata([])
-        if self.controller not in self.nodes:
-            raise AddressError("the cluster has no controller")
+        """Sends one request to the controller, which may use the full operation timeout to complete it.
+
+        Waits for a controller first, because a broker knows none during an election and just after its start.
+        """
+        backoff = self.backoff()
+        while self.metadata([])["controller_id"] not in self.nodes:
+            backoff.wait(AddressError("the cluster has no controller"))
         with self.connection_to(self.address(self.controller)) as connection:
             connection.timeout = self.settings.timeout + limits.BEST_EFFORT_SECONDS
             response = connection.request(api, timeout_ms=int(self.settings.timeout * 1000), **fields)
