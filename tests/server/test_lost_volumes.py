@@ -47,7 +47,7 @@ def test_join_does_not_give_up_a_volume_that_has_the_only_replica(processes):
     node = with_joining_node(processes)
     volume = unmount(node)
     node.spawn()
-    node.wait_for_log("reattach the original disk")
+    node.wait_for_log("reattach the previous disk")
     create_topic(processes[1], "meanwhile", [1, 2, 3])
     mount(node, volume)
     node.start()
@@ -76,6 +76,25 @@ def test_a_volume_that_was_given_up_is_set_aside_until_the_operator_removes_it(p
     assert f"Removed {directory}" in command(node.data, "set-aside", "--remove", "all")
     assert command(node.data, "set-aside") == "No data is set aside."
     assert not (node.data / directory).exists()
+
+
+@LONG
+def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
+    node = with_joining_node(processes)
+    join, always = node.command[-1], "--auto-readmit=always"
+    volume = unmount(node)
+    node.command.append(always)
+    node.start()
+    mount(node, volume)
+    for remedy, message in [([], "restart it with --join"), ([join], "restart once with --auto-readmit always")]:
+        node.command[:] = [flag for flag in node.command if flag not in (join, always)] + remedy
+        node.spawn()
+        node.wait_for_log(message)
+        node.kill()
+    node.command.append(always)
+    node.start()
+    assert b"Rebuilt from a set-aside replica" in cli.run(node.address, "cluster elect --unclean --yes").output
+    assert values(node.address, "single") == [b"acknowledged"]
 
 
 @LONG
@@ -119,4 +138,17 @@ def test_only_an_unclean_stop_without_syncs_suspends_votes(tmp_path):
         servers.start()
         for server in servers.values():
             server.wait_for_log("recovered from the unclean stop")
+        assert values(servers[1].address, "orders") == [b"acknowledged"]
+
+        servers.kill()
+        survivors = servers[1], servers[2]
+        for server in survivors:
+            server.spawn()
+        servers[1].wait_for_log("write `all` to node/accept-data-loss on each node that did not stop cleanly")
+        for server in survivors:
+            server.kill()
+            (server.data / "node/accept-data-loss").write_text("all")
+            server.spawn()
+        for server in survivors:
+            server.wait_for_log("is ready")
         assert values(servers[1].address, "orders") == [b"acknowledged"]

@@ -190,7 +190,9 @@ pub fn plan(
         ItemError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, message)
     };
     if statuses.iter().any(|(_, status)| *status == ReplicaStatus::Unknown) {
-        return Err(unavailable("Retry when the live nodes are ready, or stop those that are not."));
+        return Err(unavailable(
+            "Retry when the live nodes are ready, or stop those that are not; `chronik-server health` shows why.",
+        ));
     }
     if let Some((node, _)) = set_aside.iter().find(|(_, status)| *status == ReplicaStatus::Unknown) {
         return Err(unavailable(&format!("Node {node} has not reported its set-aside data yet; retry.")));

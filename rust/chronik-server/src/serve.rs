@@ -283,7 +283,8 @@ async fn wait_and_announce_ready(node: &NodeServer, may_readmit: bool) -> Result
             if let Some(reason) = node.not_ready_reason().filter(|_| has_joined) {
                 tracing::info!("{reason}");
             } else if !node.log_loading_progress() {
-                tracing::info!("node {} is still waiting for enough peers", node.node_id());
+                let reason = node.not_ready_reason().map(|reason| format!(" ({reason})")).unwrap_or_default();
+                tracing::info!("node {} is still waiting for enough peers{reason}", node.node_id());
             }
         }
     }

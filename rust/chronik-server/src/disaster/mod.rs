@@ -54,8 +54,9 @@ pub(crate) fn run(command: &DisasterCommand, settings: &Settings) -> Result<(), 
     offline::raise_open_file_limit();
     let directory = settings.data_dir.value.display();
     match command {
-        DisasterCommand::Backup { file, allow_incomplete } => backup::run(settings, file, *allow_incomplete)
-            .map_err(|error| format!("cannot back up {directory}: {error}")),
+        DisasterCommand::Backup { file, allow_incomplete } => {
+            backup::run(settings, file, *allow_incomplete).map_err(|error| format!("cannot back up: {error}"))
+        }
         DisasterCommand::Restore { file, dry_run } => restore::run(settings, file, *dry_run)
             .map_err(|error| format!("cannot restore {}: {error}", file.display())),
         DisasterCommand::Recover { dry_run, discard_corrupt, from } => {

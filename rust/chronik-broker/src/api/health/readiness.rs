@@ -26,11 +26,21 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
     } else if let Some((open, all)) = node.background_tasks.opening_progress() {
         Some(format!("node {id} is starting: {open} of {all} replicas are open"))
     } else if !has_or_is_electing_controller(node) {
-        Some(format!(
-            "node {id} has no controller: electing one requires a majority of the nodes to be connected"
-        ))
+        let requirement = match node.membership.startup.has_stopped_uncleanly() {
+            true => {
+                "all nodes to be connected after an unclean stop; if one cannot return, write `all` to \
+                 node/accept-data-loss on each node that did not stop cleanly, and restart them"
+            }
+            false => "a majority of the nodes to be connected",
+        };
+        Some(format!("node {id} has no controller: electing one requires {requirement}"))
     } else if !node.membership.has_caught_up() {
-        Some(format!("node {id} is still catching up with the cluster metadata"))
+        // The cluster sends no metadata to a disk that another one has replaced.
+        let remedy = match node.membership.startup.is_registered() {
+            true => "; if it last ran on another disk, restart it with --join",
+            false => "",
+        };
+        Some(format!("node {id} is still catching up with the cluster metadata{remedy}"))
     } else {
         None
     }
@@ -41,8 +51,10 @@ pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
     let id = node.config.node;
     if node.readiness.is_readmission_blocked() {
         return Some(
-            format!("node {id} has no vote: its disk is new and cannot be readmitted safely; see its log")
-                .into(),
+            format!(
+                "node {id} has no vote: its disk has changed and cannot be readmitted safely; see its log"
+            )
+            .into(),
         );
     }
     if let Some(reason) = not_serving_reason(node) {
@@ -50,8 +62,10 @@ pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
     }
     if node.membership.needs_readmission() {
         return Some(
-            format!("node {id} has no vote: its disk is new and has not been readmitted; see --auto-readmit")
-                .into(),
+            format!(
+                "node {id} has no vote: its disk has changed and has not been readmitted; see --auto-readmit"
+            )
+            .into(),
         );
     }
     let partitions = node.readiness.pending_partitions();

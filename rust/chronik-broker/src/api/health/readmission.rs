@@ -43,8 +43,8 @@ pub(crate) async fn readmit_when_safe(broker: &BrokerParts) {
         } else if obstacle != logged {
             tracing::warn!(
                 node = id.0,
-                "{obstacle}; if this persists, reattach the original disk, delete the affected topics, or restart \
-                 once with --auto-readmit always to give up that disk"
+                "{obstacle}; if this persists, reattach the previous disk or delete the affected topics; to continue \
+                 with the current disk, restart once with --auto-readmit always and then rebuild the partitions"
             );
             logged = obstacle;
         }
