@@ -82,6 +82,8 @@ def test_a_volume_that_was_given_up_is_set_aside_until_the_operator_removes_it(p
 def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
     node = with_joining_node(processes)
     join, always = node.command[-1], "--auto-readmit=always"
+    # After a kill, the disk may not record that the topic's creation is committed, and the node reports that it starts.
+    assert node.terminate() == 0
     volume = unmount(node)
     node.command.append(always)
     node.start()
@@ -92,7 +94,11 @@ def test_the_records_of_a_volume_that_was_given_up_can_be_elected(processes):
         node.wait_for_log(message)
         node.kill()
     node.command.append(always)
-    node.start()
+    logged = len(node.log())
+    node.spawn()
+    # The node may stay unready until its partition is rebuilt.
+    settled = ("node 3 is ready", "not yet an in-sync voter of 1 partition")
+    wait_for(lambda: any(text in node.log()[logged:] for text in settled), node.timeout)
     assert b"Rebuilt from a set-aside replica" in cli.run(node.address, "cluster elect --unclean --yes").output
     assert values(node.address, "single") == [b"acknowledged"]
 
