@@ -43,8 +43,9 @@ pub(crate) async fn readmit_when_safe(broker: &BrokerParts) {
         } else if obstacle != logged {
             tracing::warn!(
                 node = id.0,
-                "{obstacle}; if this persists, reattach the previous disk or delete the affected topics; to continue \
-                 with the current disk, restart once with --auto-readmit always and then rebuild the partitions"
+                "{obstacle}; if this persists, reattach the previous disk or delete the affected topics; to give up \
+                 the previous disk and any records that only it has, restart once with --auto-readmit always and \
+                 then rebuild the partitions"
             );
             logged = obstacle;
         }
