@@ -275,6 +275,21 @@ fn a_duplicate_batch_gets_its_original_offset() {
 }
 
 #[test]
+fn a_deposed_leader_does_not_report_a_sequence_gap_that_its_successor_has_filled() {
+    let mut world = world_with_settings(with_min_isr(1));
+    world.produce(1, idempotent_batch(9, 0, 0, "0")).unwrap();
+    world.isolate(1);
+    world.no_ticks.insert(NodeId(1));
+    world.tick_until("another node leads", |world| world.established_leader(KEY).is_some_and(|id| id.0 != 1));
+    let leader = world.established_leader(KEY).unwrap().0;
+    world.produce(leader, idempotent_batch(9, 0, 1, "1")).unwrap();
+    let mut response = world.append(1, idempotent_batch(9, 0, 2, "2"));
+    world.settle();
+    world.heal_network();
+    assert!(matches!(world.wait_for_response(&mut response), Err(AppendError::NotLeader { .. })));
+}
+
+#[test]
 fn a_duplicate_of_an_in_flight_batch_completes_with_the_original() {
     let mut world = world_with_settings(with_min_isr(1));
     world.hold = Some(Box::new(is_append));

@@ -261,7 +261,10 @@ impl Proposal {
 impl AppendWaiter {
     /// Sends the result to the caller. It is discarded if the caller no longer waits.
     pub(super) fn complete(self, outcome: Result<Appended, AppendError>) {
-        let outcome = outcome.map(|appended| Appended { duplicate: self.duplicate, ..appended });
+        let outcome = outcome.and_then(|appended| match self.rejection {
+            Some(error) => Err(*error),
+            None => Ok(Appended { duplicate: self.duplicate, ..appended }),
+        });
         let _ = self.sender.send(outcome);
     }
 

@@ -104,6 +104,8 @@ struct AppendWaiter {
     acks: Acks,
     deadline_ms: u64,
     duplicate: bool,
+    /// The error to return instead of success, once a commit has confirmed the leader that found it.
+    rejection: Option<Box<AppendError>>,
 }
 
 /// A batch that has been proposed to Raft, with the callers that wait for it: the original append and its
@@ -192,7 +194,7 @@ impl Appends {
     ) -> AppendReceiver {
         let AppendRequest { batch, acks, condition, deadline_ms } = request;
         let (sender, receiver) = oneshot::channel();
-        let waiter = AppendWaiter { sender, acks, deadline_ms, duplicate: false };
+        let waiter = AppendWaiter { sender, acks, deadline_ms, duplicate: false, rejection: None };
         match self.check_can_queue(&batch, is_stalled, member) {
             Ok(()) => {
                 member.wake_for_client(env, queues);

@@ -111,7 +111,7 @@ impl Appends {
         index: Index,
         context: &ProposalContext<'_>,
     ) -> Option<(Entry, Proposal)> {
-        let QueuedAppend { mut batch, condition, waiter } = queued;
+        let QueuedAppend { mut batch, condition, mut waiter } = queued;
         let fields = batch::parse_fields(&batch)?;
         if waiter.acks == Acks::All && context.isr_size < context.required {
             self.remember_rejected_batch(&batch, &context.state.producers, context.env.now_ms);
@@ -126,7 +126,22 @@ impl Appends {
                 self.attach_to_original(original, waiter, context);
                 return None;
             }
-            AppendDecision::DuplicateMarker => return Some(prepare_duplicate_marker(waiter, index, context)),
+            // The producer could have opened its next transaction under a newer leader, in which case the marker
+            // would not be a duplicate.
+            AppendDecision::DuplicateMarker => {
+                context.env.counters.duplicate_markers.increment();
+                waiter.duplicate = true;
+                return Some(prepare_confirmation(waiter, index, context));
+            }
+            // A newer leader may have appended the missing batches. This error is fatal to the producer, so a
+            // deposed leader must not return it.
+            AppendDecision::Rejected(error @ AppendError::OutOfOrderSequence { .. })
+                if waiter.acks == Acks::All && !context.member.is_sole_voter() =>
+            {
+                context.env.counters.appends_failed.increment();
+                waiter.rejection = Some(Box::new(error));
+                return Some(prepare_confirmation(waiter, index, context));
+            }
             AppendDecision::Rejected(error) => {
                 waiter.reject(error, context.env);
                 return None;
@@ -298,16 +313,13 @@ impl Appends {
     }
 }
 
-/// Replaces a duplicate marker with an empty entry, which takes no offset. The commit of that entry proves
-/// that this replica is still the leader. Otherwise the producer could have opened its next transaction under
-/// a newer leader, and the marker would not be a duplicate.
-fn prepare_duplicate_marker(
-    mut waiter: AppendWaiter,
+/// Replaces a batch with an empty entry, which takes no offset. The commit of that entry proves that this replica is
+/// still the leader, so that the producer state by which it has validated the batch is current.
+fn prepare_confirmation(
+    waiter: AppendWaiter,
     index: Index,
     context: &ProposalContext<'_>,
 ) -> (Entry, Proposal) {
-    context.env.counters.duplicate_markers.increment();
-    waiter.duplicate = true;
     let (term, base_offset) = (context.member.term(), Offset::UNKNOWN);
     (Entry::default(), Proposal { index, term, base_offset, bytes: 0, waiters: smallvec![waiter] })
 }
