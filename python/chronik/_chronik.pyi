@@ -405,6 +405,12 @@ class Cluster:
     def drop_ratio(self, a: int, b: int, ratio: float) -> None:
         """Drops a fraction of the messages between two nodes."""
 
+    def limit_bandwidth(self, a: int, b: int, bytes_per_second: int | None) -> None:
+        """Limits the bandwidth between two nodes. ``None`` removes the limit."""
+
+    def delay_syncs(self, node: int, us: int | None) -> None:
+        """Makes each sync of a node take ``us`` microseconds longer. With ``None``, no sync returns."""
+
     def recover(self) -> None:
         """Heals all links."""
 

@@ -79,6 +79,9 @@ pub const FORWARDS_REMEMBERED_MAX: usize = 4_096;
 /// Delay before a call to the controller or another node is resent if it got no response. Also the maximum
 /// backoff after a failed attempt to call the controller.
 pub const CALL_RESEND_MS: u64 = 500;
+/// Number of peer timeouts for which the controller needs a detour to a peer before it transfers its leadership, and
+/// between two attempts to do so (see `shard::cluster::detours`).
+pub const CONTROLLER_DETOUR_PEER_TIMEOUTS: u64 = 3;
 /// How often a request to raise the cluster level checks the reports of the other nodes.
 pub const LEVEL_POLL_MS: u64 = 10;
 /// Pause between the retries of each step of a node removal: catching up with the metadata, the safety check,

@@ -131,6 +131,7 @@ pub fn broker_config(node: NodeId, voters: &[NodeId], incarnation: u64, gate_cap
         fetch_from_followers: true,
         gate_cap_ms,
         peer_timeout_ms: 300,
+        disk_stall_timeout_ms: chronik_replica::limits::DISK_STALL_TIMEOUT_MS,
         shards: 1,
         interceptions: Arc::default(),
         ages_from_ms: None,

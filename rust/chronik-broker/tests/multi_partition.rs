@@ -11,7 +11,7 @@ use chronik_wire::messages::list_offsets::{ListOffsetsPartition, ListOffsetsRequ
 use chronik_wire::messages::offset_for_leader_epoch::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use chronik_wire::types::NodeId;
+use chronik_wire::types::{NodeId, PartitionKey};
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -160,6 +160,7 @@ fn failed_topic_lookup_does_not_affect_other_topics_in_the_request() {
     cluster.produce_value("b", "v");
     cluster.advance_ms(200);
     // Node 2 still has a quorum for topic `b` with node 3, but cannot reach the metadata leader.
+    cluster.cut_raft_group_at(PartitionKey::META, TWO);
     cut_both_ways(&mut cluster, ONE, TWO);
     let mut request = produce_request("b", 0, single_record("w"), -1, 2_000);
     request

@@ -2,7 +2,7 @@
 //! messages, so a recorded line never changes. A new kind adds a line.
 
 use bytes::Bytes;
-use chronik_broker::{ForwardedClient, LevelReport, NodeMessage, PeerMessage};
+use chronik_broker::{ForwardedClient, LevelReport, NodeCondition, NodeMessage, PeerMessage};
 use chronik_log::{DiskEpoch, EntryAddress, Index, Lineage, StoredLevels, Term};
 use chronik_replica::{
     Checkpoint, ChecksumComparison, LeaderChange, PrefixPosition, ReadIndexOutcome, ReplicaMessage,
@@ -24,11 +24,12 @@ fn node_messages() -> Vec<NodeMessage> {
     let changes = vec![change(Some(NodeId(0)), vec![NodeId(0), NodeId(2)]), change(None, vec![])];
     let client = |address| Some(ForwardedClient { principal: "User:a".to_owned(), address });
     let checked = DiskEpoch { rollbacks: 1, start: 2, token: 3, step: 4 };
+    let condition = Some(NodeCondition { disk_latency_ms: 306, needs_detour: true, is_isolated: false });
     let mut lineage = Lineage::default();
     lineage.record_start(305);
     vec![
-        Heartbeat { incarnation, leadership_version: 4, levels: None },
-        Heartbeat { incarnation, leadership_version: 4, levels },
+        Heartbeat { incarnation, leadership_version: 4, levels: None, condition: None },
+        Heartbeat { incarnation, leadership_version: 4, levels, condition: None },
         LeadershipRequest,
         Leadership { from_version: 1, to_version: 2, changes },
         ControllerCall { call_id, command: PAYLOAD },
@@ -64,6 +65,9 @@ fn node_messages() -> Vec<NodeMessage> {
             address: EntryAddress::Compacted { prefix: (Offset(1), Offset(2)), number: 3, position: 4 },
         },
         ReplicaReply { call_id, reply: Some(PAYLOAD) },
+        Heartbeat { incarnation, leadership_version: 4, levels, condition },
+        Relayed { from: NodeId(1), to: NodeId(2), message: PAYLOAD },
+        DetourProbe { incarnation, leadership_version: 4, is_response: true },
     ]
 }
 

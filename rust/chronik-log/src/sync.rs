@@ -39,17 +39,24 @@ impl SyncBatch {
     /// [`poison`](crate::PartitionLog::poison) and stop the replica. A failed fsync must not be retried,
     /// because the retry can succeed although the data is lost.
     pub fn sync(self) -> Result<SyncDone, LogError> {
+        self.sync_in_steps(|| ())
+    }
+
+    /// Works like [`sync`](Self::sync), and calls `on_step` after each operation that waits for the disk.
+    pub fn sync_in_steps(self, on_step: impl Fn()) -> Result<SyncDone, LogError> {
         if self.poisoned {
             return Err(LogError::Poisoned { dir: self.dir.into() });
         }
-        self.commit.map_or(Ok(()), |commit| commit())?;
+        self.commit.map_or(Ok(()), |commit| commit().inspect(|()| on_step()))?;
         for file in &self.files {
             file.sync()?;
+            on_step();
         }
         if self.with_dir {
             self.disk.sync_dir(&self.dir)?;
+            on_step();
         }
-        self.last_segment.map_or(Ok(()), LastSegmentUpdate::run)?;
+        self.last_segment.map_or(Ok(()), |update| update.run().inspect(|()| on_step()))?;
         Ok(self.done)
     }
 

@@ -294,7 +294,7 @@ fn non_blocking_read_reports_the_uncached_range_and_succeeds_after_prefetch() {
         let Some(bytes) = cold else { break found };
         assert!(matches!(found, Err(DiskError::NotCached { .. })));
         missed += 1;
-        bytes.prefetch(0);
+        bytes.prefetch(0, || ());
     };
     assert_eq!(found.unwrap(), content[300_000..301_000]);
     println!("missed {missed} times");

@@ -319,6 +319,14 @@ mutants! {
     MissingVoterHibernates = "missing-voter-hibernates",
     /// A leader whose disk is full keeps its leadership. Caught by: rejected writes while a majority has space.
     FullDiskKeepsLeadership = "full-disk-keeps-leadership",
+    /// A leader whose disk has stalled keeps its leadership. Caught by: a probe of the simulator's liveness mode.
+    StalledDiskKeepsLeadership = "stalled-disk-keeps-leadership",
+    /// A follower's heartbeat responses wait for its syncs. Caught by: a probe of the simulator's liveness mode.
+    HeartbeatsWaitForSync = "heartbeats-wait-for-sync",
+    /// The election timeout does not grow on slow disks. Caught by: a probe of the simulator's liveness mode.
+    ElectionTimeoutFixed = "election-timeout-fixed",
+    /// A node seeks no detour to a peer behind a cut link. Caught by: a probe of the simulator's liveness mode.
+    CutLinkHidesPeer = "cut-link-hides-peer",
     /// Throttled moves occupy the same slots for new members as repairs. Caught by: a corrupt replica that is not
     /// replaced until the throttle is removed.
     RepairsWaitBehindMoves = "repairs-wait-behind-moves",
@@ -423,6 +431,10 @@ impl Mutant {
                 | Mutant::EmptyMarkerServed
                 | Mutant::MissingVoterHibernates
                 | Mutant::FullDiskKeepsLeadership
+                | Mutant::StalledDiskKeepsLeadership
+                | Mutant::HeartbeatsWaitForSync
+                | Mutant::ElectionTimeoutFixed
+                | Mutant::CutLinkHidesPeer
                 | Mutant::TombstoneDroppedEarly
                 | Mutant::NewestValueDropped
                 | Mutant::OldFilesDeletedEarly

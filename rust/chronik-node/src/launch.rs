@@ -16,6 +16,7 @@ use chronik_metadata::Endpoint;
 use chronik_replica::{Faults, GateMode, HostConfig, SyncMode};
 use chronik_wire::level::Level;
 use chronik_wire::types::NodeId;
+use tokio::sync::watch;
 
 use crate::client_security::ClientSecurity;
 use crate::listeners::kafka;
@@ -28,6 +29,7 @@ use crate::shard::Shard;
 use crate::shard::hosted::{HostedNode, NodePlan};
 use crate::shard::port::ShardPort;
 use crate::shard::profile::Profile;
+use crate::shard::sync_delay::SyncDelay;
 use crate::system::memory::MemoryBudget;
 use crate::system::random::os_random_u64;
 use crate::telemetry::logs::NodeLog;
@@ -61,6 +63,8 @@ pub(crate) struct NodeSetup {
     pub(crate) gate: GateMode,
     pub(crate) profile: Profile,
     pub(crate) sync: SyncMode,
+    /// The injected delay of syncs, which outlives restarts.
+    pub(crate) sync_delay: watch::Sender<SyncDelay>,
     pub(crate) seed: u64,
     pub(crate) memory: MemoryBudget,
     pub(crate) disk: Arc<dyn Disk>,
@@ -129,6 +133,7 @@ impl NodeSetup {
             fetch_from_followers: self.fetch_from_followers,
             gate_cap_ms: self.gate_cap_ms,
             peer_timeout_ms: self.profile.peer_timeout_ms,
+            disk_stall_timeout_ms: self.profile.disk_stall_timeout_ms,
             shards: shards.len(),
             interceptions: Arc::clone(&self.interceptions),
             producer_id_base: Arc::clone(&self.producer_id_base),
@@ -160,6 +165,7 @@ impl NodeSetup {
             },
             request_bytes_max: self.memory.request_bytes / shards.len(),
             disk: Arc::clone(&self.disk),
+            sync_delay: self.sync_delay.subscribe(),
             counters: self.counters.clone(),
             log: Arc::clone(&self.log),
             shards: Arc::clone(shards),
@@ -332,6 +338,7 @@ mod tests {
             gate: GateMode::On,
             profile: Profile::TEST,
             sync: SyncMode::Inline,
+            sync_delay: watch::Sender::default(),
             seed: 1,
             memory: MemoryBudget::per_node(1),
             disk: Arc::new(MemDisk::new()),

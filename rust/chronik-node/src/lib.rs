@@ -60,6 +60,7 @@ pub use self::server::{
     default_shard_count,
 };
 pub use self::shard::profile::{Profile, ProfileError};
+pub use self::shard::sync_delay::SyncDelay;
 pub use self::system::data_dir::Durability;
 pub use self::system::fork;
 pub use self::telemetry::logs::{LogLine, NodeLogLayer, log_lines_dropped, subscribe_logs, unsubscribe_logs};

@@ -103,6 +103,19 @@ pub const PEER_HANDSHAKE_BYTES_MAX: usize = 1 << 10;
 /// The maximum total size of the non-urgent messages queued for one peer. Further ones are dropped, and Raft
 /// retransmits what is still needed. An empty queue accepts one larger message.
 pub const PEER_QUEUE_BYTES_MAX: usize = 64 << 20;
+/// The size of that queue from which leaders send the peer fewer appends at a time.
+pub const PEER_CONGESTED_BYTES: usize = 8 << 20;
+/// The queued bytes up to which a partition is served before the busier ones.
+pub const LIGHT_FLOW_BYTES_MAX: usize = 64 << 10;
+/// The bytes by which the messages of such partitions may exceed [`PEER_QUEUE_BYTES_MAX`].
+pub const LIGHT_FLOWS_RESERVE_BYTES: usize = 16 << 20;
+/// How long heartbeats and votes avoid a lane after it had a full write queued. The socket buffers may hold those bytes
+/// for much longer than the queue does.
+pub const LANE_BUSY_TIME: Duration = Duration::from_secs(2);
+/// The maximum number of lanes that a node opens to all its peers together.
+pub const PEER_LANES_MAX: usize = 256;
+/// Those lanes may also use at most the process's file descriptor limit divided by this number.
+pub const LANE_DESCRIPTORS_DIVISOR: usize = 32;
 /// The number of bytes handed to a peer connection at a time, which bounds how long an urgent message waits
 /// behind other messages.
 pub const PEER_WRITE_BYTES: usize = 256 << 10;
@@ -145,8 +158,8 @@ pub const PEER_RECONNECT_BACKOFF: (Duration, Duration) =
 pub const FORMER_PEERS_WAIT: Duration = Duration::from_millis(1_500);
 /// How long after the bootstrap a cluster of several nodes stops if another cluster knows its nodes as members.
 pub const NEW_CLUSTER_AGE_MAX: Duration = Duration::from_secs(600);
-/// The maximum number of inbound peer connections of one node, including those still in the handshake.
-pub const PEER_CONNECTIONS_MAX: usize = 256;
+/// The maximum number of inbound peer connections of one node, including lanes and those still in the handshake.
+pub const PEER_CONNECTIONS_MAX: usize = 256 + 2 * PEER_LANES_MAX;
 /// The maximum number of nodes that have connected but are not yet registered. Further nodes are rejected
 /// until one of them registers or disconnects.
 pub const PEERS_JOINING_MAX: usize = 64;
@@ -197,6 +210,8 @@ pub const NODES_MAX: usize = 64;
 /// events are bounded by their senders: there is one sync report per node, and tasks are limited by the
 /// number of executing requests.
 pub const SHARD_EVENTS_MAX: usize = 100_000;
+/// The interval at which a server checks that its shards run. It is a quarter of the shortest disk stall timeout.
+pub const WATCHDOG_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum number of threads that run blocking work, such as disk reads, for one shard.
 pub const DISK_READERS_MAX: usize = 8;
 /// The size that a shard's log caches must have reached for their memory to be returned to the operating system

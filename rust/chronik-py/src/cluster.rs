@@ -2,6 +2,7 @@
 //! the result.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use chronik_node::security::{Secret, SecurityProtocol};
 use chronik_node::{
-    AclEntry, CertificateFlaw, ClusterError, ClusterOptions, Durability, NewNode, NodeId, Transport, Unsynced,
+    AclEntry, CertificateFlaw, ClusterError, ClusterOptions, Durability, NewNode, NodeId, SyncDelay,
+    Transport, Unsynced,
 };
 use pyo3::prelude::*;
 
@@ -518,6 +520,29 @@ impl Cluster {
     /// Drops each message between two nodes with probability `ratio`.
     fn drop_ratio(&self, py: Python<'_>, a: i32, b: i32, ratio: f64) -> PyResult<()> {
         self.call_on_worker(py, move |cluster| cluster.set_drop_ratio(NodeId(a), NodeId(b), ratio))
+    }
+
+    /// Limits the bandwidth between two nodes in each direction. `None` removes the limit.
+    fn limit_bandwidth(
+        &self,
+        py: Python<'_>,
+        a: i32,
+        b: i32,
+        bytes_per_second: Option<NonZeroU64>,
+    ) -> PyResult<()> {
+        self.call_on_worker(py, move |cluster| {
+            cluster.limit_bandwidth(NodeId(a), NodeId(b), bytes_per_second)
+        })
+    }
+
+    /// Makes each sync of a node take `us` microseconds longer. With `None`, no sync returns.
+    fn delay_syncs(&self, py: Python<'_>, node: i32, us: Option<u64>) -> PyResult<()> {
+        let delay = match us {
+            None => SyncDelay::Stalled,
+            Some(0) => SyncDelay::None,
+            Some(us) => SyncDelay::Slow(Duration::from_micros(us)),
+        };
+        self.call_on_worker(py, move |cluster| cluster.set_sync_delay(NodeId(node), delay))
     }
 
     /// Removes the faults from all links.

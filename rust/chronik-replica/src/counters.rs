@@ -129,6 +129,8 @@ counters! {
     disk_full_recoveries,
     /// Leadership transfers that this node started because its disk is full.
     disk_full_transfers,
+    /// Leadership transfers that this node started because its disk has stalled.
+    disk_stall_transfers,
     /// Logs whose torn tail was truncated when they were opened.
     torn_tails_cut,
     /// Closed segments for which an index file was written.

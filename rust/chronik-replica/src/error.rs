@@ -28,6 +28,11 @@ pub enum ReplicaError {
     /// The target of a leadership transfer has a full disk, and the leader has more space.
     #[error("node {node} cannot lead partition {key:?} because its disk is full; free space on that node")]
     DiskFull { key: PartitionKey, node: NodeId },
+    /// The target of a leadership transfer has a stalled disk, and the leader's is much faster.
+    #[error(
+        "node {node} cannot lead partition {key:?} because its disk has stalled; retry when it has recovered"
+    )]
+    DiskStalled { key: PartitionKey, node: NodeId },
     /// The requested log start offset is above the high watermark.
     #[error(
         "cannot move the log start offset of partition {key:?} to {to}; the high watermark is \

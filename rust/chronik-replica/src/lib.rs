@@ -21,6 +21,7 @@ mod config;
 mod counters;
 mod dirty;
 mod disk_space;
+mod disk_stalls;
 mod election;
 mod entry;
 mod error;
@@ -56,6 +57,7 @@ pub use config::{
     VoterStatus,
 };
 pub use counters::{Counter, ReplicaCounters};
+pub use disk_stalls::{DiskLatency, DiskMonitor, DiskWait, DiskWork};
 pub use entry::describe_entry;
 pub use error::{AppendError, ReadError, ReplicaError};
 pub use fence::{Fence, Rebuild};

@@ -10,6 +10,8 @@ pub const APPEND_MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
 /// catches up from disk. Raft reads the entries for the whole window into memory, so this also bounds memory
 /// use.
 pub const APPEND_MESSAGES_IN_FLIGHT_MAX: usize = 32;
+/// The same limit for a follower whose link is congested. Further entries wait in the log instead of the send queue.
+pub const CONGESTED_APPENDS_IN_FLIGHT_MAX: usize = 2;
 /// Maximum bytes of committed entries in one Raft `Ready`, so that a replica that catches up does not load
 /// its whole log into memory.
 pub const COMMITTED_BYTES_PER_READY_MAX: u64 = 8 * 1024 * 1024;
@@ -69,8 +71,8 @@ pub const STATUS_REQUESTERS_MAX: usize = 1_024;
 pub const STATUS_WAIT_MS_MAX: u64 = 1_000;
 /// Maximum number of withdrawn statuses that a node remembers. Beyond it, each peer is sent all statuses once.
 pub const WITHDRAWN_STATUSES_MAX: usize = 4 * 1024;
-/// Time without a heartbeat or status response after which reads no longer count on a peer, in milliseconds. It
-/// must exceed the interval of the nodes' heartbeats.
+/// Minimum time without a heartbeat or status response after which reads no longer count on a peer, in
+/// milliseconds. A node with a longer peer timeout than the default waits longer in proportion.
 pub const PEER_SILENCE_MS: u64 = 250;
 /// How long a leader redirects no consumers to a follower that has failed a read, in milliseconds.
 pub const REDIRECT_PAUSE_MS_MIN: u64 = 5_000;
@@ -208,11 +210,27 @@ pub const PREALLOCATED_RESERVE_BYTES: u64 = 16 << 20;
 /// cover rounding to file system blocks and the creation of a new file.
 pub const RESERVE_RELEASE_OVERHEAD_BYTES: u64 = 32 << 10;
 
-/// Number of election timeouts without a leader for which a member with a full disk does not campaign.
-pub const FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
-/// Number of election timeouts between two attempts of a leader with a full disk to transfer its leadership.
-/// A transfer blocks proposals for up to one timeout.
-pub const FULL_DISK_TRANSFER_INTERVAL_TIMEOUTS: u64 = 4;
+/// Number of election timeouts without a leader for which a member with a full or stalled disk does not campaign.
+pub const DISK_CAMPAIGN_DELAY_TIMEOUTS: usize = 2;
+/// Number of election timeouts between two attempts of a leader with a full or stalled disk to transfer its
+/// leadership. A transfer blocks proposals for up to one timeout.
+pub const DISK_TRANSFER_INTERVAL_TIMEOUTS: u64 = 4;
+
+/// Default time after which a disk operation that has not returned counts as a stall, in milliseconds.
+pub const DISK_STALL_TIMEOUT_MS: u64 = 3_000;
+/// How many times faster than a stalled disk another one must be to take over. One step of a sync job can wait for
+/// two or three syncs, so equally slow disks may seem to differ by that factor.
+pub const FASTER_DISK_FACTOR: u64 = 4;
+/// Number of stall timeouts for which a node stays ready if the disks of most nodes are as slow as its own.
+pub const SHARED_STALL_TIMEOUTS_MAX: u64 = 10;
+/// Maximum grace period of a member that has voted, in election timeouts (see `raft_member/election_grace`).
+pub const ELECTION_GRACE_TIMEOUTS_MAX: u32 = 20;
+/// Number of Raft `Ready`s that wait for a sync, above which a follower no longer responds to empty appends. The
+/// leader repeats those for as long as the follower's disk hangs.
+pub const UNSYNCED_PROBE_RESPONSES_MAX: usize = 64;
+/// Number of Raft `Ready`s that wait for a sync, at which Raft is paused. A busy leader has up to three for each
+/// proposal in flight.
+pub const UNSYNCED_READIES_MAX: usize = 4 * PROPOSALS_IN_FLIGHT_MAX;
 
 /// Minimum time between two log lines of a host about stalled writes, in milliseconds.
 pub const STALL_LOG_INTERVAL_MS: u64 = 10_000;

@@ -28,7 +28,7 @@ fn set_free_disk_bytes(world: &mut World, node: i32, free_bytes: Option<u64>) {
     disk.set_quota(free_bytes.map(|free_bytes| disk.used_bytes() + free_bytes));
     world.now_ms += limits::FREE_SPACE_CACHE_MS;
     let now_ms = world.now_ms;
-    world.host(node).check_disk_space(now_ms);
+    world.host(node).check_disk(now_ms);
     world.settle();
 }
 

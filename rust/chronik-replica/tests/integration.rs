@@ -24,6 +24,7 @@ mod raft_traps;
 mod resource_limits;
 mod retention;
 mod scripts;
+mod slow_disks;
 mod snapshot_chunks;
 mod statuses;
 mod storage;

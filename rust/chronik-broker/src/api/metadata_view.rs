@@ -84,7 +84,7 @@ impl MetadataView {
                 .into_iter()
                 .collect();
         }
-        let live = view.with(|view| view.live_nodes());
+        let live = view.with(|view| view.reachable_nodes());
         let to_listed = |registration: &Registration, is_live| ListedBroker {
             id: registration.id,
             endpoint: self
@@ -116,7 +116,7 @@ impl MetadataView {
             return self.node.0;
         }
         match controller.controller_node().await {
-            Some(node) if self.has_passed_gate && view.with(|view| view.is_alive(node)) => node.0,
+            Some(node) if self.has_passed_gate && view.with(|view| view.is_reachable(node)) => node.0,
             _ => UNKNOWN,
         }
     }
@@ -175,7 +175,7 @@ impl MetadataView {
                 offline: assignment
                     .replicas
                     .iter()
-                    .filter(|node| !view.is_alive(**node))
+                    .filter(|node| !view.is_reachable(**node))
                     .map(|node| node.0)
                     .chain(vacancies())
                     .collect(),

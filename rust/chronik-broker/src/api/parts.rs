@@ -113,7 +113,7 @@ impl BrokerParts {
             Rc::clone(&controller),
             Rc::clone(&runtime),
         ));
-        let logs = Rc::new(LogReader::new(Arc::clone(&node.counters), hosts.clone(), Rc::clone(&runtime)));
+        let logs = Rc::new(LogReader::new(&node, hosts.clone(), Rc::clone(&runtime)));
         let coordinators = Rc::new(CoordinatorFinder::new(
             context.clone(),
             Rc::clone(&controller),

@@ -14,11 +14,19 @@ use crate::state::internal_rpc::message::NodeMessage;
 pub(crate) fn dispatch_node_message(broker: &Rc<BrokerParts>, from: NodeId, message: NodeMessage) {
     let BrokerParts { node, runtime, cluster, controller, peers, removal, .. } = &**broker;
     match message {
-        NodeMessage::Heartbeat { incarnation, leadership_version, levels } => {
+        NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition } => {
             cluster.on_level_report(from, levels);
+            cluster.on_peer_condition(from, condition.unwrap_or_default());
             cluster.on_heartbeat(from, incarnation, leadership_version);
             node.statuses.record_contact(from, runtime.now_ms());
         }
+        NodeMessage::Relayed { from: sender, to, message } => {
+            if let Some(message) = cluster.on_relayed(from, sender, to, message) {
+                dispatch_node_message(broker, sender, message);
+            }
+        }
+        // A probe has a meaning only inside `Relayed`.
+        NodeMessage::DetourProbe { .. } => {}
         NodeMessage::VoterStatusRequest { incarnation } => cluster.on_voter_status_request(from, incarnation),
         NodeMessage::VoterStatusReply { incarnation, directory, members, levels } => {
             cluster.on_voter_status_reply(from, incarnation, directory, &members, levels);

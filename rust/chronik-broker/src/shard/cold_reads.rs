@@ -8,24 +8,26 @@ use std::sync::Arc;
 
 use chronik_log::ColdBytes;
 use chronik_log::disk::read_non_blocking;
-use chronik_replica::Host;
+use chronik_replica::{DiskMonitor, Host};
 use chronik_wire::types::PartitionKey;
 
 use crate::limits;
 use crate::state::counters::{BrokerCounters, increment};
 use crate::state::hosts::{Hosts, ShardGone};
+use crate::state::node_state::NodeState;
 use crate::state::runtime::Runtime;
 
 /// Reads the logs of this node's replicas, and prefetches uncached data outside the shard.
 pub(crate) struct LogReader {
     counters: Arc<BrokerCounters>,
+    disk: Arc<DiskMonitor>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
 }
 
 impl LogReader {
-    pub(crate) fn new(counters: Arc<BrokerCounters>, hosts: Hosts, runtime: Rc<dyn Runtime>) -> LogReader {
-        LogReader { counters, hosts, runtime }
+    pub(crate) fn new(node: &NodeState, hosts: Hosts, runtime: Rc<dyn Runtime>) -> LogReader {
+        LogReader { counters: Arc::clone(&node.counters), disk: Arc::clone(&node.disk), hosts, runtime }
     }
 
     /// Runs `read` on the host of `key`. If it needs uncached data, prefetches that data and retries,
@@ -51,6 +53,7 @@ impl LogReader {
     /// Loads the data that a non-blocking read has missed into the page cache.
     pub(crate) async fn prefetch(&self, cold_range: ColdBytes, read_ahead_bytes: usize) {
         increment(&self.counters.cold_reads);
-        self.runtime.run_blocking(Box::new(move || cold_range.prefetch(read_ahead_bytes))).await;
+        let disk = Arc::clone(&self.disk);
+        self.runtime.run_blocking(Box::new(move || disk.prefetch(&cold_range, read_ahead_bytes))).await;
     }
 }

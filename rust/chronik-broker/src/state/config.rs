@@ -62,6 +62,8 @@ pub struct BrokerConfig {
     pub gate_cap_ms: u64,
     /// A peer from which nothing was received for longer than this is no longer considered live.
     pub peer_timeout_ms: u64,
+    /// The time after which a disk operation that has not returned counts as a stall, in milliseconds.
+    pub disk_stall_timeout_ms: u64,
     /// The number of shards of this node.
     pub shards: usize,
     /// The rules by which a test counts, delays or fails requests. Shared by all nodes of the cluster.

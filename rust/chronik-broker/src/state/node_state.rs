@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use chronik_metadata::{BrokerSettings, MetaImage};
-use chronik_replica::{ReplicationThrottle, StatusBoard};
+use chronik_replica::{DiskMonitor, ReplicationThrottle, StatusBoard};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -44,6 +44,8 @@ pub struct NodeState {
     pub topic_traffic: TopicTraffic,
     /// The progress of opening and compacting the node's logs.
     pub background_tasks: Arc<BackgroundTasks>,
+    /// The latency of the disk, and that of the peers' disks.
+    pub disk: Arc<DiskMonitor>,
     /// The progress and the findings of scrubbing.
     pub scrub: Arc<SharedScrubStatus>,
     /// The replica directories that are kept although no replica uses them.
@@ -91,6 +93,7 @@ impl NodeState {
         Arc::new(NodeState {
             topic_traffic: TopicTraffic::new(Arc::clone(&metadata)),
             background_tasks: Arc::default(),
+            disk: DiskMonitor::new(config.node, config.disk_stall_timeout_ms),
             scrub: Arc::default(),
             set_aside: Arc::default(),
             undecodable: Undecodable::default(),
@@ -105,7 +108,7 @@ impl NodeState {
             backup_pause: BackupPause::default(),
             quotas: ClientQuotas::default(),
             replication_throttle: Arc::default(),
-            statuses: StatusBoard::new(config.incarnation),
+            statuses: StatusBoard::with_peer_timeout(config.incarnation, config.peer_timeout_ms),
             release: Release::from_config(&config.broker_config),
             resolved_settings: Mutex::default(),
             config,

@@ -5,6 +5,7 @@
 //! coordinates, so a sum over all nodes counts everything once.
 
 mod counters;
+mod disk_stalls;
 mod exposition;
 mod groups;
 mod registry;
@@ -39,6 +40,7 @@ pub(crate) async fn scrape(
         registry::write(&mut out, context.state());
         scrub::write(&mut out, context.state());
         set_aside::write(&mut out, context.state());
+        disk_stalls::write(&mut out, context.state());
         topics::write(&mut out, &context);
         replicas::write(&mut out, &context).await;
         // Computing the lag requires requests to other nodes. An unresponsive node must not make the whole

@@ -22,8 +22,9 @@ pub struct ColdBytes {
 
 impl ColdBytes {
     /// Loads the range into the page cache, extended to `at_least` bytes if the file is long enough. Blocks
-    /// on the disk. Errors are ignored, because the next blocking read reports them.
-    pub fn prefetch(&self, at_least: usize) {
+    /// on the disk. Errors are ignored, because the next blocking read reports them. `on_step` is called
+    /// after each chunk.
+    pub fn prefetch(&self, at_least: usize, on_step: impl Fn()) {
         let mut position = self.position;
         let end = position.saturating_add(self.length.max(at_least) as u64).min(self.file.len());
         while position < end {
@@ -33,6 +34,7 @@ impl ColdBytes {
                 return;
             }
             position += chunk_bytes as u64;
+            on_step();
         }
     }
 }

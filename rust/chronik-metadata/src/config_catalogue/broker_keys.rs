@@ -41,10 +41,24 @@ static CHRONIK: &[ConfigKey] = &[
         .needs_level(Level::V4)
         .implemented(),
     int("chronik.delegation.token.max.per.user", "1000").at_least(1).unknown_to_controller().implemented(),
+    int("chronik.disk.stall.timeout.ms", "3000")
+        .between(1_000, 3_600_000)
+        .unknown_to_controller()
+        .implemented(),
     boolean("chronik.fetch.from.followers", "true").implemented(),
     int("chronik.fetch.follower.max.wait.ms", "5000").between(1, 600_000).implemented(),
     string("chronik.kafka.version", "4.3").one_of(allowed_values::KAFKA_RELEASES).implemented(),
+    int("chronik.node.heartbeat.interval.ms", "150")
+        .between(10, 10_000)
+        .unknown_to_controller()
+        .implemented(),
+    int("chronik.node.timeout.ms", "600").between(100, 60_000).unknown_to_controller().implemented(),
     list("chronik.pinned.listeners", "").implemented(),
+    int("chronik.raft.election.timeout.ms", "500").between(100, 30_000).unknown_to_controller().implemented(),
+    int("chronik.raft.heartbeat.interval.ms", "100")
+        .between(10, 10_000)
+        .unknown_to_controller()
+        .implemented(),
     without_default("chronik.raft.secret", ConfigKind::Password).implemented(),
     boolean("chronik.raft.secret.required", "true").implemented(),
     without_default("chronik.raft.ssl.crl.location", ConfigKind::String).implemented(),

@@ -243,6 +243,10 @@ static BROKERS: &[(&str, &str)] = &[
     ),
     ("chronik.delegation.token.max.per.user", "The number of delegation tokens that one user can own."),
     (
+        "chronik.disk.stall.timeout.ms",
+        "How long one disk operation may take before the disk counts as [stalled](../operating/slow-parts.md).",
+    ),
+    (
         "chronik.fetch.follower.max.wait.ms",
         "The longest that a read waits for the leader to confirm the end of the log before it fails with a retriable \
          error.",
@@ -253,9 +257,28 @@ static BROKERS: &[(&str, &str)] = &[
         "The Apache Kafka release whose [API versions and feature levels](kafka-apis.md) clients are offered.",
     ),
     (
+        "chronik.node.heartbeat.interval.ms",
+        "The interval at which a node sends a heartbeat to every other node; 40 in a test cluster. It must be at most \
+         a third of `chronik.node.timeout.ms` on every node.",
+    ),
+    (
+        "chronik.node.timeout.ms",
+        "The time without a message after which a node treats another one as down; 160 in a test cluster.",
+    ),
+    (
         "chronik.pinned.listeners",
         "The names of listeners that act as pinned addresses. A client that connects through one reads from \
          that node, whichever node is the leader.",
+    ),
+    (
+        "chronik.raft.election.timeout.ms",
+        "The minimum time without a message from its leader after which a replica starts an election; 150 in a test \
+         cluster. The actual timeout is random and up to twice as long.",
+    ),
+    (
+        "chronik.raft.heartbeat.interval.ms",
+        "The interval at which the leader of a partition in use sends heartbeats; 30 in a test cluster. It must be at \
+         most a third of `chronik.raft.election.timeout.ms` on every node.",
     ),
     (
         "chronik.raft.secret",

@@ -2,6 +2,7 @@
 //! faults, topics, leader transfers, users and ACLs.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -15,8 +16,11 @@ use super::runner::StopMode;
 use super::{Cluster, membership, topics};
 use crate::client_security::CertificateFlaw;
 use crate::limits;
+use crate::peers::limited::Bandwidth;
 use crate::peers::links::Links;
 use crate::shard::shutdown;
+use crate::shard::sync_delay::SyncDelay;
+use crate::system::data_dir::Durability;
 use crate::system::random::os_random_u64;
 
 impl Cluster {
@@ -81,6 +85,19 @@ impl Cluster {
     /// Resumes a frozen node, which then processes the messages and requests that arrived in the meantime.
     pub fn thaw(&self, node: NodeId) -> Result<(), ClusterError> {
         self.runner.set_frozen(node, false)
+    }
+
+    /// Delays the syncs of a node's logs, including one in progress. The delay outlives restarts.
+    pub fn set_sync_delay(&self, node: NodeId, delay: SyncDelay) -> Result<(), ClusterError> {
+        if delay != SyncDelay::None && self.options.durability == Durability::Os {
+            let text = "with durability=\"os\" no write waits for a sync, so this fault would have no effect; create \
+                        the cluster with durability=\"fsync\"";
+            return Err(ClusterError::InvalidOption(text.to_owned()));
+        }
+        self.nodes.get(node)?.setup.sync_delay.send_replace(delay);
+        self.shards.run_on_all(move |shard| {
+            shard.hosted_node(node).iter().for_each(|hosted| hosted.apply_sync_delay())
+        })
     }
 
     /// Simulates a simultaneous power failure of all nodes: unsynced bytes on in-memory disks are lost, and
@@ -188,6 +205,21 @@ impl Cluster {
         self.links.update(move |links| {
             links.set_drop_ratio(a, b, ratio);
             links.set_drop_ratio(b, a, ratio);
+        })
+    }
+
+    /// Limits the records that each of `a` and `b` sends the other per second. `None` removes the limit.
+    pub fn limit_bandwidth(
+        &self,
+        a: NodeId,
+        b: NodeId,
+        bytes_per_second: Option<NonZeroU64>,
+    ) -> Result<(), ClusterError> {
+        self.check_link_endpoints(a, b)?;
+        let [there, back] = [(); 2].map(|()| bytes_per_second.map(Bandwidth::new));
+        self.links.update(move |links| {
+            links.limited.set(a, b, there.clone());
+            links.limited.set(b, a, back.clone());
         })
     }
 

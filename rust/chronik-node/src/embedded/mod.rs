@@ -109,6 +109,10 @@ impl Cluster {
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
         warnings.extend(review_test_cluster(&config, options.security).map_err(NodeError::InvalidConfig)?);
         let mut config = options::with_in_process_defaults(config);
+        options.profile = options
+            .profile
+            .with_config(&config)
+            .map_err(|error| ClusterError::InvalidOption(error.to_string()))?;
         let access = ClusterAccess::prepare(&options, &mut config)?;
         logs::install_log_capture();
         let name = options
@@ -135,7 +139,7 @@ impl Cluster {
         let shards = Arc::new(Shards::new(options.shards));
         let shard_config = ShardConfig {
             clock: context.clock.clone(),
-            profile: options.profile.with_config(&context.config),
+            profile: options.profile,
             transport: match options.transport {
                 Transport::InProcess => PeerTransport::InProcess,
                 Transport::Tcp => PeerTransport::Tcp,
@@ -286,7 +290,7 @@ impl Cluster {
     /// Restores a snapshot of this cluster. Client connections are closed, and topics, records, groups and
     /// transactions return to their state in the snapshot.
     ///
-    /// Link faults are not changed. The broker clock and the producer ids are not rewound, because clients
+    /// Link and disk faults are not changed. The broker clock and the producer ids are not rewound, because clients
     /// can outlive a restore.
     ///
     /// # Errors

@@ -257,6 +257,7 @@ pub(crate) fn prepare_node(
         gate: options.gate_mode(),
         profile: options.profile,
         sync,
+        sync_delay: tokio::sync::watch::Sender::default(),
         interceptions: Arc::clone(&context.interceptions),
         producer_id_base: Arc::clone(&context.producer_id_base),
         ages_from_ms: context.ages_from_ms,

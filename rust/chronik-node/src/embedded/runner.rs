@@ -22,6 +22,7 @@ use crate::network::admission::ConnectionLimiter;
 use crate::peers::tcp::{PeerSecurity, PeersConfig};
 use crate::shard::Shard;
 use crate::shard::hosted::NodePlan;
+use crate::shard::sync_delay::SyncDelay;
 use crate::system::random::os_random_u64;
 
 /// How a node goes down.
@@ -91,7 +92,7 @@ impl NodeRunner {
     }
 
     /// Whether every running node can be expected to register and to reach all others: a majority of the
-    /// nodes are live voters, no node is frozen, and no link has a fault.
+    /// nodes are live voters, no node is frozen, and no link or disk has a fault.
     pub(super) fn can_all_nodes_join(&self) -> bool {
         let records = self.nodes.all();
         let is_live_voter = |record: &&Arc<NodeRecord>| {
@@ -101,7 +102,13 @@ impl NodeRunner {
         let frozen = records
             .iter()
             .any(|record| matches!(*record.lock_run_state(), RunState::Running { frozen: true, .. }));
-        2 * voters > records.len() && !frozen && !self.links.has_faults()
+        2 * voters > records.len() && !frozen && !self.has_lasting_faults()
+    }
+
+    /// Whether a link has a fault, or a disk is slow or stalled.
+    pub(super) fn has_lasting_faults(&self) -> bool {
+        let is_delayed = |record: &Arc<NodeRecord>| *record.setup.sync_delay.borrow() != SyncDelay::None;
+        self.links.has_faults() || self.nodes.all().iter().any(is_delayed)
     }
 
     /// Kills all nodes at the same instant. Returns the nodes that were running.

@@ -20,10 +20,10 @@ impl Cluster {
     /// timeouts are not affected.
     ///
     /// # Errors
-    /// The work did not finish within [`limits::DUE_WORK_TIMEOUT`] although no link has a fault. The clock
+    /// The work did not finish within [`limits::DUE_WORK_TIMEOUT`] although no link or disk has a fault. The clock
     /// has advanced.
     pub fn advance_clock(&self, by_ms: i64) -> Result<(), ClusterError> {
-        let has_faults = self.links.has_faults();
+        let has_faults = self.runner.has_lasting_faults();
         let limit = if has_faults { limits::DUE_WORK_WITH_FAULTS_TIMEOUT } else { limits::DUE_WORK_TIMEOUT };
         // Wait for the coordinators before moving the clock. A coordinator restarts all timeouts when it
         // becomes active, so one that became active after the clock moved would expire nothing.

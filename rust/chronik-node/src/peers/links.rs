@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use chronik_splitmix::SplitMix;
 use chronik_wire::types::NodeId;
 
+use super::limited::LimitedLinks;
+
 /// The faults of one direction of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 struct LinkFault {
@@ -26,8 +28,9 @@ pub(crate) enum LinkDecision {
 }
 
 /// The faults of all links of a cluster.
-#[derive(Debug)]
 pub(crate) struct Links {
+    /// The bandwidth limits, which apply before the other faults.
+    pub(crate) limited: LimitedLinks,
     faults: BTreeMap<(NodeId, NodeId), LinkFault>,
     random: SplitMix,
 }
@@ -35,7 +38,7 @@ pub(crate) struct Links {
 impl Links {
     /// Creates links without faults. `seed` determines which messages a lossy link drops.
     pub(crate) fn new(seed: u64) -> Links {
-        Links { faults: BTreeMap::new(), random: SplitMix::new(seed) }
+        Links { limited: LimitedLinks::default(), faults: BTreeMap::new(), random: SplitMix::new(seed) }
     }
 
     /// Decides whether the next message from `from` to `to` is sent, dropped or delayed.
@@ -70,7 +73,7 @@ impl Links {
 
     /// Whether any link is faulty.
     pub(crate) fn has_faults(&self) -> bool {
-        !self.faults.is_empty()
+        !self.faults.is_empty() || self.limited.has_limits()
     }
 
     /// Delays messages from `from` to `to` by `delay_ms`. A value of 0 removes the delay.
@@ -86,6 +89,7 @@ impl Links {
     /// Removes all faults from all links.
     pub(crate) fn clear_faults(&mut self) {
         self.faults.clear();
+        self.limited.clear();
     }
 
     fn update_fault(&mut self, from: NodeId, to: NodeId, change: impl FnOnce(&mut LinkFault)) {

@@ -3,7 +3,9 @@
 
 pub(crate) mod backlog;
 pub(crate) mod delayed;
+pub(crate) mod limited;
 pub(crate) mod links;
+mod queue;
 pub(crate) mod tcp;
 
 /// Determines when a message is written to a peer's TCP connection.

@@ -134,6 +134,7 @@ pub(super) fn admin_handshake(from: NodeId, cluster_name: &str, address: String)
         support: LevelSupport::CURRENT,
         levels: StoredLevels::at(Level::V1),
         origin: None,
+        lane: None,
     }
 }
 

@@ -9,6 +9,7 @@ pub mod offline;
 mod options;
 mod removal;
 mod second_cluster;
+mod watchdog;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,6 +33,7 @@ pub use self::levels::{LevelClient, NodeRelease};
 pub use self::options::{AutoReadmit, NodeOptions};
 pub use self::removal::RemovalClient;
 use self::second_cluster::SecondClusterGuard;
+use self::watchdog::Watchdog;
 use crate::client_security::ClientSecurity;
 use crate::error::NodeError;
 use crate::launch::{self, BoundListeners, NodeSetup, PeerSetup};
@@ -68,6 +70,7 @@ pub struct NodeServer {
     threads: Mutex<Vec<ShardThread>>,
     lock: Mutex<Option<DataDirLock>>,
     http: Mutex<Vec<HttpListener>>,
+    watchdog: Mutex<Option<Watchdog>>,
 }
 
 impl std::fmt::Debug for NodeServer {
@@ -95,6 +98,10 @@ impl NodeServer {
         );
         let (config, warnings) =
             config_catalogue::check_broker_config(&options.config).map_err(NodeError::InvalidConfig)?;
+        let profile = options
+            .profile
+            .with_config(&config)
+            .map_err(|error| NodeError::InvalidOption(error.to_string()))?;
         let named = kafka_listeners(&config).map_err(NodeError::InvalidOption)?;
         review_security(&config, options.raft.is_some()).map_err(NodeError::InvalidConfig)?;
         let security = ClientSecurity::read(&config, None, &named).map_err(NodeError::InvalidOption)?;
@@ -135,7 +142,8 @@ impl NodeServer {
             fetch_from_followers: options.fetch_from_followers,
             gate_cap_ms: options.gate_cap_ms,
             gate: GateMode::On,
-            profile: options.profile,
+            profile,
+            sync_delay: watch::Sender::default(),
             sync: match (options.durability, &options.data_dir) {
                 (Durability::Os, _) => SyncMode::Never,
                 (Durability::Fsync, None) => SyncMode::Inline,
@@ -172,7 +180,7 @@ impl NodeServer {
             addresses: addresses_of(&options.peers),
             contacts: membership.contacts,
             join_addresses: options.join.iter().map(HostPort::to_string).collect(),
-            inactivity_timeout: options.profile.peer_inactivity_timeout(),
+            inactivity_timeout: profile.peer_inactivity_timeout(),
             removed: removed.clone(),
             foreign_peers: Some(Arc::clone(&second_cluster) as _),
         };
@@ -197,15 +205,11 @@ impl NodeServer {
             ports: Arc::clone(&ports),
             threads: Mutex::new(Vec::new()),
             lock: Mutex::new(lock),
+            watchdog: Mutex::new(None),
             http: Mutex::new(http::start_listeners(&options, &setup, running)?),
         };
-        let shard_config = ShardConfig {
-            clock,
-            profile: options.profile.with_config(&setup.config),
-            transport: PeerTransport::Tcp,
-            seed: setup.seed,
-            ports,
-        };
+        let shard_config =
+            ShardConfig { clock, profile, transport: PeerTransport::Tcp, seed: setup.seed, ports };
         for index in 0..shards {
             let thread = ShardThread::start(index, &format!("node{}", options.node), shard_config.clone())
                 .map_err(|source| NodeError::System { what: "a thread", source })?;
@@ -228,6 +232,14 @@ impl NodeServer {
         }
         if let Some(data_dir) = &options.data_dir {
             server.start_backup_endpoint(data_dir.clone())?;
+            let watchdog = Watchdog::start(
+                Arc::clone(&plan.node.disk),
+                shard_config.ports,
+                shard_config.clock,
+                setup.log,
+            );
+            *server.watchdog.lock() =
+                Some(watchdog.map_err(|source| NodeError::System { what: "a thread", source })?);
         }
         Ok(server)
     }
@@ -368,6 +380,7 @@ impl NodeServer {
     /// missing index files, and then closes all connections and stops all threads. A second call does
     /// nothing.
     pub fn stop(&self) -> Result<(), NodeError> {
+        *self.watchdog.lock() = None;
         self.transfer_leaderships();
         self.write_index_files();
         self.stop_threads(limits::STOP_TIMEOUT)

@@ -9,19 +9,24 @@ use std::sync::Arc;
 use chronik_broker::{Broker, Hosts, NodeState, PeerMessage, ShardSender};
 use chronik_log::Disk;
 use chronik_replica::{
-    ColdRead, Host, HostConfig, LogTaskKind, LogTaskReport, ReplicaError, SyncMode, SyncReport, TurnOutput,
+    ColdRead, Host, HostConfig, LogTaskKind, LogTaskReport, ReplicaError, SyncJob, SyncMode, SyncReport,
+    TurnOutput,
 };
 use chronik_wire::types::NodeId;
+use tokio::sync::watch;
 
 use super::disk_thread::DiskThread;
 use super::heap::CachePeak;
 use super::log_thread::LogThread;
 use super::port::{HostSender, ShardPort};
+use super::sync_delay::{self, SyncDelay};
 use crate::client_security::ClientSecurity;
 use crate::network::connection::RequestBudget;
 use crate::network::open_connections::OpenConnections;
+use crate::peers::SendMode;
 use crate::peers::backlog::Backlog;
 use crate::peers::tcp::Peers;
+use crate::peers::tcp::lanes::Lanes;
 use crate::shard::broker_runtime::BrokerRuntime;
 use crate::shard::task_scope::TaskScope;
 use crate::system::clock::Clock;
@@ -40,6 +45,7 @@ pub(crate) struct NodePlan {
     /// The request memory budget per shard, in bytes.
     pub(crate) request_bytes_max: usize,
     pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) sync_delay: watch::Receiver<SyncDelay>,
     pub(crate) counters: NodeCounters,
     /// The destination of the node's log lines.
     pub(crate) log: Arc<NodeLog>,
@@ -76,13 +82,16 @@ pub(crate) struct HostedNode {
     pub(crate) budget: Rc<RequestBudget>,
     /// The client connections that this shard serves.
     pub(crate) connections: Rc<OpenConnections>,
-    /// The node's TCP peer connections. Set only on shard 0, and only if the node uses the TCP transport.
+    /// The node's main TCP peer connections. Set only on shard 0, and only if the node uses the TCP transport.
     pub(crate) peers: RefCell<Option<Rc<Peers>>>,
+    /// The TCP connections on which this shard sends the messages of its replicas.
+    pub(crate) lanes: Rc<Lanes>,
     shard: usize,
     incarnation: u64,
     backlog: RefCell<Backlog>,
     is_draining_backlog: Cell<bool>,
-    disk_thread: Option<DiskThread>,
+    disk_thread: Option<Rc<DiskThread>>,
+    sync_delay: watch::Receiver<SyncDelay>,
     compaction_due_ms: Cell<u64>,
     cache_peak: RefCell<CachePeak>,
     /// One thread per kind of background log task, started when its first task is due.
@@ -120,11 +129,16 @@ impl HostedNode {
         let disk_thread = match plan.host.sync {
             SyncMode::Deferred => {
                 let io = Arc::clone(&counters.io);
-                Some(DiskThread::start(plan.host.node, plan.host.incarnation, Arc::clone(&port), io)?)
+                Some(Rc::new(DiskThread::start(
+                    plan.host.node,
+                    plan.host.incarnation,
+                    Arc::clone(&port),
+                    io,
+                )?))
             }
             SyncMode::Inline | SyncMode::Never => None,
         };
-        Ok(Rc::new(HostedNode {
+        let hosted = Rc::new(HostedNode {
             node: plan.host.node,
             scope,
             host,
@@ -135,6 +149,8 @@ impl HostedNode {
             budget: RequestBudget::new(plan.request_bytes_max),
             connections: OpenConnections::new(Arc::clone(&plan.node.config.interceptions)),
             peers: RefCell::new(None),
+            lanes: Rc::default(),
+            sync_delay: plan.sync_delay.clone(),
             shard,
             incarnation: plan.host.incarnation,
             backlog: RefCell::new(Backlog::default()),
@@ -144,7 +160,22 @@ impl HostedNode {
             cache_peak: RefCell::default(),
             log_threads: RefCell::default(),
             port,
-        }))
+        });
+        hosted.apply_sync_delay();
+        Ok(hosted)
+    }
+
+    /// Prepares the host for the current [`SyncDelay`]. An in-memory disk has no sync jobs to delay otherwise.
+    pub(crate) fn apply_sync_delay(&self) {
+        self.host.borrow_mut().defer_inline_syncs(*self.sync_delay.borrow() != SyncDelay::None);
+    }
+
+    /// Queues a message on the main connection to a peer. Must be called on shard 0.
+    pub(super) fn send_on_main_connection(&self, to: NodeId, message: PeerMessage, send_mode: SendMode) {
+        match &*self.peers.borrow() {
+            Some(peers) => peers.send(to, message, send_mode),
+            None => self.counters.io.peer_messages_dropped.add(1),
+        }
     }
 
     pub(crate) fn incarnation(&self) -> u64 {
@@ -212,14 +243,32 @@ impl HostedNode {
         let _scope = self.scope.enter_log_scope();
         let mut output = self.host.borrow_mut().turn(now_ms);
         self.broker.process_replica_reports();
-        if let (Some(job), Some(thread)) = (output.sync.take(), &self.disk_thread) {
-            thread.submit(job);
+        if let Some(job) = output.sync.take() {
+            self.start_sync(job);
         }
         for read in output.cold_reads.drain(..) {
             self.scope.spawn(run_cold_read(Rc::clone(&self.host), read));
         }
         self.start_log_tasks();
         Some(output)
+    }
+
+    fn start_sync(&self, job: SyncJob) {
+        if let Some(thread) =
+            self.disk_thread.as_ref().filter(|_| *self.sync_delay.borrow() == SyncDelay::None)
+        {
+            return thread.submit(job);
+        }
+        let (delay, thread, host) =
+            (self.sync_delay.clone(), self.disk_thread.clone(), Rc::clone(&self.host));
+        self.scope.spawn(async move {
+            sync_delay::wait(delay).await;
+            match thread {
+                Some(thread) => thread.submit(job),
+                // The disk is in memory, so the job does not block.
+                None => host.borrow_mut().on_synced(job.run()),
+            }
+        });
     }
 
     /// Submits the next pending log task of each kind to its thread.
@@ -302,11 +351,11 @@ impl HostedNode {
         self.cache_peak.borrow().is_worth_returning()
     }
 
-    /// Checks the disk space and, on shard 0, runs the node heartbeat. `is_late` means that the shard itself
+    /// Checks the disk and, on shard 0, runs the node heartbeat. `is_late` means that the shard itself
     /// was stalled, so a lack of messages from peers is no evidence that they have failed.
     pub(crate) fn run_heartbeat(&self, now_ms: u64, is_late: bool) {
         let _scope = self.scope.enter_log_scope();
-        self.host.borrow_mut().check_disk_space(now_ms);
+        self.host.borrow_mut().check_disk(now_ms);
         if self.shard != 0 {
             return;
         }

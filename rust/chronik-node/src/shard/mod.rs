@@ -12,6 +12,7 @@ mod log_thread;
 pub(crate) mod port;
 pub(crate) mod profile;
 pub(crate) mod shutdown;
+pub(crate) mod sync_delay;
 mod sync_pool;
 pub(crate) mod task_scope;
 mod thread;
@@ -32,6 +33,7 @@ pub(crate) use self::thread::ShardThread;
 use crate::peers::SendMode;
 use crate::peers::delayed::{DelayQueue, DelayedMessage};
 use crate::peers::links::{LinkDecision, Links};
+use crate::peers::tcp::lanes::LaneOutcome;
 use crate::shard::profile::Profile;
 use crate::system::clock::Clock;
 
@@ -102,6 +104,11 @@ impl Shard {
         &self.port
     }
 
+    /// Returns the port of the shard with this index, which wraps around.
+    pub(crate) fn port_of_shard(&self, index: usize) -> &Arc<ShardPort> {
+        &self.config.ports[index % self.config.ports.len()]
+    }
+
     pub(crate) fn clock(&self) -> &Clock {
         &self.config.clock
     }
@@ -134,6 +141,7 @@ impl Shard {
     pub(crate) async fn stop_node(&self, node: NodeId) -> bool {
         let Some(hosted) = self.hosted_node(node) else { return false };
         self.hosted_nodes.borrow_mut().retain(|other| other.node != node);
+        self.links.borrow_mut().limited.discard_messages_of(node);
         hosted.scope.abort_all_and_wait().await;
         true
     }
@@ -143,13 +151,15 @@ impl Shard {
         // Discard the delayed messages: after a snapshot is restored, they would describe a state that their
         // restored sender never had.
         *self.delayed.borrow_mut() = DelayQueue::default();
-        self.hosted_nodes.take()
+        let nodes = self.hosted_nodes.take();
+        nodes.iter().for_each(|hosted| self.links.borrow_mut().limited.discard_messages_of(hosted.node));
+        nodes
     }
 
     /// Returns the port of the shard that serves the next client connection, chosen round robin.
     pub(crate) fn next_connection_shard_port(&self) -> Arc<ShardPort> {
         let next = self.next_connection_shard.replace(self.next_connection_shard.get().wrapping_add(1));
-        Arc::clone(&self.config.ports[next % self.config.ports.len()])
+        Arc::clone(self.port_of_shard(next))
     }
 
     /// Calls `probe` now and after every turn until it returns a value. Returns `None` if that takes longer
@@ -179,6 +189,15 @@ impl Shard {
     /// Sends a message from `from` to `to`, applying the faults of that link.
     fn send(&self, from: &HostedNode, to: NodeId, message: PeerMessage, now_ms: u64) {
         from.counters.io.peer_messages_sent.add(1);
+        if !self.links.borrow().limited.applies_to(from.node, to, &message) {
+            self.send_past_limit(from, to, message, now_ms);
+        } else if !self.links.borrow_mut().limited.push(from.node, to, message, self.config.clock.now_us()) {
+            from.counters.io.peer_messages_dropped.add(1);
+        }
+    }
+
+    /// Sends a message that has passed any bandwidth limit of its link, applying the other faults.
+    fn send_past_limit(&self, from: &HostedNode, to: NodeId, message: PeerMessage, now_ms: u64) {
         let decision = self.links.borrow_mut().decide_delivery(from.node, to);
         let delay_ms = match decision {
             LinkDecision::Drop => {
@@ -217,18 +236,19 @@ impl Shard {
 
     /// Passes a message to the transport, after link faults and delays have been applied.
     fn transmit(&self, from: NodeId, to: NodeId, message: PeerMessage, send_mode: SendMode) {
-        match self.config.transport {
-            PeerTransport::InProcess => self.deliver(from, to, message),
-            PeerTransport::Tcp if self.index != 0 => {
-                self.forward_to_shard(0, from, ShardEvent::Transmit(from, to, message, send_mode))
+        if self.config.transport == PeerTransport::InProcess {
+            return self.deliver(from, to, message);
+        }
+        let hosted_nodes = self.hosted_nodes.borrow();
+        let Some(hosted) = hosted_nodes.iter().find(|hosted| hosted.node == from) else { return };
+        match hosted.lanes.offer(to, message, send_mode) {
+            LaneOutcome::Queued => {}
+            LaneOutcome::Dropped => hosted.counters.io.peer_messages_dropped.add(1),
+            LaneOutcome::UseMain(message) if self.index == 0 => {
+                hosted.send_on_main_connection(to, message, send_mode)
             }
-            PeerTransport::Tcp => {
-                let hosted_nodes = self.hosted_nodes.borrow();
-                let Some(hosted) = hosted_nodes.iter().find(|hosted| hosted.node == from) else { return };
-                match &*hosted.peers.borrow() {
-                    Some(peers) => peers.send(to, message, send_mode),
-                    None => hosted.counters.io.peer_messages_dropped.add(1),
-                }
+            LaneOutcome::UseMain(message) => {
+                self.forward_to_shard(0, from, ShardEvent::Transmit(from, to, message, send_mode));
             }
         }
     }

@@ -38,7 +38,7 @@ pub(crate) enum ShardEvent {
     HostTask(NodeId, HostTask),
     /// A message (sender, receiver, payload) that arrived on another shard and belongs to this one.
     Deliver(NodeId, NodeId, PeerMessage),
-    /// An outgoing message (sender, receiver, payload) for shard 0, which owns the TCP peer connections.
+    /// An outgoing message (sender, receiver, payload) for shard 0, which owns the main TCP peer connections.
     Transmit(NodeId, NodeId, PeerMessage, SendMode),
     /// Any other work, such as a control call or the handover of a connection.
     Run(ShardTask),
@@ -147,7 +147,12 @@ mod tests {
     fn full_event_queue_drops_peer_messages_but_not_tasks() {
         let port = ShardPort::new();
         let message = || {
-            let heartbeat = NodeMessage::Heartbeat { incarnation: 1, leadership_version: 1, levels: None };
+            let heartbeat = NodeMessage::Heartbeat {
+                incarnation: 1,
+                leadership_version: 1,
+                levels: None,
+                condition: None,
+            };
             ShardEvent::Deliver(NodeId(1), NodeId(2), PeerMessage::Node(heartbeat))
         };
         for _ in 0..limits::SHARD_EVENTS_MAX {

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use chronik_replica::limits::DISK_STALL_TIMEOUT_MS;
+
 use crate::limits;
 
 /// Kafka's default for `log.retention.check.interval.ms`. The test profile uses it too, because tests write
@@ -25,6 +27,8 @@ pub struct Profile {
     pub peer_heartbeat_ms: u64,
     /// The time without contact after which a peer is considered dead.
     pub peer_timeout_ms: u64,
+    /// The time after which a disk operation that has not returned counts as a stall.
+    pub disk_stall_timeout_ms: u64,
     /// The interval between retention checks.
     pub retention_check_ms: u64,
 }
@@ -38,6 +42,7 @@ impl Profile {
         hibernate_after_ticks: 45,
         peer_heartbeat_ms: 40,
         peer_timeout_ms: 160,
+        disk_stall_timeout_ms: DISK_STALL_TIMEOUT_MS,
         retention_check_ms: RETENTION_CHECK_MS,
     };
 
@@ -49,18 +54,35 @@ impl Profile {
         hibernate_after_ticks: 30,
         peer_heartbeat_ms: 150,
         peer_timeout_ms: 600,
+        disk_stall_timeout_ms: DISK_STALL_TIMEOUT_MS,
         retention_check_ms: RETENTION_CHECK_MS,
     };
 
-    /// Overrides the retention check interval with `log.retention.check.interval.ms`, if it is set. The
-    /// configuration catalogue has already validated the value.
-    pub(crate) fn with_config(mut self, config: &BTreeMap<String, String>) -> Profile {
-        if let Some(interval_ms) =
-            config.get("log.retention.check.interval.ms").and_then(|text| text.parse().ok())
-        {
-            self.retention_check_ms = interval_ms;
+    /// Overrides the timers that the broker configuration sets. The configuration catalogue has already validated each
+    /// value by itself. The election timeout is rounded up to whole ticks, and the heartbeat interval down.
+    pub(crate) fn with_config(self, config: &BTreeMap<String, String>) -> Result<Profile, ProfileError> {
+        let setting =
+            |key: &str, default: u64| config.get(key).and_then(|text| text.parse().ok()).unwrap_or(default);
+        let election_ms =
+            setting("chronik.raft.election.timeout.ms", self.tick_ms * self.election_ticks as u64);
+        let heartbeat_ms =
+            setting("chronik.raft.heartbeat.interval.ms", self.tick_ms * self.heartbeat_ticks as u64);
+        if election_ms < 3 * heartbeat_ms {
+            return Err(ProfileError::Heartbeat { election_ms, heartbeat_ms });
         }
-        self
+        let tick_ms = self.tick_ms.min(heartbeat_ms.div_ceil(2));
+        let election_ticks = election_ms.div_ceil(tick_ms) as usize;
+        let profile = Profile {
+            tick_ms,
+            election_ticks,
+            heartbeat_ticks: (heartbeat_ms / tick_ms) as usize,
+            hibernate_after_ticks: self.hibernate_after_ticks * election_ticks / self.election_ticks,
+            peer_heartbeat_ms: setting("chronik.node.heartbeat.interval.ms", self.peer_heartbeat_ms),
+            peer_timeout_ms: setting("chronik.node.timeout.ms", self.peer_timeout_ms),
+            disk_stall_timeout_ms: setting("chronik.disk.stall.timeout.ms", self.disk_stall_timeout_ms),
+            retention_check_ms: setting("log.retention.check.interval.ms", self.retention_check_ms),
+        };
+        profile.validate().map(|()| profile)
     }
 
     /// Returns how long a connected peer may send nothing, or read nothing, before this node reconnects.
@@ -80,7 +102,7 @@ impl Profile {
         {
             return Err(ProfileError::Zero);
         }
-        if !(100..=30_000).contains(&election_ms) {
+        if !(100..30_000 + self.tick_ms).contains(&election_ms) {
             return Err(ProfileError::Election { election_ms });
         }
         if election_ms < 3 * heartbeat_ms {
@@ -111,7 +133,10 @@ pub enum ProfileError {
         election_ms: u64,
     },
     /// The election timeout is shorter than three Raft heartbeats.
-    #[error("election timeout of {election_ms} ms is too short for three heartbeats of {heartbeat_ms} ms")]
+    #[error(
+        "election timeout of {election_ms} ms is too short for three heartbeats of {heartbeat_ms} ms; raise \
+         chronik.raft.election.timeout.ms or lower chronik.raft.heartbeat.interval.ms"
+    )]
     Heartbeat {
         /// The tick length multiplied by `election_ticks`.
         election_ms: u64,
@@ -120,7 +145,8 @@ pub enum ProfileError {
     },
     /// The peer timeout is shorter than three node heartbeats.
     #[error(
-        "peer timeout of {peer_timeout_ms} ms is too short for three heartbeats of {peer_heartbeat_ms} ms"
+        "peer timeout of {peer_timeout_ms} ms is too short for three heartbeats of {peer_heartbeat_ms} ms; raise \
+         chronik.node.timeout.ms or lower chronik.node.heartbeat.interval.ms"
     )]
     PeerHeartbeat {
         /// The time without contact after which a peer is considered dead.
@@ -141,6 +167,30 @@ mod tests {
             let election_ms = profile.tick_ms * profile.election_ticks as u64;
             assert!(2 * election_ms <= failover_ms, "an election alone may take {} ms", 2 * election_ms);
         }
+    }
+
+    fn server_with(settings: &[(&str, u64)]) -> Result<Profile, ProfileError> {
+        let config = settings.iter().map(|(key, ms)| (format!("chronik.{key}.ms"), ms.to_string())).collect();
+        Profile::SERVER.with_config(&config)
+    }
+
+    #[test]
+    fn settings_replace_the_timers_and_are_validated_together() {
+        assert_eq!(server_with(&[]), Ok(Profile::SERVER));
+        assert_eq!(Profile::TEST.with_config(&BTreeMap::new()), Ok(Profile::TEST));
+        let distant = server_with(&[("raft.election.timeout", 2_000), ("node.timeout", 3_000)]).unwrap();
+        assert_eq!(
+            (distant.election_ticks, distant.hibernate_after_ticks, distant.peer_timeout_ms),
+            (40, 120, 3_000)
+        );
+        let fast = server_with(&[("raft.election.timeout", 100), ("raft.heartbeat.interval", 20)]).unwrap();
+        assert_eq!((fast.tick_ms, fast.election_ticks, fast.heartbeat_ticks), (10, 10, 2));
+        let too_short = server_with(&[("raft.election.timeout", 299)]);
+        assert_eq!(too_short, Err(ProfileError::Heartbeat { election_ms: 299, heartbeat_ms: 100 }));
+        assert!(matches!(
+            server_with(&[("node.heartbeat.interval", 201)]),
+            Err(ProfileError::PeerHeartbeat { .. })
+        ));
     }
 
     #[test]

@@ -93,7 +93,9 @@ impl Shard {
                 }
                 ShardEvent::Deliver(from, to, message) => self.deliver(from, to, message),
                 ShardEvent::Transmit(from, to, message, send_mode) => {
-                    self.transmit(from, to, message, send_mode)
+                    if let Some(hosted) = self.hosted_node(from) {
+                        hosted.send_on_main_connection(to, message, send_mode);
+                    }
                 }
                 ShardEvent::Run(work) => work(self),
             }
@@ -127,6 +129,7 @@ impl Shard {
                 next_deadline_ms(timers.retention_ms, self.config.profile.retention_check_ms, now_ms);
         }
         drop(hosted_nodes);
+        self.send_carried_messages(now_ms);
         loop {
             // This is not a `while let`, so that the borrow ends here: handling the message may add to the
             // same queue.
@@ -138,6 +141,16 @@ impl Shard {
                 delayed_message.message,
                 SendMode::Immediate,
             );
+        }
+    }
+
+    /// Sends the messages that links with a bandwidth limit have carried by now.
+    fn send_carried_messages(&self, now_ms: u64) {
+        let pop_due = || self.links.borrow_mut().limited.pop_due(now_ms * 1_000);
+        for (from, to, message) in std::iter::from_fn(pop_due) {
+            if let Some(hosted) = self.hosted_node(from) {
+                self.send_past_limit(&hosted, to, message, now_ms);
+            }
         }
     }
 
@@ -185,6 +198,9 @@ impl Shard {
             for (to, key, message) in output.messages {
                 self.send(hosted, to, PeerMessage::Replica(key, message), now_ms);
             }
+            let mut congested = hosted.lanes.congested_peers();
+            congested.extend(self.links.borrow().limited.congested_peers(hosted.node));
+            hosted.host.borrow_mut().set_congested_peers(congested);
         }
         for (to, message) in hosted.take_node_messages() {
             made_progress = true;
@@ -242,6 +258,7 @@ impl Shard {
         let running = hosted_nodes.iter().filter(|hosted| !hosted.scope.is_frozen());
         include_deadline(running.map(|hosted| hosted.compaction_due_ms()).min());
         include_deadline(self.delayed.borrow().next_arrival_ms());
+        include_deadline(self.links.borrow().limited.next_due_ms());
         let deadline = match next_ms {
             Some(at_ms) => self.config.clock.instant_at(at_ms),
             None => Instant::now() + NEVER,

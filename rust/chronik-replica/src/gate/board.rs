@@ -32,6 +32,8 @@ struct BoardState {
     waiting_hosts: Vec<Arc<UpdateSignal>>,
     /// The time of the last heartbeat or status response from each peer that is up.
     last_contact_ms: BTreeMap<NodeId, u64>,
+    /// The time without such contact after which a peer is silent.
+    silence_ms: u64,
 }
 
 /// Schedules a host's turn from any thread, so that the host decides again on its pending reads.
@@ -62,11 +64,17 @@ impl UpdateSignal {
 impl StatusBoard {
     /// Creates the board of a node that has just started. `incarnation` must differ from that of earlier starts.
     pub fn new(incarnation: u64) -> Arc<StatusBoard> {
+        StatusBoard::with_peer_timeout(incarnation, 0)
+    }
+
+    /// Like [`new`](Self::new), for a node whose peers send at least three heartbeats per `peer_timeout_ms`.
+    pub fn with_peer_timeout(incarnation: u64, peer_timeout_ms: u64) -> Arc<StatusBoard> {
         let state = BoardState {
             statuses: NodeStatuses::new(incarnation),
             parked: ParkedWaiters::default(),
             waiting_hosts: Vec::new(),
             last_contact_ms: BTreeMap::new(),
+            silence_ms: limits::PEER_SILENCE_MS.max(peer_timeout_ms * 2 / 5),
         };
         Arc::new(StatusBoard { state: Mutex::new(state), updated: Notify::new() })
     }
@@ -196,7 +204,7 @@ impl BoardState {
     }
 
     fn is_in_contact(&self, node: NodeId, now_ms: u64) -> bool {
-        let is_recent = |last_ms: &u64| now_ms < last_ms + limits::PEER_SILENCE_MS;
+        let is_recent = |last_ms: &u64| now_ms < last_ms + self.silence_ms;
         !self.statuses.is_down(node) && self.last_contact_ms.get(&node).is_some_and(is_recent)
     }
 }

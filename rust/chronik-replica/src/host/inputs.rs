@@ -16,7 +16,7 @@ impl Host {
     /// Advances the host by one tick. After a pause, the I/O layer calls this only once and not once per
     /// missed tick, because the missed ticks would only trigger needless elections.
     pub fn on_tick(&mut self, now_ms: u64) {
-        self.check_disk_space(now_ms);
+        self.check_disk(now_ms);
         self.release_unused_tails(now_ms);
         self.tick_reads();
         let shared = &mut self.replicas.shared;
@@ -40,15 +40,25 @@ impl Host {
         self.replicas.shared.queues.dirty.on_ticked();
     }
 
-    /// Measures the free disk space, so that leadership moves away from a full disk. Every tick does this.
-    /// The I/O layer also calls it periodically, because a host whose groups all hibernate gets no ticks.
-    pub fn check_disk_space(&mut self, now_ms: u64) {
+    /// Measures the free space and the latency of the disk, so that leadership moves away from a full or stalled
+    /// one. Every tick does this. The I/O layer also calls it periodically, because a host whose groups all hibernate
+    /// gets no ticks.
+    pub fn check_disk(&mut self, now_ms: u64) {
         let env = &mut self.replicas.shared.env;
         env.advance_clock(now_ms);
         env.disk_space.measure_if_due(&*env.disk, env.config.disk_reserve_bytes, env.now_ms);
+        env.disk_monitor.sample(env.now_ms);
         let (node, space) = (env.config.node, env.disk_space.space());
-        if std::mem::replace(&mut self.published_space, space) != space {
-            self.pending_peer_events.deliver_or_queue(node, PeerEvent::DiskSpaceChanged, &mut self.replicas);
+        let before = std::mem::replace(&mut env.disk_stalls, env.disk_monitor.stalls());
+        let stalls = &env.disk_stalls;
+        let has_stall_changed = *stalls != before && (stalls.is_stalled || before.is_stalled);
+        let newly_stalled: Vec<NodeId> =
+            stalls.stalled_peers.difference(&before.stalled_peers).copied().collect();
+        if std::mem::replace(&mut self.published_space, space) != space || has_stall_changed {
+            self.pending_peer_events.deliver_or_queue(node, PeerEvent::DiskChanged, &mut self.replicas);
+        }
+        for peer in newly_stalled {
+            self.pending_peer_events.deliver_or_queue(peer, PeerEvent::Stalled, &mut self.replicas);
         }
     }
 
@@ -63,6 +73,17 @@ impl Host {
     /// Whether this host avoids leadership because its disk is full.
     pub fn is_disk_full(&self) -> bool {
         self.replicas.shared.env.disk_space.space() != DiskSpace::Available
+    }
+
+    /// Whether this host avoids leadership because its disk has stalled.
+    pub fn is_disk_stalled(&self) -> bool {
+        self.replicas.shared.env.disk_stalls.is_stalled
+    }
+
+    /// Sets the nodes for which the I/O layer has a long queue of unsent messages. Leaders send them fewer appends at
+    /// a time.
+    pub fn set_congested_peers(&mut self, peers: Vec<NodeId>) {
+        self.replicas.shared.env.congested = peers;
     }
 
     /// Delivers a message from a replica on another node. After a restart, the message is buffered until its
@@ -104,6 +125,7 @@ impl Host {
         let shared = &mut self.replicas.shared;
         shared.env.down.insert(node);
         shared.env.board.on_peer_down(node);
+        shared.env.disk_monitor.on_peer_down(node);
         shared.queues.catch_up.forget_node(node);
         self.pending_peer_events.deliver_or_queue(node, PeerEvent::Down { certain }, &mut self.replicas);
     }

@@ -35,6 +35,7 @@ use chronik_wire::types::{NodeId, PartitionKey};
 use crate::config::{HostConfig, ReplicaSpec};
 use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpace;
+use crate::disk_stalls::DiskMonitor;
 use crate::error::ReplicaError;
 use crate::gate::StatusRequest;
 use crate::message::ReplicaMessage;
@@ -194,6 +195,17 @@ impl Host {
         self.replicas.shared.env.throttle = throttle;
     }
 
+    /// Sets the disk monitor, which all hosts of a node share.
+    pub fn set_disk_monitor(&mut self, monitor: Arc<DiskMonitor>) {
+        self.replicas.shared.env.disk_monitor = monitor;
+    }
+
+    /// Makes a host with [`SyncMode::Inline`](crate::SyncMode::Inline) return sync jobs instead, so that a test can
+    /// delay them, or reverts that once no sync is pending. Other hosts are not affected.
+    pub fn defer_inline_syncs(&mut self, is_deferred: bool) {
+        self.sync.defer_inline_syncs(is_deferred, &mut self.replicas.shared.env.config.sync);
+    }
+
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.replicas.shared.env.disk
     }
@@ -261,10 +273,11 @@ impl Host {
         let mut cold_reads = Vec::new();
         for key in self.replicas.shared.queues.begin_turn() {
             self.replicas.with_replica(key, |replica, shared| replica.turn(shared));
-            self.replicas.with_replica(key, |replica, _| {
+            self.replicas.with_replica(key, |replica, shared| {
                 self.tails.set_tail_size(key, replica.log().tail_cache_bytes());
+                let cold_bytes = replica.raft_member().take_cold_read();
                 cold_reads
-                    .extend(replica.raft_member().take_cold_read().map(|bytes| ColdRead::new(key, bytes)));
+                    .extend(cold_bytes.map(|bytes| ColdRead::new(key, bytes, &shared.env.disk_monitor)));
             });
         }
         self.tails.evict_if_over_budget(&mut self.replicas);

@@ -1,4 +1,4 @@
-//! Notifies the replicas of a host that a node went down or came back, or that the local disk space changed.
+//! Notifies the replicas of a host that a node went down or came back, or that the state of a disk changed.
 //!
 //! Groups that are awake are notified immediately. Hibernating groups that the event would wake are notified
 //! a limited number per tick. If thousands of groups woke together, their elections and heartbeats would
@@ -21,8 +21,10 @@ pub(super) enum PeerEvent {
         /// Whether the node is known to have been killed or stopped, as opposed to being unresponsive.
         certain: bool,
     },
-    /// The disk of the local node has become full or has free space again.
-    DiskSpaceChanged,
+    /// The disk of another node has stalled.
+    Stalled,
+    /// The disk of the local node has become full or stalled, or has recovered.
+    DiskChanged,
 }
 
 /// The events that have not been delivered to hibernating groups yet, by group and affected node.
@@ -60,6 +62,7 @@ fn deliver(key: PartitionKey, node: NodeId, event: PeerEvent, replicas: &mut Rep
     replicas.with_replica(key, |replica, shared| match event {
         PeerEvent::Up => replica.on_peer_up(node, &shared.env, &mut shared.queues),
         PeerEvent::Down { certain } => replica.on_peer_down(node, certain, &shared.env, &mut shared.queues),
-        PeerEvent::DiskSpaceChanged => replica.on_space_changed(shared),
+        PeerEvent::Stalled => replica.on_peer_stalled(node, &shared.env, &mut shared.queues),
+        PeerEvent::DiskChanged => replica.on_disk_changed(shared),
     });
 }

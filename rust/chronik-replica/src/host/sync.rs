@@ -12,6 +12,7 @@ use chronik_wire::types::PartitionKey;
 
 use super::replicas::{Replicas, panic_text};
 use crate::config::SyncMode;
+use crate::disk_stalls::{DiskWait, DiskWork};
 use crate::limits;
 use crate::replica::Replica;
 use crate::shared::WorkQueues;
@@ -39,6 +40,7 @@ pub struct SyncReport {
 pub struct LogSync {
     key: PartitionKey,
     batch: SyncBatch,
+    wait: DiskWait,
 }
 
 /// The result of syncing one log.
@@ -68,7 +70,7 @@ impl SyncJob {
     /// Returns a report in which every log has failed, for a job that cannot be run. The affected replicas
     /// stop when they receive it.
     pub fn into_failed_report(self, reason: &str) -> SyncReport {
-        let abandoned = |LogSync { key, batch }| LogSyncResult {
+        let abandoned = |LogSync { key, batch, .. }| LogSyncResult {
             key,
             result: Err(sync_error(batch.dir().to_owned(), reason.to_owned())),
         };
@@ -90,9 +92,9 @@ impl LogSync {
     /// Syncs the log, blocking on the disk. A panic is reported as a failed sync; without a report, the
     /// replica's votes and acknowledgements would wait forever.
     pub fn run(self) -> LogSyncResult {
-        let LogSync { key, batch } = self;
+        let LogSync { key, batch, wait } = self;
         let dir = batch.dir().to_owned();
-        let synced = catch_unwind(AssertUnwindSafe(|| batch.sync()));
+        let synced = catch_unwind(AssertUnwindSafe(|| batch.sync_in_steps(|| wait.record_step())));
         let result = synced.unwrap_or_else(|panic| Err(sync_error(dir, panic_text(panic.as_ref()))));
         LogSyncResult { key, result }
     }
@@ -121,7 +123,9 @@ impl SyncReport {
 /// Tracks the sync job that a host has in flight.
 #[derive(Debug, Default)]
 pub(super) struct SyncState {
-    in_flight: Option<SyncId>,
+    in_flight: Option<(SyncId, DiskWait)>,
+    /// Set while a host with inline syncs defers them, to whether it should continue to do so.
+    defers_inline_syncs: Option<bool>,
     last_job_id: u64,
     /// The replicas that were removed since the job started. Their results must not be applied to a new
     /// replica of the same partition.
@@ -131,6 +135,12 @@ pub(super) struct SyncState {
 impl SyncState {
     pub(super) fn needs_turn(&self, queues: &WorkQueues) -> bool {
         self.in_flight.is_none() && !queues.unsynced.is_empty()
+    }
+
+    pub(super) fn defer_inline_syncs(&mut self, is_deferred: bool, mode: &mut SyncMode) {
+        if (is_deferred && *mode == SyncMode::Inline) || self.defers_inline_syncs.is_some() {
+            (self.defers_inline_syncs, *mode) = (Some(is_deferred), SyncMode::Deferred);
+        }
     }
 
     /// Discards the result that the job in flight will report for a removed replica.
@@ -146,12 +156,18 @@ impl SyncState {
         if replicas.shared.env.config.sync != SyncMode::Deferred || self.in_flight.is_some() {
             return None;
         }
-        let keys = take_unsynced(replicas);
+        if replicas.shared.queues.unsynced.is_empty() {
+            if self.defers_inline_syncs.take_if(|is_deferred| !*is_deferred).is_some() {
+                replicas.shared.env.config.sync = SyncMode::Inline;
+            }
+            return None;
+        }
+        let (keys, wait) = (take_unsynced(replicas), replicas.shared.env.disk_monitor.watch(DiskWork::Sync));
         let mut logs = Vec::with_capacity(keys.len());
         for key in keys {
             if let Some(batch) = replicas.with_replica(key, |replica, _| replica.take_sync_batch()).flatten()
             {
-                logs.push(LogSync { key, batch });
+                logs.push(LogSync { key, batch, wait: wait.clone() });
             }
         }
         if logs.is_empty() {
@@ -162,16 +178,15 @@ impl SyncState {
         }
         self.last_job_id += 1;
         let id = SyncId(self.last_job_id);
-        self.in_flight = Some(id);
+        self.in_flight = Some((id, wait));
         Some(SyncJob { id, logs })
     }
 
     /// Passes the result of each log to its replica. The report is ignored unless that job is in flight.
     pub(super) fn on_synced(&mut self, report: SyncReport, replicas: &mut Replicas) {
-        if self.in_flight != Some(report.id) {
+        if self.in_flight.take_if(|(id, _)| *id == report.id).is_none() {
             return;
         }
-        self.in_flight = None;
         let removed = std::mem::take(&mut self.removed);
         for LogSyncResult { key, result } in report.logs.into_iter().filter(|log| !removed.contains(&log.key))
         {

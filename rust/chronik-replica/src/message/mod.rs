@@ -193,9 +193,10 @@ impl ReplicaMessage {
         }
     }
 
-    /// Whether this is a Raft heartbeat.
-    pub fn is_heartbeat(&self) -> bool {
-        matches!(self, ReplicaMessage::Raft(message) if message.get_msg_type() == MessageType::MsgHeartbeat)
+    /// Whether this is the response to a Raft append.
+    pub fn is_append_response(&self) -> bool {
+        matches!(self, ReplicaMessage::Raft(message) | ReplicaMessage::LearnerResponse(message)
+            if message.get_msg_type() == MessageType::MsgAppendResponse)
     }
 
     /// Whether this is a Raft append.

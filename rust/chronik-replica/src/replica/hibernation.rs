@@ -125,7 +125,7 @@ impl Replica {
             || self.reassignment.is_in_progress()
             || self.reassignment.is_completion_unreported()
             || member.is_sending_snapshots()
-            || self.successor_with_space(env, queues).is_some();
+            || self.successor_with_better_disk(env, queues).is_some();
         self.is_drained_at(last)
             && member.is_established_leader()
             && member.transferee().is_none()

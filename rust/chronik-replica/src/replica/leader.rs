@@ -47,7 +47,7 @@ pub(super) struct Followers {
     pub(super) read_failures: ReadFailures,
     /// The ISR that was last announced. `None` until the leader has applied an entry of its own term.
     announced_isr: Option<Vec<NodeId>>,
-    /// The earliest time for the next attempt to transfer leadership because of a full disk.
+    /// The earliest time for the next attempt to transfer leadership because of a full or stalled disk.
     pub(super) next_transfer_ms: u64,
 }
 
@@ -192,9 +192,12 @@ impl Followers {
         }
     }
 
-    /// Whether `node` can take over leadership: it is not known to be down and is not a learner.
+    /// Whether `node` can take over leadership: it is not known to be down, is not a learner, and its disk has
+    /// not stalled.
     pub(super) fn is_eligible_leader(&self, node: NodeId, env: &Environment) -> bool {
-        !env.down.contains(&node) && self.learners.last_index_of(node).is_none()
+        !env.down.contains(&node)
+            && !env.disk_stalls.stalled_peers.contains(&node)
+            && self.learners.last_index_of(node).is_none()
     }
 
     /// Starts a leadership transfer to another voter and returns immediately. Appends are rejected until the
@@ -213,6 +216,9 @@ impl Followers {
         if to == member.node() {
             return Ok(());
         }
+        if env.disk_stalls.stalled_peers.contains(&to) {
+            return Err(ReplicaError::DiskStalled { key: member.key(), node: to });
+        }
         if member.reported_space_of(to) < member.disk_budget.effective_space(env) {
             // The member's latest space report may have been lost. Waking the group sends a heartbeat, whose
             // response updates the report before the caller retries.
@@ -223,8 +229,8 @@ impl Followers {
         Ok(())
     }
 
-    /// Starts a leadership transfer to the voter that [`best_successor`] chooses among those that are neither
-    /// down nor learners. Does nothing if there is none.
+    /// Starts a leadership transfer to the voter that [`best_successor`] chooses among those that can take
+    /// over. Does nothing if there is none.
     pub(super) fn step_down(
         &self,
         member: &mut RaftMember,

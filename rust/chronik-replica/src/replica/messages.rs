@@ -154,7 +154,7 @@ impl Replica {
         if !self.screen_for_conflicts(&message, shared) {
             return;
         }
-        let Replica { member, prefix_transfer, followers, .. } = self;
+        let Replica { member, prefix_transfer, followers, readies, .. } = self;
         match prefix_transfer.defer_snapshot(from, &message, member, &shared.env, &mut shared.outbox) {
             Ok(false) => {}
             Ok(true) => return,
@@ -177,10 +177,15 @@ impl Replica {
         if is_response {
             member.on_space_report(from, &message);
         }
-        member.step(message, &shared.env, &mut shared.queues);
+        let is_empty_append = message.get_msg_type() == MessageType::MsgAppend && message.entries.is_empty();
+        if is_empty_append && readies.has_backlog() {
+            member.step_without_response(message, &shared.env, &mut shared.queues);
+        } else {
+            member.step(message, &shared.env, &mut shared.queues);
+        }
         if is_response {
             followers.on_response(from, member, &shared.env, &mut shared.queues);
-            self.wake_for_full_disk_transfer(&shared.env, &mut shared.queues);
+            self.wake_for_disk_transfer(&shared.env, &mut shared.queues);
         }
         if let Some(acknowledged) = lost_up_to {
             self.handle_lost_entries(from, acknowledged, shared);

@@ -12,7 +12,7 @@
 //! - [`maintenance`] and [`controls`]: the control entries for retention, compaction and producer expiry.
 //! - [`compact`], [`segments`] and [`snapshots`]: background jobs on the log's files.
 //! - [`incoming_snapshot`] and [`prefix_transfer`]: the transfer of snapshots and compacted files.
-//! - [`disk_budget`] and [`full_disk`]: which writes a nearly full disk still accepts, and which replica
+//! - [`disk_budget`] and [`disk_handover`]: which writes a nearly full disk still accepts, and which replica
 //!   leads then.
 //! - [`hibernation`]: stops the ticks of idle groups.
 //! - [`divergence`]: compares the committed logs of the replicas.
@@ -31,8 +31,8 @@ mod apply;
 mod compact;
 mod controls;
 mod disk_budget;
+mod disk_handover;
 mod divergence;
-mod full_disk;
 mod hibernation;
 mod hibernation_state;
 mod incoming_snapshot;

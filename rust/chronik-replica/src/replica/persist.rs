@@ -3,6 +3,9 @@
 //! A follower's votes and acknowledgements wait here until the log reports that their `Ready` is synced, and
 //! are released in the order of the `Ready` numbers. A `Ready` that needs no sync of its own still waits
 //! behind an earlier one that does, because its messages may refer to entries that are not synced yet.
+//!
+//! Heartbeats and their responses do not wait, provided that the term and the vote are durable. They acknowledge no
+//! entry, and a leader whose followers responded only after each slow sync would step down for lack of a quorum.
 
 use std::collections::VecDeque;
 
@@ -34,6 +37,8 @@ pub(super) struct PendingReadies {
     syncing: Option<u64>,
     /// A `Ready` that could not be written because the disk is full. Raft is paused until the write succeeds.
     stalled: Option<Box<Ready>>,
+    /// The term and vote that were last written, and the number of the `Ready` that changed them.
+    vote: ((Term, u64), u64),
 }
 
 impl PendingReadies {
@@ -42,9 +47,22 @@ impl PendingReadies {
         self.unsynced.is_empty() && self.stalled.is_none()
     }
 
-    /// Whether Raft is paused because a `Ready` could not be written.
+    /// Whether Raft is paused, because a `Ready` could not be written or too many wait for a sync.
     pub(super) fn is_stalled(&self) -> bool {
-        self.stalled.is_some()
+        self.stalled.is_some() || self.unsynced.len() >= limits::UNSYNCED_READIES_MAX
+    }
+
+    /// Whether so many `Ready`s wait for a sync that a response to an empty append would only repeat one of theirs.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.unsynced.len() >= limits::UNSYNCED_PROBE_RESPONSES_MAX
+    }
+
+    /// Whether a sync is pending that heartbeats and their responses may overtake.
+    pub(super) fn may_heartbeats_overtake(&self, member: &RaftMember) -> bool {
+        let (written, changed_by) = self.vote;
+        self.unsynced.front().is_some_and(|oldest| oldest.number > changed_by)
+            && written == member.term_and_vote()
+            && !is_injected(Mutant::HeartbeatsWaitForSync)
     }
 
     /// Keeps a `Ready` that could not be written, for a later retry.
@@ -76,6 +94,7 @@ impl PendingReadies {
         env: &Environment,
         queues: &mut WorkQueues,
     ) -> Result<(), LogError> {
+        self.vote = (member.term_and_vote(), 0);
         if member.log().needs_sync() && env.config.sync != SyncMode::Inline {
             self.unsynced.push_back(UnsyncedReady { number: 0, needs_sync: true, messages: Vec::new() });
         }
@@ -111,6 +130,9 @@ impl PendingReadies {
             self.unsynced.back().is_none_or(|previous| previous.number < number),
             "Ready {number} was written out of order"
         );
+        if self.vote.0 != member.term_and_vote() {
+            self.vote = (member.term_and_vote(), number);
+        }
         member.on_written(ready);
         // Only a busy replica has more than one, but the first `push_back` would allocate space for four.
         self.unsynced.reserve_exact(usize::from(self.unsynced.is_empty()));

@@ -7,7 +7,8 @@
 //! 2. Handle a change of role, leader or term (see `role`). This comes before any new `Ready`, so that
 //!    ReadIndex results from an old leadership cannot release a read.
 //! 3. Start a ReadIndex round and open a read context, if reads are waiting (see `read_index`).
-//! 4. Propose the queued batches, the control entries and at most one membership change.
+//! 4. Propose the queued batches, the control entries and at most one membership change. If a sync is pending, send
+//!    the heartbeats and their responses ahead of it.
 //! 5. Take a `Ready` from Raft, publish the status (see `status`), and respond to the ReadIndex requests that
 //!    the `Ready` confirms.
 //! 6. Send the leader's messages. They need not wait for the local sync, so the followers write in parallel
@@ -65,10 +66,10 @@ impl Replica {
         // Raft is paused until the stalled `Ready` is written. Only the timeouts of transfers, ReadIndex
         // requests and appends continue to expire.
         if !self.readies.is_stalled() {
-            // Without a leader, pause the election timer during a sync. A vote or vote request that waits for
-            // the sync has not been sent yet, so no response is overdue.
             if self.member.leader().is_some() || self.readies.is_idle() {
                 self.member.tick_raft(&shared.env, &mut shared.queues);
+            } else {
+                self.member.tick_during_sync(&shared.env);
             }
             self.tick_leader(shared);
             self.tick_checksums(shared);
@@ -88,7 +89,7 @@ impl Replica {
             self.announce_isr(shared);
             self.member.report_lost_snapshots(&shared.env);
             self.reassignment.tick(&self.member, &mut shared.outbox, &mut shared.queues);
-            self.transfer_leadership_if_full(&shared.env, &mut shared.queues);
+            self.transfer_leadership_to_better_disk(&shared.env, &mut shared.queues);
             self.tick_throttle(shared);
         }
     }
@@ -119,6 +120,7 @@ impl Replica {
                 &mut shared.queues,
             );
             self.propose_pending_entries(shared);
+            self.send_heartbeats_during_sync(shared);
             if !self.member.has_ready() {
                 return;
             }
@@ -130,6 +132,18 @@ impl Replica {
         }
         if !self.member.is_stopped() && self.member.has_ready() {
             self.member.mark_dirty(&mut shared.queues);
+        }
+    }
+
+    /// Sends heartbeats and their responses without a `Ready` while a sync is pending (see `persist`). Raft keeps a
+    /// record of every `Ready` until it is durable, so this also keeps a disk that hangs from using up the memory.
+    fn send_heartbeats_during_sync(&mut self, shared: &mut Shared) {
+        if self.readies.may_heartbeats_overtake(&self.member) {
+            let heartbeats = self.member.take_heartbeats();
+            if !heartbeats.is_empty() {
+                self.publish_status(&shared.env);
+                self.member.send_all(heartbeats, &shared.env, &mut shared.outbox);
+            }
         }
     }
 

@@ -11,6 +11,7 @@ use chronik_wire::types::NodeId;
 use crate::config::{HostConfig, VoterStatus};
 use crate::counters::ReplicaCounters;
 use crate::disk_space::DiskSpaceMonitor;
+use crate::disk_stalls::{DiskMonitor, DiskStalls};
 use crate::gate::{StatusBoard, UpdateSignal};
 use crate::ids::IdGenerator;
 use crate::limits;
@@ -47,6 +48,8 @@ pub(crate) struct Environment {
     pub(crate) ids: IdGenerator,
     /// The nodes that are down or unresponsive.
     pub(crate) down: BTreeSet<NodeId>,
+    /// The nodes for which the I/O layer has a long queue of unsent messages.
+    pub(crate) congested: Vec<NodeId>,
     /// Memory for snapshots that are being sent in chunks.
     pub(crate) snapshots_out: TransferBudget,
     /// Memory for snapshots that are being received in chunks.
@@ -60,6 +63,9 @@ pub(crate) struct Environment {
     /// The earliest time for the next log line about a limit.
     next_limit_log_ms: Cell<u64>,
     pub(crate) disk_space: DiskSpaceMonitor,
+    pub(crate) disk_monitor: Arc<DiskMonitor>,
+    /// The result of the monitor at the last tick or disk check.
+    pub(crate) disk_stalls: DiskStalls,
     free_space: Cell<CachedFreeSpace>,
     /// The earliest time for the next log line about a stalled write.
     next_stall_log_ms: u64,
@@ -77,6 +83,8 @@ impl Environment {
         disk_space.measure_if_due(&*disk, config.disk_reserve_bytes, 0);
         Environment {
             board: StatusBoard::new(config.incarnation),
+            disk_monitor: DiskMonitor::new(config.node, limits::DISK_STALL_TIMEOUT_MS),
+            disk_stalls: DiskStalls::default(),
             status_signal,
             config,
             disk,
@@ -89,6 +97,7 @@ impl Environment {
             are_campaigns_paused: false,
             ids,
             down: BTreeSet::new(),
+            congested: Vec::new(),
             snapshots_out: TransferBudget::default(),
             snapshots_in: TransferBudget::default(),
             throttle: Arc::default(),

@@ -256,8 +256,10 @@ fn start_append(
         return PendingBatch::Rejected(ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED.into());
     }
     let key = target.key;
-    let leader =
-        context.broker.node.with_cluster_view(|view| view.live_leader(key)).map(|(leader, _)| leader);
+    // A forwarded batch takes no detour around a cut link, so the leader must be connected.
+    let leader = context.broker.node.with_cluster_view(|view| {
+        view.live_leader(key).map(|(leader, _)| leader).filter(|leader| view.is_alive(*leader))
+    });
     if let (true, Some(leader)) = (context.connection.pinned, leader.filter(|leader| *leader != config.node))
     {
         let forwarded = BatchToForward {

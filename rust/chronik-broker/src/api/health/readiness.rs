@@ -1,4 +1,5 @@
-//! Determines whether this node is ready: it serves clients, and its replicas have caught up and vote.
+//! Determines whether this node is ready: it serves clients, its disk has not stalled, and its replicas have
+//! caught up and vote.
 //!
 //! Each replica must be in sync *once* after the node has started. Later lag does not make the node unready:
 //! under load, that would take nodes out of service when they are needed most.
@@ -49,6 +50,11 @@ pub fn not_serving_reason(node: &NodeState) -> Option<String> {
 /// Returns why the node is not ready, or `None` if it is ready.
 pub fn not_ready_reason(node: &NodeState) -> Option<HealthProblem> {
     let id = node.config.node;
+    if let Some(latency) = node.disk.disabling_stall() {
+        return Some(
+            format!("node {id} has a stalled disk: {latency}; check the volume and the kernel log").into(),
+        );
+    }
     if node.readiness.is_readmission_blocked() {
         return Some(
             format!(

@@ -56,7 +56,9 @@ pub(super) async fn voting_replicas(
     for reply in broker.hosts.query_all_shards(read) {
         for (key, applied_epoch, voters) in reply.await.unwrap_or_default() {
             let is_in_sync = broker.node.view.with(|view| {
-                view.live_leader(key).is_some_and(|(_, epoch)| applied_epoch >= epoch)
+                // A leader behind a cut link may still list this replica in its ISR.
+                view.live_leader(key)
+                    .is_some_and(|(leader, epoch)| view.is_alive(leader) && applied_epoch >= epoch)
                     && view.is_in_isr(key, own)
             });
             replicas.insert(

@@ -73,10 +73,11 @@ impl LeaderBalancer {
         by_leader
     }
 
-    /// Returns the partitions whose local replicas are up to date, unless this node is stopping or full.
+    /// Returns the partitions whose local replicas are up to date, unless this node is stopping or its disk is
+    /// full or stalled.
     async fn select_ready_replicas(&self, keys: &[PartitionKey]) -> Vec<PartitionKey> {
         let ShardContext { hosts, runtime, .. } = &self.context;
-        let may_lead = |host: &Host| !host.is_stopping() && !host.is_disk_full();
+        let may_lead = |host: &Host| !host.is_stopping() && !host.is_disk_full() && !host.is_disk_stalled();
         let deadline_ms = runtime.now_ms() + limits::LEADER_BALANCE_CATCH_UP_MS;
         let mut gates = Vec::new();
         for &key in keys {

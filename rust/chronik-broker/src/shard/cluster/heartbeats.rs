@@ -6,7 +6,7 @@ use chronik_wire::types::NodeId;
 
 use super::Cluster;
 use crate::limits;
-use crate::state::internal_rpc::message::NodeMessage;
+use crate::state::internal_rpc::message::{NodeCondition, NodeMessage};
 
 impl Cluster {
     /// Marks unresponsive peers as down, sends heartbeats and does the other periodic cluster work. Runs on
@@ -21,6 +21,7 @@ impl Cluster {
         self.audit.renew_line_budget(now_ms);
         self.drive_level_change();
         self.send_heartbeats();
+        self.maintain_detours(now_ms);
         self.request_voter_status();
     }
 
@@ -33,6 +34,9 @@ impl Cluster {
     /// Marks a node as down without waiting for the timeout, because it is known to have crashed or stopped.
     pub(crate) fn on_peer_stopped(&self, node: NodeId) {
         let now_ms = self.runtime.now_ms();
+        if self.view.with(|view| view.end_detour(node)) {
+            self.publish_detours();
+        }
         if self.view.with(|view| view.set_alive(node, false, now_ms)) {
             self.on_peer_down(node, true);
         }
@@ -62,6 +66,15 @@ impl Cluster {
         self.announce_disk_history(from);
         if outcome.stale {
             self.rpc.send(from, NodeMessage::LeadershipRequest);
+        }
+    }
+
+    /// Records the condition in a peer's heartbeat.
+    pub(crate) fn on_peer_condition(&self, from: NodeId, condition: NodeCondition) {
+        self.disk.on_peer_latency(from, condition.disk_latency_ms);
+        let is_stuck = condition.is_isolated || self.disk.is_stall(condition.disk_latency_ms);
+        if self.view.with(|view| view.set_condition(from, is_stuck, condition.needs_detour)) {
+            self.view.notify();
         }
     }
 
@@ -124,16 +137,14 @@ impl Cluster {
     }
 
     fn send_heartbeat(&self, to: NodeId) {
-        let leadership_version = self.view.with(|view| view.own_announcement_version());
-        let incarnation = self.config.incarnation;
-        self.rpc.send(
-            to,
-            NodeMessage::Heartbeat {
-                incarnation,
-                leadership_version,
-                levels: self.membership.level_report(),
-            },
-        );
+        let (leadership_version, needs_detour, is_isolated) =
+            self.view.with(|view| (view.own_announcement_version(), view.has_detours(), view.is_isolated()));
+        let (incarnation, levels) = (self.config.incarnation, self.membership.level_report());
+        // The condition is encoded after the levels, so it cannot be sent without them.
+        let condition =
+            Some(NodeCondition { disk_latency_ms: self.disk.latency().ms, needs_detour, is_isolated })
+                .filter(|condition| levels.is_some() && *condition != NodeCondition::default());
+        self.rpc.send(to, NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition });
     }
 
     fn on_peer_down(&self, node: NodeId, certain: bool) {

@@ -1,6 +1,7 @@
 //! Cluster membership: bootstrap, registration and removal of nodes, lost and restored disks, cluster levels,
 //! and the tracking of live nodes and partition leaders.
 
+mod detours;
 mod disk_usage;
 mod heartbeats;
 pub(crate) mod levels;
@@ -17,6 +18,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_replica::DiskMonitor;
 use chronik_wire::types::NodeId;
 
 use crate::shard::context::ShardContext;
@@ -41,11 +43,16 @@ pub(crate) struct Cluster {
     membership: Arc<NodeMembership>,
     rpc: Arc<NodeRpc>,
     audit: Arc<AuditLog>,
+    disk: Arc<DiskMonitor>,
     controller: Rc<ControllerClient>,
     hosts: Hosts,
     runtime: Rc<dyn Runtime>,
     /// Nodes that are not known peers and whose heartbeat has already received a reply in this interval.
     replied_unknown_peers: RefCell<BTreeSet<NodeId>>,
+    /// Selects the peer through which the silent peers are probed next.
+    detour_attempts: Cell<usize>,
+    /// The earliest time for the next transfer of the controller role because of a cut link.
+    next_controller_move_ms: Cell<u64>,
     /// Whether the task that recovers from a disk rollback is running.
     is_recovery_running: Cell<bool>,
     /// Whether this node has logged that the cluster level can be raised.
@@ -65,10 +72,13 @@ impl Cluster {
             membership: Arc::clone(&node.membership),
             rpc: Arc::clone(&node.rpc),
             audit: Arc::clone(&node.access.audit),
+            disk: Arc::clone(&node.disk),
             controller,
             hosts,
             runtime,
             replied_unknown_peers: RefCell::default(),
+            detour_attempts: Cell::new(0),
+            next_controller_move_ms: Cell::new(0),
             is_recovery_running: Cell::new(false),
             has_logged_raisable_level: Cell::new(false),
             has_logged_level_store_error: Cell::new(false),

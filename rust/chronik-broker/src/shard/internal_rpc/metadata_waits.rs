@@ -40,7 +40,7 @@ impl ControllerClient {
 
     /// Waits until every live node has applied the metadata up to `applied`, has reconciled its replicas with
     /// it, and knows a leader for every partition of `topics`. Returns false if any node is not ready by the
-    /// deadline.
+    /// deadline. A peer that cannot apply metadata, for example because its disk has stalled, is treated as down.
     pub(crate) async fn await_topics_on_live_nodes(
         &self,
         applied: Offset,
@@ -49,7 +49,8 @@ impl ControllerClient {
     ) -> bool {
         let mut view_changes = self.view.subscribe();
         let mut pending = Vec::new();
-        for node in self.view.with(|view| view.live_peers()) {
+        let is_awaited = |node| self.view.with(|view| view.is_following_metadata(node));
+        for node in self.view.with(|view| view.live_peers()).into_iter().filter(|node| is_awaited(*node)) {
             let Some((call_id, response)) = self.rpc.calls.register() else { return false };
             self.send_await_topics(node, call_id, applied, topics);
             pending.push((node, call_id, response));
@@ -68,7 +69,7 @@ impl ControllerClient {
                 match timeout_at(&*self.runtime, deadline_ms.min(resend_ms), received).await {
                     Some(Some(is_ready)) => break is_ready,
                     // Stop waiting for a node that has gone down. It catches up when it returns.
-                    Some(None) if !self.view.with(|view| view.is_alive(node)) => break true,
+                    Some(None) if !is_awaited(node) => break true,
                     Some(None) => {}
                     None if self.runtime.now_ms() >= deadline_ms => break false,
                     // The request or its response was lost, or the wait timed out on the other node.

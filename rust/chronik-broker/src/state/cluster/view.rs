@@ -1,6 +1,7 @@
 //! One node's view of the cluster: which nodes are alive, and which node leads each partition.
 //!
-//! A peer is alive from its first heartbeat until nothing has been received from it for the peer timeout.
+//! A peer is alive from its first heartbeat until nothing has been received from it for the peer timeout. A peer
+//! behind a cut link is not alive, but may be *reachable* by a detour (see `shard::cluster::detours`).
 //!
 //! Each node announces changes in the leadership and ISR of the partitions that it leads, and the
 //! announcement with the highest leader epoch wins. A node numbers its changes with a version, which its
@@ -43,6 +44,18 @@ struct PeerState {
     /// The levels in the peer's last heartbeat.
     levels: Option<LevelReport>,
     level_report_count: u64,
+    /// Whether the peer's last heartbeat showed that it cannot apply new metadata.
+    is_stuck: bool,
+    /// Whether the peer's last heartbeat reported that it needs a detour to some node.
+    needs_detour: bool,
+}
+
+/// A route to a peer through another node.
+#[derive(Debug, Clone, Copy)]
+struct Detour {
+    via: NodeId,
+    since_ms: u64,
+    last_probe_ms: u64,
 }
 
 /// What a heartbeat revealed about its sender.
@@ -60,6 +73,7 @@ pub struct HeartbeatOutcome {
 pub struct ClusterView {
     node: NodeId,
     peers: BTreeMap<NodeId, PeerState>,
+    detours: BTreeMap<NodeId, Detour>,
     leaders: HashMap<PartitionKey, Leadership>,
     /// The partitions that this node leads. `own_version` counts the changes to this map.
     led_locally: BTreeMap<PartitionKey, Leadership>,
@@ -74,7 +88,14 @@ impl ClusterView {
             .filter(|peer| *peer != node)
             .map(|peer| (peer, PeerState::default()))
             .collect();
-        ClusterView { node, peers, leaders: HashMap::new(), led_locally: BTreeMap::new(), own_version: 0 }
+        ClusterView {
+            node,
+            peers,
+            detours: BTreeMap::new(),
+            leaders: HashMap::new(),
+            led_locally: BTreeMap::new(),
+            own_version: 0,
+        }
     }
 
     /// Marks `peer` as alive, and compares the announcement `version` in its heartbeat with the version
@@ -86,9 +107,17 @@ impl ClusterView {
         version: u64,
         now_ms: u64,
     ) -> HeartbeatOutcome {
+        let restarted = self.record_incarnation(peer, incarnation);
+        let entry = self.peers.entry(peer).or_default();
+        let came_up = !std::mem::replace(&mut entry.alive, true) || restarted;
+        entry.last_contact_ms = now_ms;
+        HeartbeatOutcome { came_up, stale: entry.version != version }
+    }
+
+    /// Returns whether the incarnation is new.
+    fn record_incarnation(&mut self, peer: NodeId, incarnation: u64) -> bool {
         let entry = self.peers.entry(peer).or_default();
         let restarted = entry.incarnation != incarnation;
-        let came_up = !entry.alive || restarted;
         if restarted {
             entry.version = 0;
         }
@@ -98,9 +127,91 @@ impl ClusterView {
             led.for_each(|known| known.leader = None);
         }
         entry.incarnation = incarnation;
-        entry.last_contact_ms = now_ms;
-        entry.alive = true;
-        HeartbeatOutcome { came_up, stale: entry.version != version }
+        restarted
+    }
+
+    /// Records the condition in a heartbeat from `peer`. Returns whether it has become stuck since the last one.
+    pub(crate) fn set_condition(&mut self, peer: NodeId, is_stuck: bool, needs_detour: bool) -> bool {
+        let entry = self.peers.entry(peer).or_default();
+        entry.needs_detour = needs_detour;
+        !std::mem::replace(&mut entry.is_stuck, is_stuck) && is_stuck
+    }
+
+    /// Whether `peer` is alive and can apply new metadata, which takes a working disk and messages from other nodes.
+    pub(crate) fn is_following_metadata(&self, peer: NodeId) -> bool {
+        self.peers.get(&peer).is_some_and(|peer| peer.alive && !peer.is_stuck)
+    }
+
+    /// Whether no peer is alive.
+    pub(crate) fn is_isolated(&self) -> bool {
+        !self.peers.values().any(|peer| peer.alive)
+    }
+
+    /// Returns the node through which to probe `peer`, if that peer is down or has been silent for `silence_ms`. Without
+    /// a detour that works, successive values of `attempt` select all peers that are not silent.
+    pub(crate) fn relay_to_probe(
+        &self,
+        peer: NodeId,
+        attempt: usize,
+        now_ms: u64,
+        silence_ms: u64,
+    ) -> Option<NodeId> {
+        let is_recent = |at_ms: u64| now_ms.saturating_sub(at_ms) <= silence_ms;
+        let is_in_contact = |state: &PeerState| state.alive && is_recent(state.last_contact_ms);
+        if self.peers.get(&peer).is_some_and(is_in_contact) {
+            return None;
+        }
+        let working = self.detours.get(&peer).filter(|detour| is_recent(detour.last_probe_ms));
+        let relays = || self.peers.iter().filter(|(_, state)| is_in_contact(state)).map(|(relay, _)| *relay);
+        working.map(|detour| detour.via).or_else(|| relays().nth(attempt.checked_rem(relays().count())?))
+    }
+
+    /// Starts or prolongs the detour to `peer`. The outcome's `came_up` is whether its relay is new.
+    pub(crate) fn on_detour_probe(
+        &mut self,
+        peer: NodeId,
+        via: NodeId,
+        incarnation: u64,
+        version: u64,
+        now_ms: u64,
+    ) -> HeartbeatOutcome {
+        let before = self.detours.get(&peer).copied();
+        let since_ms = before.map_or(now_ms, |detour| detour.since_ms);
+        self.detours.insert(peer, Detour { via, since_ms, last_probe_ms: now_ms });
+        // The heartbeats of a peer that is alive are more recent than a probe that took the longer way.
+        let stale = !self.is_alive(peer) && {
+            self.record_incarnation(peer, incarnation);
+            self.peers[&peer].version != version
+        };
+        HeartbeatOutcome { came_up: before.is_none_or(|detour| detour.via != via), stale }
+    }
+
+    /// Ends the detours without a probe for more than `timeout_ms`. Returns whether there were any.
+    pub(crate) fn expire_detours(&mut self, now_ms: u64, timeout_ms: u64) -> bool {
+        let count = self.detours.len();
+        self.detours.retain(|_, detour| now_ms.saturating_sub(detour.last_probe_ms) <= timeout_ms);
+        self.detours.len() < count
+    }
+
+    /// Ends the detour to `peer`. Returns whether there was one.
+    pub(crate) fn end_detour(&mut self, peer: NodeId) -> bool {
+        self.detours.remove(&peer).is_some()
+    }
+
+    pub(crate) fn has_detours(&self) -> bool {
+        !self.detours.is_empty()
+    }
+
+    /// Returns the relay of each peer to which there is a detour.
+    pub(crate) fn detours(&self) -> BTreeMap<NodeId, NodeId> {
+        self.detours.iter().map(|(peer, detour)| (*peer, detour.via)).collect()
+    }
+
+    /// Returns the relay of a detour that began by `since_ms`, if that node needs no detour itself.
+    pub(crate) fn well_connected_relay(&self, since_ms: u64) -> Option<NodeId> {
+        let mut relays =
+            self.detours.values().filter(|detour| detour.since_ms <= since_ms).map(|detour| detour.via);
+        relays.find(|relay| self.peers.get(relay).is_some_and(|state| state.alive && !state.needs_detour))
     }
 
     /// Records the levels in a heartbeat from `peer`.
@@ -167,6 +278,16 @@ impl ClusterView {
         node == self.node || self.peers.get(&node).is_some_and(|peer| peer.alive)
     }
 
+    /// Whether `node` is alive or can be reached by a detour, so that clients should use it.
+    pub fn is_reachable(&self, node: NodeId) -> bool {
+        self.is_alive(node) || self.detours.contains_key(&node)
+    }
+
+    /// Returns all reachable nodes, including this one.
+    pub(crate) fn reachable_nodes(&self) -> Vec<NodeId> {
+        self.peers.keys().copied().filter(|peer| self.is_reachable(*peer)).chain([self.node]).collect()
+    }
+
     /// Returns all live nodes, including this one, sorted by id.
     pub fn live_nodes(&self) -> Vec<NodeId> {
         let mut live: Vec<_> = self.peers.iter().filter(|(_, peer)| peer.alive).map(|(id, _)| *id).collect();
@@ -185,10 +306,10 @@ impl ClusterView {
         self.leaders.get(&key)
     }
 
-    /// Returns the announced leader of a partition and its epoch, if that node is alive.
+    /// Returns the announced leader of a partition and its epoch, if that node is reachable.
     pub fn live_leader(&self, key: PartitionKey) -> Option<(NodeId, LeaderEpoch)> {
         let known = self.leaders.get(&key)?;
-        let leader = known.leader.filter(|leader| self.is_alive(*leader))?;
+        let leader = known.leader.filter(|leader| self.is_reachable(*leader))?;
         Some((leader, known.epoch))
     }
 

@@ -13,9 +13,9 @@ use chronik_log::{DiskEpoch, EntryAddress, InitialMembers, Lineage};
 use chronik_replica::{LeaderChange, ReplicaMessage};
 use chronik_wire::codec::{DecodeError, Reader};
 use chronik_wire::coded::formats::{Absent, AtMost, Present, Rest, Trailing};
-use chronik_wire::coded::{Coded, coded_enum, encode_chunks};
+use chronik_wire::coded::{Coded, coded_enum, coded_struct, encode_chunks};
 use chronik_wire::level::Level;
-use chronik_wire::types::{DirectoryId, Offset, PartitionKey, TopicId};
+use chronik_wire::types::{DirectoryId, NodeId, Offset, PartitionKey, TopicId};
 
 use super::level_report::LevelReport;
 use crate::limits::NODE_MESSAGE_BYTES_MAX;
@@ -43,6 +43,24 @@ pub enum NodeMessage {
         leadership_version: u64,
         /// The sender's levels, or `None` if it runs release 0.1.
         levels: Option<LevelReport>,
+        /// The sender's condition, or `None` for the default. Releases before 0.6 ignore it.
+        condition: Option<NodeCondition>,
+    },
+    /// A message that travels through a third node, because the direct link is cut (see `shard::cluster::detours`).
+    Relayed {
+        /// The original sender.
+        from: NodeId,
+        /// The final receiver.
+        to: NodeId,
+        /// The encoded node message.
+        message: Bytes,
+    },
+    /// Shows that the sender can be reached through the node that relays it. Its first fields are those of `Heartbeat`.
+    DetourProbe {
+        incarnation: u64,
+        leadership_version: u64,
+        /// Whether this is the response to a probe.
+        is_response: bool,
     },
     /// Requests the complete list of partitions that the receiver leads, after the sender has missed an
     /// announcement.
@@ -226,6 +244,19 @@ pub enum NodeMessage {
     },
 }
 
+/// What keeps a live node from working normally.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct NodeCondition {
+    /// The longest recent wait for one disk operation, in milliseconds.
+    pub disk_latency_ms: u64,
+    /// Whether the node reaches some peer only through another one.
+    pub needs_detour: bool,
+    /// Whether the node receives messages from no peer.
+    pub is_isolated: bool,
+}
+
+coded_struct!(NodeCondition { disk_latency_ms: u64, needs_detour: bool, is_isolated: bool });
+
 /// The client on whose behalf a node forwards a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedClient {
@@ -237,9 +268,11 @@ pub struct ForwardedClient {
 
 /// The kind of [`PeerMessage::Replica`]. All other kinds are node messages.
 const KIND_REPLICA: u8 = 0;
+/// The first bytes of the frame of a Produce request.
+const PRODUCE_API_KEY: [u8; 2] = [0, 0];
 
 coded_enum!(NodeMessage, "node message" {
-    1 => Heartbeat { incarnation, leadership_version, levels as Trailing },
+    1 => Heartbeat { incarnation, leadership_version, levels as Trailing, condition as Trailing },
     2 => LeadershipRequest,
     3 => Leadership { from_version, to_version, changes },
     4 => ControllerCall { call_id, command as Rest<NODE_MESSAGE_BYTES_MAX> },
@@ -264,6 +297,8 @@ coded_enum!(NodeMessage, "node message" {
     41 => StandingRequest { call_id, partition },
     42 => EntryRequest { call_id, partition, address },
     43 => ReplicaReply { call_id, reply as Rest },
+    44 => Relayed { from, to, message as Rest },
+    45 => DetourProbe { incarnation, leadership_version, is_response },
 });
 
 impl Coded for PeerMessage {
@@ -331,21 +366,16 @@ impl PeerMessage {
     }
 
     /// Whether the message may overtake records that are queued for sending, because delaying it could cause
-    /// elections. All node messages are urgent, except forwarded requests, registry writes and the responses that
+    /// elections. All node messages are urgent, except forwarded and relayed ones, registry writes and the responses that
     /// can carry records.
     pub fn is_urgent(&self) -> bool {
         match self {
             PeerMessage::Replica(_, message) => message.is_urgent(),
             PeerMessage::Node(NodeMessage::ForwardRequest { .. } | NodeMessage::ForwardReply { .. }) => false,
             PeerMessage::Node(NodeMessage::RegistryWrite { .. } | NodeMessage::RegistryReply { .. }) => false,
-            PeerMessage::Node(NodeMessage::ReplicaReply { .. }) => false,
+            PeerMessage::Node(NodeMessage::ReplicaReply { .. } | NodeMessage::Relayed { .. }) => false,
             PeerMessage::Node(_) => true,
         }
-    }
-
-    /// Whether this is a Raft heartbeat, as opposed to a node heartbeat.
-    pub fn is_raft_heartbeat(&self) -> bool {
-        matches!(self, PeerMessage::Replica(_, message) if message.is_heartbeat())
     }
 
     /// Whether this is a Raft append from a leader.
@@ -365,6 +395,25 @@ impl PeerMessage {
 }
 
 impl NodeMessage {
+    /// Whether the message may take a detour. Messages can overtake each other when the route changes, which rules out
+    /// a forwarded Produce request. Messages about the disk or the levels of a node concern its direct peers only.
+    pub(crate) fn may_be_relayed(&self) -> bool {
+        match self {
+            NodeMessage::ForwardRequest { frame, .. } => !frame.starts_with(&PRODUCE_API_KEY),
+            NodeMessage::ForwardReply { .. }
+            | NodeMessage::LeadershipRequest
+            | NodeMessage::Leadership { .. }
+            | NodeMessage::ControllerCall { .. }
+            | NodeMessage::ControllerReply { .. }
+            | NodeMessage::AwaitTopics { .. }
+            | NodeMessage::AwaitTopicsReply { .. }
+            | NodeMessage::RegistryRead { .. }
+            | NodeMessage::RegistryWrite { .. }
+            | NodeMessage::RegistryReply { .. } => true,
+            _ => false,
+        }
+    }
+
     /// Returns the lowest cluster level at which this message may be sent.
     pub fn required_level(&self) -> Level {
         match self {
@@ -389,6 +438,8 @@ impl NodeMessage {
             NodeMessage::SetAsideRequest { .. }
             | NodeMessage::StandingRequest { .. }
             | NodeMessage::EntryRequest { .. }
+            | NodeMessage::Relayed { .. }
+            | NodeMessage::DetourProbe { .. }
             | NodeMessage::ReplicaReply { .. } => Level::V6,
             // The receiver sent a `DiskHistory`, so it supports level 2. It may be the only node that can
             // bring the sender to that level, so the reply must not be dropped.
@@ -435,7 +486,7 @@ mod tests {
                 |(incarnation, leadership_version, origin)| {
                     let levels =
                         origin.map(|id| LevelReport { origin: DirectoryId(id), ..LevelReport::RELEASE_0_1 });
-                    NodeMessage::Heartbeat { incarnation, leadership_version, levels }
+                    NodeMessage::Heartbeat { incarnation, leadership_version, levels, condition: None }
                 }
             ),
             Just(NodeMessage::LeadershipRequest),
@@ -517,8 +568,12 @@ mod tests {
     fn heartbeat_with_levels_encoding_is_stable() {
         let stored = chronik_log::StoredLevels { required: Level::V2, active: Level::V1 };
         let levels = Some(LevelReport { stored, origin: DirectoryId(9), ..LevelReport::RELEASE_0_1 });
-        let bytes =
-            encode_to_bytes(&NodeMessage::Heartbeat { incarnation: 3, leadership_version: 4, levels });
+        let bytes = encode_to_bytes(&NodeMessage::Heartbeat {
+            incarnation: 3,
+            leadership_version: 4,
+            levels,
+            condition: None,
+        });
         assert_eq!(bytes[..17], [1, 0, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 4]);
         assert_eq!(bytes[17..31], [0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 0, 2, 0, 1], "supported and stored levels");
         assert_eq!(bytes[31..], 9_u128.to_be_bytes());

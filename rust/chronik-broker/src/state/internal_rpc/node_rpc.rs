@@ -1,6 +1,7 @@
 //! A node's RPC endpoint, shared by all its shards. It holds the outgoing messages and the pending calls, and
 //! allocates command ids.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::calls::PendingCalls;
-use super::message::NodeMessage;
+use super::message::{NodeMessage, PeerMessage};
 use crate::limits;
 use crate::state::config::BrokerConfig;
 
@@ -21,6 +22,8 @@ pub struct NodeRpc {
     incarnation: u64,
     levels: watch::Receiver<StoredLevels>,
     outbox: Mutex<Vec<(NodeId, NodeMessage)>>,
+    /// The relay of each peer whose link is cut (see `shard::cluster::detours`).
+    detours: Mutex<BTreeMap<NodeId, NodeId>>,
     wake: Arc<dyn Fn() + Send + Sync>,
     pub(crate) calls: PendingCalls,
     next_command: AtomicU64,
@@ -39,6 +42,7 @@ impl NodeRpc {
             incarnation: config.incarnation,
             levels,
             outbox: Mutex::default(),
+            detours: Mutex::default(),
             wake,
             calls: PendingCalls::new(config.incarnation),
             next_command: AtomicU64::new(1),
@@ -51,6 +55,24 @@ impl NodeRpc {
     /// A message that requires a higher cluster level than this node has activated is dropped too; it can
     /// only be a response to a peer that activated the level earlier.
     pub(crate) fn send(&self, to: NodeId, message: NodeMessage) {
+        let via = self.detours.lock().get(&to).copied();
+        match via.filter(|_| message.may_be_relayed()) {
+            Some(via) => self.send_through(via, to, message),
+            None => self.enqueue(to, message),
+        }
+    }
+
+    /// Queues a message that node `via` passes on to node `to`.
+    pub(crate) fn send_through(&self, via: NodeId, to: NodeId, message: NodeMessage) {
+        let message = PeerMessage::Node(message).encode().concat().into();
+        self.enqueue(via, NodeMessage::Relayed { from: self.node, to, message });
+    }
+
+    pub(crate) fn set_detours(&self, detours: BTreeMap<NodeId, NodeId>) {
+        *self.detours.lock() = detours;
+    }
+
+    fn enqueue(&self, to: NodeId, message: NodeMessage) {
         if message.required_level() > self.levels.borrow().active {
             tracing::debug!(peer = to.0, "dropping a message above this node's cluster level");
             return;

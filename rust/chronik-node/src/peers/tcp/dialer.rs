@@ -1,19 +1,15 @@
-//! The task that maintains the outbound connection to one peer and writes the queued messages to it. It
+//! The task that maintains the main outbound connection to one peer and writes the queued messages to it. It
 //! reconnects with exponential backoff.
 //!
 //! A peer that loses power or connectivity does not close its connections. The task therefore also reconnects
 //! if the peer sends nothing or reads nothing for the inactivity timeout, or if the peer opens an inbound
 //! connection with a new incarnation.
 
-use std::future::poll_fn;
 use std::io;
-use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
 
 use chronik_wire::types::NodeId;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::Instant;
 
 use super::addresses::AddressChange;
 use super::handshake::{Handshake, HandshakeError};
@@ -23,7 +19,6 @@ use super::polling::poll_only_when_woken;
 use super::stream::PeerStream;
 use super::{Peers, dial};
 use crate::limits;
-use crate::network::connection::output::FrameWriter;
 
 /// Maintains the connection to a peer until [`Outbound::stop_dialer`] is called.
 pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
@@ -34,7 +29,7 @@ pub(crate) async fn run(outbound: Rc<Outbound>, peers: Rc<Peers>) {
     }
 }
 
-async fn keep_connected(outbound: &Outbound, peers: &Peers) {
+async fn keep_connected(outbound: &Rc<Outbound>, peers: &Rc<Peers>) {
     let (initial_backoff, max_backoff) = limits::PEER_RECONNECT_BACKOFF;
     let mut backoff = initial_backoff;
     let (mut has_warned, mut has_warned_of_name) = (false, false);
@@ -84,7 +79,7 @@ async fn keep_connected(outbound: &Outbound, peers: &Peers) {
             Err(_) => {}
         }
         // Drop the messages queued for the lost connection. They must not arrive after newer messages.
-        peers.counters.peer_messages_dropped.add(outbound.drop_queued_messages() as u64);
+        peers.counters.peer_messages_dropped.add(outbound.sender.drop_queued_messages() as u64);
         tokio::select! {
             () = tokio::time::sleep(backoff) => backoff = (backoff * 2).min(max_backoff),
             () = outbound.peer_seen.notified() => {}
@@ -142,18 +137,19 @@ fn log_address_change(peer: NodeId, change: &AddressChange, address: &str) {
 /// Sends messages on an established connection. Returns the reason when the connection fails, the peer
 /// restarts or becomes inactive, or the peer no longer supports the cluster level.
 async fn run_connection(
-    outbound: &Outbound,
-    peers: &Peers,
+    outbound: &Rc<Outbound>,
+    peers: &Rc<Peers>,
     stream: &mut PeerStream,
     theirs: &Handshake,
 ) -> io::Error {
     dial::set_dead_peer_timeout(stream.socket(), peers.config.inactivity_timeout);
     dial::limit_unsent_bytes(stream.socket());
     outbound.incarnation.send_replace(theirs.incarnation);
+    let _lanes = peers.start_lanes(outbound, theirs);
     tokio::select! {
         biased;
         error = poll_only_when_woken(wait_until_unusable(outbound, peers, theirs)) => error,
-        error = write_queued_messages(outbound, peers, stream) => error,
+        error = outbound.sender.write_until_error(stream, peers.config.inactivity_timeout, &peers.counters) => error,
     }
 }
 
@@ -176,61 +172,6 @@ async fn wait_until_unusable(outbound: &Outbound, peers: &Peers, theirs: &Handsh
             }
             io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data from the peer")
         }
-    }
-}
-
-/// Writes queued messages until the connection fails or a write times out, and returns the error.
-async fn write_queued_messages(outbound: &Outbound, peers: &Peers, stream: &mut PeerStream) -> io::Error {
-    let mut output = FrameWriter::default();
-    let mut linger_timer = pin!(sleep(limits::PEER_APPEND_LINGER));
-    loop {
-        outbound.dequeue_into(&mut output);
-        while output.pending_bytes() > 0 {
-            let written = poll_fn(|context| poll_write_or_close(context, &mut output, stream));
-            match timeout(peers.config.inactivity_timeout, written).await {
-                Ok(Ok(written)) => {
-                    peers.counters.peer_bytes_out.add(written as u64);
-                    outbound.dequeue_into(&mut output);
-                }
-                Ok(Err(error)) => return error,
-                Err(_) => return io::Error::new(io::ErrorKind::TimedOut, "timed out writing to the peer"),
-            }
-        }
-        let idle = poll_fn(|context| {
-            if outbound.poll_write_due(context, linger_timer.as_mut()).is_ready() {
-                return Poll::Ready(None);
-            }
-            if let Poll::Ready(Err(error)) = pin!(&mut *stream).poll_flush(context) {
-                return Poll::Ready(Some(error));
-            }
-            poll_closed(context, stream).map(Some)
-        });
-        if let Some(error) = idle.await {
-            return error;
-        }
-    }
-}
-
-fn poll_write_or_close(
-    context: &mut Context<'_>,
-    output: &mut FrameWriter,
-    stream: &mut PeerStream,
-) -> Poll<io::Result<usize>> {
-    match output.poll_write(context, stream) {
-        Poll::Pending => poll_closed(context, stream).map(Err),
-        ready => ready,
-    }
-}
-
-/// Polls for the end of the connection. The peer sends nothing on this connection after the handshake, so any
-/// completed read means that it is closed or broken.
-fn poll_closed(context: &mut Context<'_>, stream: &mut PeerStream) -> Poll<io::Error> {
-    let mut byte = [0; 1];
-    let mut buffer = ReadBuf::new(&mut byte);
-    match pin!(stream).poll_read(context, &mut buffer) {
-        Poll::Pending => Poll::Pending,
-        Poll::Ready(Ok(())) => Poll::Ready(io::ErrorKind::ConnectionReset.into()),
-        Poll::Ready(Err(error)) => Poll::Ready(error),
     }
 }
 

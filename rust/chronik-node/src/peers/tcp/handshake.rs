@@ -60,8 +60,10 @@ pub(crate) struct Handshake {
     pub(crate) levels: StoredLevels,
     /// The first disk with which the sender's cluster was bootstrapped. Unlike the cluster ID, it is known before
     /// the metadata log is applied, so it keeps a restarting member of a lost cluster out of the recovered one. It
-    /// is encoded last, and only if it is known. Releases before 0.4 ignore it.
+    /// is encoded only if it is known. Releases before 0.4 ignore it.
     pub(crate) origin: Option<DirectoryId>,
+    /// The dialer's shard, if the connection is a lane. It requires `origin`, and a peer that supports level 6.
+    pub(crate) lane: Option<u16>,
 }
 
 coded_struct!(Handshake {
@@ -75,6 +77,7 @@ coded_struct!(Handshake {
     support: LevelSupport as OrFirstRelease,
     levels: StoredLevels as OrFirstRelease,
     origin: Option<DirectoryId> as Trailing,
+    lane: Option<u16> as Trailing,
 });
 
 /// A trailing field that has the value for release 0.1 if it is missing.
@@ -336,6 +339,7 @@ mod tests {
             support: LevelSupport::CURRENT,
             levels: StoredLevels::at(Level::V1),
             origin: None,
+            lane: None,
         }
     }
 

@@ -4,7 +4,6 @@
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::rc::{Rc, Weak};
 
 use chronik_broker::PeerMessage;
@@ -23,6 +22,7 @@ use crate::network::connection::input::FrameReader;
 use crate::network::ports::ListeningPort;
 use crate::shard::Shard;
 use crate::shard::task_scope::TaskScope;
+use crate::telemetry::stats::IoCounters;
 
 /// Accepts peer connections on `listener` until the node stops.
 pub(crate) async fn run_accept_loop(
@@ -93,6 +93,10 @@ impl Peers {
         if theirs.to == ANY_NODE {
             return self.handle_admin_request(&mut stream, &theirs, shard).await;
         }
+        if let Some(lane) = theirs.lane {
+            self.serve_lane_until_main_ends(stream, &theirs, lane).await;
+            return Ok(());
+        }
         let from = theirs.from;
         let connection_id = self.allocate_inbound_id();
         let newest = self.known.borrow().get(&from).map(|known| {
@@ -102,7 +106,7 @@ impl Peers {
             (known.newest_inbound.subscribe(), Rc::clone(&known.outbound))
         });
         let Some((mut newest, outbound)) = newest else { return Ok(()) };
-        let result = self.receive_messages(&mut stream, &theirs, &outbound, shard, async {
+        let stop = poll_only_when_woken(async {
             tokio::select! {
                 // This also completes when the peer is forgotten, which drops the sender.
                 _ = newest.wait_for(|newest| *newest != connection_id) => {}
@@ -112,58 +116,49 @@ impl Peers {
                 }
             }
         });
-        let result = result.await;
+        let on_bytes = || self.on_bytes_received(&theirs, &outbound);
+        let result = tokio::select! {
+            biased;
+            () = stop => Ok(()),
+            result = receive_messages(&mut stream, (from, self.config.node), shard, &self.counters, on_bytes) => result,
+        };
         let still_newest = self
             .known
             .borrow()
             .get(&from)
             .is_some_and(|known| *known.newest_inbound.borrow() == connection_id);
-        if still_newest && self.joining.borrow().contains(&from) {
-            self.forget_peer(from);
+        if still_newest {
+            self.close_inbound(from);
+            if self.joining.borrow().contains(&from) {
+                self.forget_peer(from);
+            }
         }
         result
     }
 
-    /// Reads and delivers the peer's messages until the connection closes or `stop` completes.
-    async fn receive_messages(
-        &self,
-        stream: &mut PeerStream,
-        theirs: &Handshake,
-        peer: &Outbound,
-        shard: &Weak<Shard>,
-        stop: impl Future<Output = ()>,
-    ) -> Result<(), HandshakeError> {
-        let mut stop = pin!(poll_only_when_woken(stop));
-        let mut input = FrameReader::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
-        let mut bytes_since_yield = 0;
-        loop {
-            if bytes_since_yield >= limits::PEER_READ_BYTES {
-                bytes_since_yield = 0;
-                tokio::task::yield_now().await;
-            }
-            let count = tokio::select! {
-                biased;
-                () = &mut stop => return Ok(()),
-                count = poll_fn(|context| input.poll_read(context, stream)) => count?,
-            };
-            if count == 0 {
-                return Ok(());
-            }
-            // A node on an empty disk may have joined another cluster since the handshake.
-            if theirs.has_other_origin(self.origin()) {
-                return Err(HandshakeError::ForeignCluster { from: theirs.from });
-            }
-            bytes_since_yield += count;
-            peer.on_bytes_received();
-            self.counters.peer_bytes_in.add(count as u64);
-            let Some(shard) = shard.upgrade() else { return Ok(()) };
-            if let Some(hosted) = shard.hosted_node(self.config.node) {
-                hosted.broker.on_peer_contact(peer.peer);
-            }
-            if !self.deliver_frames(&mut input, peer.peer, &shard) {
-                return Ok(());
-            }
+    /// Serves a lane of the incarnation that has the newest main connection, until that connection ends.
+    async fn serve_lane_until_main_ends(&self, stream: PeerStream, theirs: &Handshake, lane: u16) {
+        let main = self.known.borrow().get(&theirs.from).and_then(|known| {
+            (known.incarnation.get() == Some(theirs.incarnation)).then(|| known.newest_inbound.subscribe())
+        });
+        let Some(mut main) = main else { return };
+        tokio::select! {
+            _ = main.changed() => {}
+            () = self.serve_lane(stream, theirs.from, lane) => {}
         }
+    }
+
+    /// Records that bytes have arrived on a main connection, which shows that the peer is alive.
+    fn on_bytes_received(&self, theirs: &Handshake, peer: &Outbound) -> Result<(), HandshakeError> {
+        // A node on an empty disk may have joined another cluster since the handshake.
+        if theirs.has_other_origin(self.origin()) {
+            return Err(HandshakeError::ForeignCluster { from: theirs.from });
+        }
+        peer.on_bytes_received();
+        if let Some(hosted) = self.shard.upgrade().and_then(|shard| shard.hosted_node(self.config.node)) {
+            hosted.broker.on_peer_contact(peer.peer);
+        }
+        Ok(())
     }
 
     /// Authenticates the dialer, exchanges handshakes with it, and admits it as a peer unless it only has an
@@ -210,24 +205,52 @@ impl Peers {
         }
         Ok((stream, theirs))
     }
+}
 
-    /// Decodes and delivers every complete frame. Returns false if a frame is invalid and the connection must
-    /// be closed.
-    fn deliver_frames(&self, input: &mut FrameReader, from: NodeId, shard: &Shard) -> bool {
-        loop {
-            match input.next_frame() {
-                Ok(None) => return true,
-                Ok(Some(frame)) => match PeerMessage::decode(frame) {
-                    Ok(message) => shard.deliver(from, self.config.node, message),
-                    Err(error) => {
-                        tracing::warn!(peer = from.0, %error, "closing peer connection: cannot decode a message");
-                        return false;
-                    }
-                },
+/// Reads and delivers the messages from one node to another until the connection closes. `on_bytes` is called after each
+/// read, and can end the connection.
+pub(super) async fn receive_messages(
+    stream: &mut PeerStream,
+    (from, to): (NodeId, NodeId),
+    shard: &Weak<Shard>,
+    counters: &IoCounters,
+    on_bytes: impl Fn() -> Result<(), HandshakeError>,
+) -> Result<(), HandshakeError> {
+    let mut input = FrameReader::for_peer(FrameLimits { max_frame_bytes: limits::PEER_FRAME_BYTES_MAX });
+    let mut bytes_since_yield = 0;
+    loop {
+        if bytes_since_yield >= limits::PEER_READ_BYTES {
+            bytes_since_yield = 0;
+            tokio::task::yield_now().await;
+        }
+        let count = poll_fn(|context| input.poll_read(context, stream)).await?;
+        if count == 0 {
+            return Ok(());
+        }
+        on_bytes()?;
+        bytes_since_yield += count;
+        counters.peer_bytes_in.add(count as u64);
+        if !shard.upgrade().is_some_and(|shard| deliver_frames(&mut input, (from, to), &shard)) {
+            return Ok(());
+        }
+    }
+}
+
+/// Decodes and delivers every complete frame. Returns false if a frame is invalid and the connection must be closed.
+fn deliver_frames(input: &mut FrameReader, (from, to): (NodeId, NodeId), shard: &Shard) -> bool {
+    loop {
+        match input.next_frame() {
+            Ok(None) => return true,
+            Ok(Some(frame)) => match PeerMessage::decode(frame) {
+                Ok(message) => shard.deliver(from, to, message),
                 Err(error) => {
-                    tracing::warn!(peer = from.0, %error, "closing peer connection: invalid frame");
+                    tracing::warn!(peer = from.0, %error, "closing peer connection: cannot decode a message");
                     return false;
                 }
+            },
+            Err(error) => {
+                tracing::warn!(peer = from.0, %error, "closing peer connection: invalid frame");
+                return false;
             }
         }
     }

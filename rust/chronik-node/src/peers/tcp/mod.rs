@@ -1,5 +1,5 @@
-//! TCP connections between nodes. Each pair of nodes has one connection per direction, which all Raft groups
-//! share.
+//! TCP connections between nodes. Each pair of nodes has a main connection per direction, which shard 0 serves,
+//! and a lane per direction and shard for the messages of the Raft groups (see `lanes`).
 //!
 //! The messages of one turn are queued per peer and sent in one vectored write. Messages are dropped if the
 //! queue overflows or the connection breaks, but they are never reordered by a reconnect. Raft retransmits
@@ -20,11 +20,12 @@ mod handshake;
 mod inactivity;
 mod inbound;
 mod inbound_handlers;
+pub(crate) mod lanes;
 mod outbound;
 mod polling;
-mod queue;
 mod secret;
 mod security;
+mod sender;
 mod stream;
 #[cfg(test)]
 mod testing;
@@ -90,7 +91,7 @@ pub(crate) trait ForeignPeerObserver: std::fmt::Debug + Send + Sync {
 /// The connection state of one peer.
 struct KnownPeer {
     outbound: Rc<Outbound>,
-    /// The ID of the peer's newest inbound connection. Older connections close when it changes. This
+    /// The ID of the peer's newest inbound connection. Older connections and their lanes close when it changes. This
     /// preserves message order across a reconnect, and cleans up after a peer that disappeared without
     /// closing its connection.
     newest_inbound: watch::Sender<u64>,
@@ -102,6 +103,8 @@ struct KnownPeer {
 pub(crate) struct Peers {
     config: PeersConfig,
     counters: Arc<IoCounters>,
+    /// Shard 0, on which this runs.
+    shard: Weak<Shard>,
     known: RefCell<BTreeMap<NodeId, KnownPeer>>,
     /// Nodes that have connected but are not registered in the metadata yet.
     joining: RefCell<BTreeSet<NodeId>>,
@@ -140,6 +143,7 @@ impl Peers {
             levels,
             config,
             counters,
+            shard: Weak::clone(&shard),
         });
         for (peer, address) in &peers.config.contacts {
             peers.add_peer(*peer, AddressSource::OtherNodes, address, scope);
@@ -215,7 +219,7 @@ impl Peers {
     /// full.
     pub(crate) fn send(&self, to: NodeId, message: PeerMessage, send_mode: SendMode) {
         let queued =
-            self.known.borrow().get(&to).is_some_and(|known| known.outbound.push(message, send_mode));
+            self.known.borrow().get(&to).is_some_and(|known| known.outbound.sender.push(message, send_mode));
         if !queued {
             self.counters.peer_messages_dropped.add(1);
         }
@@ -244,6 +248,7 @@ impl Peers {
             support: LevelSupport::CURRENT,
             levels: *self.levels.borrow(),
             origin: self.origin(),
+            lane: None,
         }
     }
 

@@ -5,6 +5,7 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
@@ -26,6 +27,20 @@ impl PeerStream {
             PeerStream::Plain(socket) => socket,
             PeerStream::Tls(stream) => stream.get_ref().0,
         }
+    }
+
+    /// Registers the socket with the calling thread's runtime. The runtime that opened it would otherwise continue to
+    /// receive its events.
+    pub(super) fn move_to_current_runtime(&mut self) -> io::Result<()> {
+        let socket = match self {
+            PeerStream::Plain(socket) => socket,
+            PeerStream::Tls(stream) => stream.get_mut().0,
+        };
+        // A TLS stream cannot be rebuilt around another socket, so the socket is replaced with a duplicate.
+        let duplicate = SockRef::from(&*socket).try_clone()?;
+        duplicate.set_nonblocking(true)?;
+        *socket = TcpStream::from_std(duplicate.into())?;
+        Ok(())
     }
 
     fn inner(self: Pin<&mut Self>) -> Pin<&mut dyn Duplex> {

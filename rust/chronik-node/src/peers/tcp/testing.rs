@@ -40,6 +40,7 @@ pub(super) fn peer_handshake(incarnation: u64) -> Handshake {
         support: LevelSupport::CURRENT,
         levels: StoredLevels::at(Level::V1),
         origin: None,
+        lane: None,
     }
 }
 

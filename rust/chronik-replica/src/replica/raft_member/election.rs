@@ -13,6 +13,7 @@ use raft::eraftpb::{Message, MessageType};
 use raft::{GetEntriesContext, INVALID_ID};
 
 use super::RaftMember;
+use super::election_grace::ElectionGrace;
 use crate::config::VoterStatus;
 use crate::disk_space::DiskSpace;
 use crate::election::{TimeoutInput, timeout_ticks};
@@ -132,10 +133,11 @@ impl RaftMember {
         self.elections.attempts = 0;
         self.elections.urgent = None;
         self.elections.leaderless_ticks = 0;
+        self.grace = ElectionGrace::none_since(self.term());
     }
 
-    /// Starts an election now, unless this member is the leader, may not campaign, or defers because of a
-    /// full disk.
+    /// Starts an election now, unless this member is the leader, may not campaign, or defers because of its
+    /// disk.
     pub(in crate::replica) fn campaign(&mut self, env: &Environment, queues: &mut WorkQueues) {
         if self.is_leader() || !self.may_campaign(env) || self.should_defer_campaign(env) {
             return;
@@ -155,6 +157,9 @@ impl RaftMember {
         }
         if self.leader().is_none() {
             self.elections.leaderless_ticks = self.elections.leaderless_ticks.saturating_add(1);
+        }
+        if self.take_grace_tick(env) {
+            return;
         }
         if !self.is_leader() && (!self.may_campaign_on_tick(env) || self.should_defer_campaign(env)) {
             return self.tick_without_campaigning(env, queues);
@@ -182,12 +187,13 @@ impl RaftMember {
         self.campaign(env, queues);
     }
 
-    /// Whether this member lets the others campaign first because its disk is full. The delay is bounded, because this
-    /// may be the only member that can win. Raft's own priorities can block an election permanently in that case.
+    /// Whether this member lets the others campaign first because its disk is full or stalled. The delay is bounded,
+    /// because this may be the only member that can win. Raft's own priorities can block an election permanently in that case.
     fn should_defer_campaign(&self, env: &Environment) -> bool {
-        let delay_ticks =
-            limits::FULL_DISK_CAMPAIGN_DELAY_TIMEOUTS * self.raw.raft.randomized_election_timeout();
-        self.disk_budget.effective_space(env) != DiskSpace::Available
+        let delay_ticks = limits::DISK_CAMPAIGN_DELAY_TIMEOUTS * self.raw.raft.randomized_election_timeout();
+        let is_outpaced = || self.other_voters().any(|node| env.disk_stalls.is_outpaced_by(node));
+        (self.disk_budget.effective_space(env) != DiskSpace::Available
+            || (env.disk_stalls.is_stalled && is_outpaced()))
             && !self.is_sole_voter()
             && self.elections.leaderless_ticks < delay_ticks
     }

@@ -3,6 +3,7 @@
 //! Only this module and its children access `RawNode`:
 //!
 //! - [`election`]: who may vote and when this member campaigns.
+//! - [`election_grace`]: lengthens the election timeout on slow disks.
 //! - [`replication`]: outgoing messages, and a leader's record of its followers' progress.
 //! - [`flow_control`]: limits what a leader resends to lagging followers.
 //! - [`commit_updates`]: omits a follower's redundant responses.
@@ -15,6 +16,7 @@
 mod commit_updates;
 mod conflicts;
 mod election;
+mod election_grace;
 mod flow_control;
 mod outgoing_snapshots;
 mod pacing;
@@ -53,6 +55,7 @@ pub(crate) struct RaftMember {
     members_version: u32,
     member_status: election::MemberStatus,
     elections: election::ElectionState,
+    grace: election_grace::ElectionGrace,
     commit_updates: commit_updates::CommitUpdateFilter,
     snapshots_sent: Vec<outgoing_snapshots::OutgoingSnapshot>,
     throttled: Vec<pacing::ThrottledFollower>,
@@ -87,6 +90,7 @@ impl RaftMember {
         let mut member = RaftMember {
             key: spec.key,
             node: spec.node,
+            grace: election_grace::ElectionGrace::none_since(Term(raw.raft.term)),
             raw,
             stop_reason: None,
             applied: spec.applied,
@@ -135,6 +139,11 @@ impl RaftMember {
     /// Returns the current Raft term. Clients see the leader epoch instead.
     pub(super) fn term(&self) -> Term {
         Term(self.raw.raft.term)
+    }
+
+    /// Returns the current term and the Raft id that has this member's vote in it. They may not be durable yet.
+    pub(super) fn term_and_vote(&self) -> (Term, u64) {
+        (self.term(), self.raw.raft.vote)
     }
 
     /// Whether Raft considers this member the leader. It may have been deposed without noticing; only a

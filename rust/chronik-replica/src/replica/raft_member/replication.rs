@@ -51,6 +51,33 @@ impl RaftMember {
         self.mark_dirty(queues);
     }
 
+    /// Passes one message to Raft, and discards the response.
+    pub(in crate::replica) fn step_without_response(
+        &mut self,
+        message: Message,
+        env: &Environment,
+        queues: &mut WorkQueues,
+    ) {
+        let messages_before = self.raw.raft.msgs.len();
+        self.step(message, env, queues);
+        self.raw.raft.msgs.truncate(messages_before);
+    }
+
+    /// Takes the heartbeats and heartbeat responses from the messages of the next `Ready`.
+    ///
+    /// A response loses its commit index. A reassignment relies on that index to be known after a restart, and the
+    /// pending sync may be the one that stores it.
+    pub(in crate::replica) fn take_heartbeats(&mut self) -> Vec<Message> {
+        let is_heartbeat = |message: &mut Message| match message.get_msg_type() {
+            MessageType::MsgHeartbeatResponse => {
+                message.commit = 0;
+                true
+            }
+            kind => kind == MessageType::MsgHeartbeat,
+        };
+        self.raw.raft.msgs.extract_if(.., is_heartbeat).collect()
+    }
+
     /// Sends Raft messages to their nodes, splitting oversized appends.
     pub(in crate::replica) fn send_all(
         &mut self,
@@ -158,6 +185,8 @@ impl RaftMember {
         } else {
             limits::APPEND_MESSAGES_IN_FLIGHT_MAX
         };
+        let is_congested = chunk_bytes.is_none() && env.congested.contains(&follower);
+        let window = if is_congested { window.min(limits::CONGESTED_APPENDS_IN_FLIGHT_MAX) } else { window };
         self.raw.raft.adjust_max_inflight_msgs(id, window);
         let may_read = queues.catch_up.may_read_from_disk(self.key, follower, env.now_ms);
         self.raw.store().set_may_read_for_follower(may_read);

@@ -69,7 +69,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         LeaderChange { key, leader: Some(NodeId(1)), epoch: LeaderEpoch(4), isr: vec![NodeId(1), NodeId(2)] };
     let bytes = Bytes::from_static(b"bytes");
     let nodes = [
-        NodeMessage::Heartbeat { incarnation: 5, leadership_version: 6, levels: None },
+        NodeMessage::Heartbeat { incarnation: 5, leadership_version: 6, levels: None, condition: None },
         NodeMessage::LeadershipRequest,
         NodeMessage::Leadership { from_version: 1, to_version: 2, changes: vec![change.clone(), change] },
         NodeMessage::ControllerCall { call_id: 1, command: bytes.clone() },

@@ -1,0 +1,337 @@
+//! The messages that wait to be written to one peer.
+//!
+//! Urgent messages, such as heartbeats and votes, overtake appends and snapshots. A heartbeat that waited behind
+//! megabytes of records would let followers time out and start elections.
+//!
+//! The other messages form one *flow* per Raft group, and one for the node. The flows take turns, a message at a time.
+//! A flow with few queued bytes goes first, as in the FQ-CoDel scheduler (RFC 8290), so a quiet partition waits for one
+//! large message however many partitions are busy.
+//!
+//! Consecutive queued appends of one group are merged into one, so the follower acknowledges them once.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use chronik_broker::PeerMessage;
+use chronik_wire::types::PartitionKey;
+
+use super::SendMode;
+use crate::limits;
+use crate::network::connection::output::FrameWriter;
+
+/// A partition, or `None` for the node.
+type FlowKey = Option<PartitionKey>;
+
+/// The urgent messages and the flows.
+#[derive(Default)]
+pub(super) struct SendQueue {
+    urgent: VecDeque<PeerMessage>,
+    /// The flows that have messages. Each is listed once, in `light` or in `heavy`.
+    flows: BTreeMap<FlowKey, Flow>,
+    light: VecDeque<FlowKey>,
+    heavy: VecDeque<FlowKey>,
+    /// The bytes that light flows have sent since a heavy one had its turn.
+    light_bytes_sent: usize,
+    /// The number and the size of the messages in all flows.
+    data_messages: usize,
+    data_bytes: usize,
+    /// Whether a `SendMode::Immediate` message has been added to a flow since there was none.
+    has_immediate: bool,
+}
+
+/// The queued messages of one flow with their sizes, in FIFO order.
+#[derive(Default)]
+struct Flow {
+    messages: VecDeque<(PeerMessage, usize)>,
+    bytes: usize,
+}
+
+impl Flow {
+    /// Adds a message, and returns false if it was merged into the previous one.
+    fn push(&mut self, mut message: PeerMessage, bytes: usize) -> bool {
+        self.bytes += bytes;
+        if let Some((PeerMessage::Replica(_, last), last_bytes)) = self.messages.back_mut()
+            && let PeerMessage::Replica(_, next) = &mut message
+            && (*last_bytes + bytes <= limits::PEER_WRITE_BYTES || next.is_empty_append())
+            && last.try_merge_append(next)
+        {
+            *last_bytes += bytes;
+            return false;
+        }
+        // Most flows never have a second message, but the first `push_back` would allocate space for four.
+        self.messages.reserve_exact(usize::from(self.messages.is_empty()));
+        self.messages.push_back((message, bytes));
+        true
+    }
+
+    fn is_light(&self) -> bool {
+        self.bytes <= limits::LIGHT_FLOW_BYTES_MAX
+    }
+}
+
+impl SendQueue {
+    /// Queues a message. Drops it and returns false if its queue is full or it exceeds the frame limit.
+    pub(super) fn push(&mut self, message: PeerMessage, send_mode: SendMode) -> bool {
+        if message.is_urgent() {
+            let full = self.urgent.len() >= limits::PEER_QUEUE_MESSAGES_MAX;
+            if !full {
+                self.urgent.push_back(message);
+            }
+            return !full;
+        }
+        let (partition, bytes) = (partition_of(&message), size_bytes(&message));
+        if bytes > limits::PEER_FRAME_BYTES_MAX {
+            tracing::error!(
+                ?partition,
+                bytes,
+                limit = limits::PEER_FRAME_BYTES_MAX,
+                "dropping a message that exceeds the peer frame limit; send smaller requests"
+            );
+            return false;
+        }
+        if !self.has_space(partition, bytes) {
+            return false;
+        }
+        self.data_bytes += bytes;
+        self.has_immediate |= send_mode == SendMode::Immediate;
+        let flow = self.flows.entry(partition).or_default();
+        let is_new = flow.messages.is_empty();
+        self.data_messages += usize::from(flow.push(message, bytes));
+        if is_new {
+            if flow.is_light() { &mut self.light } else { &mut self.heavy }.push_back(partition);
+        }
+        true
+    }
+
+    /// Whether a message fits. Light flows have space of their own, so that busy partitions cannot crowd them out.
+    fn has_space(&self, key: FlowKey, bytes: usize) -> bool {
+        let fits = |bytes_max| self.data_bytes + bytes <= bytes_max;
+        let stays_light =
+            || self.flows.get(&key).map_or(0, |flow| flow.bytes) + bytes <= limits::LIGHT_FLOW_BYTES_MAX;
+        self.data_messages < limits::PEER_QUEUE_MESSAGES_MAX
+            && (self.flows.is_empty()
+                || fits(limits::PEER_QUEUE_BYTES_MAX)
+                || (stays_light() && fits(limits::PEER_QUEUE_BYTES_MAX + limits::LIGHT_FLOWS_RESERVE_BYTES)))
+    }
+
+    /// Returns the number of queued messages.
+    pub(super) fn len(&self) -> usize {
+        self.urgent.len() + self.data_messages
+    }
+
+    /// Whether the queued messages fill at least one write.
+    pub(super) fn fills_a_write(&self) -> bool {
+        self.data_bytes >= limits::PEER_WRITE_BYTES
+    }
+
+    /// Whether so much is queued that leaders should hold further appends back.
+    pub(super) fn is_congested(&self) -> bool {
+        self.data_bytes >= limits::PEER_CONGESTED_BYTES
+    }
+
+    /// Whether the write can be deferred: every queued message may linger, and together they are smaller than
+    /// one write.
+    pub(super) fn can_linger(&self) -> bool {
+        self.urgent.is_empty() && !self.has_immediate && !self.fills_a_write()
+    }
+
+    /// Moves messages to `output`, urgent ones first, until it holds enough for one write. An urgent message
+    /// that arrives later waits for at most that amount plus the rest of the last message.
+    pub(super) fn dequeue_into(&mut self, output: &mut FrameWriter) {
+        while output.pending_bytes() < limits::PEER_WRITE_BYTES {
+            let Some(message) = self.urgent.pop_front().or_else(|| Some(self.pop_data()?.0)) else { return };
+            output.push(message.encode());
+        }
+    }
+
+    /// Removes the next message of the flow whose turn it is, and returns it with its size.
+    pub(super) fn pop_data(&mut self) -> Option<(PeerMessage, usize)> {
+        // Many light flows could fill the link by themselves, so they yield after each write.
+        let is_light = !self.light.is_empty()
+            && (self.light_bytes_sent < limits::PEER_WRITE_BYTES || self.heavy.is_empty());
+        let key = if is_light { &mut self.light } else { &mut self.heavy }.pop_front()?;
+        let Entry::Occupied(mut entry) = self.flows.entry(key) else { return None };
+        let flow = entry.get_mut();
+        let (message, bytes) = flow.messages.pop_front()?;
+        flow.bytes -= bytes;
+        if flow.messages.is_empty() {
+            entry.remove();
+        } else {
+            if flow.is_light() { &mut self.light } else { &mut self.heavy }.push_back(key);
+        }
+        self.light_bytes_sent =
+            if is_light && !self.heavy.is_empty() { self.light_bytes_sent + bytes } else { 0 };
+        self.data_messages -= 1;
+        self.data_bytes -= bytes;
+        self.has_immediate &= !self.flows.is_empty();
+        Some((message, bytes))
+    }
+}
+
+fn partition_of(message: &PeerMessage) -> Option<PartitionKey> {
+    match message {
+        PeerMessage::Replica(key, _) => Some(*key),
+        PeerMessage::Node(_) => None,
+    }
+}
+
+fn size_bytes(message: &PeerMessage) -> usize {
+    match message {
+        PeerMessage::Replica(_, message) => message.size_bytes(),
+        PeerMessage::Node(_) => message.encode().iter().map(Bytes::len).sum(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use SendMode::{Immediate, Linger};
+    use chronik_broker::NodeMessage;
+    use chronik_log::{Index, Term};
+    use chronik_replica::ReplicaMessage;
+    use chronik_wire::types::{PartitionIndex, TopicId};
+
+    fn key(partition: i32) -> PartitionKey {
+        PartitionKey { topic: TopicId(7), partition: PartitionIndex(partition) }
+    }
+
+    /// Returns an append for `partition` with `entries` entries of `bytes` bytes each, following `index`.
+    fn append_message(partition: i32, index: u64, entries: u64, bytes: usize) -> PeerMessage {
+        let mut message = raft::eraftpb::Message { index, ..Default::default() };
+        message.set_msg_type(raft::eraftpb::MessageType::MsgAppend);
+        let entry = |index| raft::eraftpb::Entry { index, data: vec![7; bytes].into(), ..Default::default() };
+        message.set_entries((index + 1..=index + entries).map(entry).collect());
+        PeerMessage::Replica(key(partition), ReplicaMessage::Raft(message))
+    }
+
+    #[track_caller]
+    fn assert_drains_to(queue: &mut SendQueue, expected: &[PeerMessage]) {
+        let taken: Vec<_> =
+            std::iter::from_fn(|| queue.pop_data()).map(|(message, _)| message.encode()).collect();
+        assert!(taken == expected.iter().map(PeerMessage::encode).collect::<Vec<_>>());
+        assert!(queue.can_linger() && queue.data_bytes == 0 && queue.flows.is_empty());
+    }
+
+    #[test]
+    fn consecutive_queued_appends_of_a_group_are_merged() {
+        let mut queue = SendQueue::default();
+        for message in [
+            append_message(0, 4, 0, 9),
+            append_message(1, 4, 1, 9),
+            append_message(0, 4, 2, 9),
+            append_message(0, 6, 1, 9),
+        ] {
+            assert!(queue.push(message, Linger));
+        }
+        assert_drains_to(&mut queue, &[append_message(0, 4, 3, 9), append_message(1, 4, 1, 9)]);
+        // Appends are not merged with one that was already sent, across an index gap or another message, or
+        // beyond the size of a write.
+        let hibernate = PeerMessage::Replica(
+            key(0),
+            ReplicaMessage::Hibernate { term: Term(1), index: Index(10), checksum: None },
+        );
+        let large = append_message(0, 11, 1, limits::PEER_WRITE_BYTES);
+        let unmergeable = [
+            append_message(0, 7, 1, 9),
+            append_message(0, 9, 1, 9),
+            hibernate,
+            append_message(0, 10, 1, 9),
+            large,
+        ];
+        unmergeable.iter().for_each(|message| assert!(queue.push(message.clone(), Immediate)));
+        assert_drains_to(&mut queue, &unmergeable);
+    }
+
+    #[test]
+    fn queue_lingers_until_a_message_is_immediate_or_fills_a_write() {
+        let large = append_message(1, 0, 1, limits::PEER_WRITE_BYTES);
+        for (message, send_mode) in
+            [(append_message(0, 1, 1, 9), Immediate), (heartbeat(), Immediate), (large, Linger)]
+        {
+            let mut queue = SendQueue::default();
+            assert!(queue.push(append_message(0, 0, 1, 9), Linger) && queue.can_linger());
+            assert!(queue.push(message, send_mode) && !queue.can_linger());
+        }
+    }
+
+    fn large_message() -> PeerMessage {
+        PeerMessage::Node(NodeMessage::ForwardRequest {
+            call_id: 1,
+            client: None,
+            frame: Bytes::from(vec![7; 200 << 10]),
+        })
+    }
+
+    fn heartbeat() -> PeerMessage {
+        PeerMessage::Node(NodeMessage::Heartbeat {
+            incarnation: 1,
+            leadership_version: 2,
+            levels: None,
+            condition: None,
+        })
+    }
+
+    #[test]
+    fn heartbeats_overtake_large_messages() {
+        let mut queue = SendQueue::default();
+        (0..9).for_each(|_| assert!(queue.push(large_message(), Immediate)));
+        let mut output = FrameWriter::default();
+        queue.dequeue_into(&mut output);
+        let (pending, write_bytes) = (output.pending_bytes(), limits::PEER_WRITE_BYTES);
+        assert!(pending >= write_bytes && pending < 2 * write_bytes, "{pending} bytes");
+        assert!(queue.push(heartbeat(), Immediate));
+        queue.dequeue_into(&mut FrameWriter::default());
+        assert_eq!(
+            (queue.urgent.len(), queue.data_messages),
+            (0, 5),
+            "the heartbeat is part of the next write"
+        );
+    }
+
+    #[test]
+    fn full_queue_accepts_heartbeats_and_light_flows() {
+        let mut queue = SendQueue::default();
+        while queue.push(large_message(), Immediate) {}
+        while queue.push(append_message(0, 0, 1, 1_000), Immediate) {}
+        assert!(
+            queue.is_congested()
+                && queue.data_bytes <= limits::PEER_QUEUE_BYTES_MAX + limits::LIGHT_FLOW_BYTES_MAX
+        );
+        assert!(queue.push(heartbeat(), Immediate) && queue.push(append_message(1, 0, 1, 1_000), Immediate));
+    }
+
+    #[test]
+    fn heartbeat_overtakes_the_appends_of_its_own_group() {
+        let mut queue = SendQueue::default();
+        let mut heartbeat = raft::eraftpb::Message::default();
+        heartbeat.set_msg_type(raft::eraftpb::MessageType::MsgHeartbeat);
+        assert!(queue.push(append_message(0, 0, 1, 9), Immediate));
+        assert!(queue.push(PeerMessage::Replica(key(0), ReplicaMessage::Raft(heartbeat)), Immediate));
+        assert_eq!((queue.urgent.len(), queue.data_messages), (1, 1));
+    }
+
+    fn pop_partitions(queue: &mut SendQueue, count: usize) -> Vec<i32> {
+        (0..count).map(|_| partition_of(&queue.pop_data().unwrap().0).unwrap().partition.0).collect()
+    }
+
+    #[test]
+    fn busy_groups_take_turns_and_a_quiet_one_goes_first() {
+        let mut queue = SendQueue::default();
+        for (partition, index) in [(0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (2, 0)] {
+            assert!(queue.push(append_message(partition, index, 1, 1 << 20), Immediate));
+        }
+        assert_eq!(pop_partitions(&mut queue, 1), [0]);
+        assert!(queue.push(append_message(9, 0, 1, 100), Immediate));
+        assert_eq!(pop_partitions(&mut queue, 6), [9, 1, 2, 0, 1, 0]);
+    }
+
+    #[test]
+    fn quiet_groups_do_not_starve_a_busy_one() {
+        let mut queue = SendQueue::default();
+        assert!(queue.push(append_message(0, 0, 1, 1 << 20), Immediate));
+        (1..100)
+            .for_each(|partition| assert!(queue.push(append_message(partition, 0, 1, 32 << 10), Immediate)));
+        assert!(pop_partitions(&mut queue, 10).contains(&0));
+    }
+}

@@ -1,0 +1,105 @@
+//! Moves leadership away from a replica whose disk is full or stalled, if a majority of the voters has better disks.
+//!
+//! Without such a majority no other leader could commit sooner or for long, so leadership stays where it is. Every
+//! transfer goes to a member with strictly more space or a much faster disk, so leadership cannot circulate.
+//!
+//! A transfer needs no write on the old leader. If that leader's shard is blocked, the followers elect a new one after
+//! their election timeout; the node's heartbeats report the stall, which wakes those that hibernate.
+
+use chronik_mutants::{Mutant, is_injected};
+use chronik_wire::types::NodeId;
+
+use super::Replica;
+use super::leader::best_successor;
+use crate::disk_space::DiskSpace;
+use crate::limits;
+use crate::shared::{Environment, Shared, WorkQueues};
+
+impl Replica {
+    /// Returns the voter that should replace this leader because it has a better disk.
+    pub(super) fn successor_with_better_disk(
+        &self,
+        env: &Environment,
+        queues: &WorkQueues,
+    ) -> Option<NodeId> {
+        let member = &self.member;
+        if env.disk_stalls.is_stalled
+            && member.is_leader()
+            && !is_injected(Mutant::StalledDiskKeepsLeadership)
+        {
+            return self.successor_among(|node| env.disk_stalls.is_outpaced_by(node), env, queues);
+        }
+        let own = member.disk_budget.effective_space(env);
+        if own == DiskSpace::Available
+            || !member.is_established_leader()
+            || is_injected(Mutant::FullDiskKeepsLeadership)
+        {
+            return None;
+        }
+        self.successor_among(|node| member.reported_space_of(node) > own, env, queues)
+    }
+
+    /// Returns the best successor with a better disk, provided that a majority of the voters has one.
+    fn successor_among(
+        &self,
+        has_better_disk: impl Fn(NodeId) -> bool,
+        env: &Environment,
+        queues: &WorkQueues,
+    ) -> Option<NodeId> {
+        let Replica { member, followers, reassignment, settings, .. } = self;
+        let is_better = |node: &NodeId| {
+            has_better_disk(*node)
+                && followers.is_eligible_leader(*node, env)
+                // A new leader assumes that all followers are in sync, but knows that only of those that have
+                // responded.
+                && member.matched_index(*node).0 > 0
+                && followers.isr.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
+        };
+        if 2 * member.other_voters().filter(is_better).count() <= member.members().voters().len() {
+            return None;
+        }
+        let is_eligible = |node: &NodeId| {
+            followers.isr.contains(*node, settings.replica_lag_max_ms, env.now_ms)
+                && reassignment.is_target_voter(member.raft_id_of(*node))
+        };
+        best_successor(member.other_voters().filter(is_better).filter(is_eligible), member)
+    }
+
+    /// Starts a transfer to a voter with a better disk, if there is one and the last attempt is long enough ago.
+    /// Called on every tick of a leader.
+    pub(super) fn transfer_leadership_to_better_disk(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.member.transferee().is_some() || env.now_ms < self.followers.next_transfer_ms {
+            return;
+        }
+        let Some(successor) = self.successor_with_better_disk(env, queues) else { return };
+        let interval_ms = limits::DISK_TRANSFER_INTERVAL_TIMEOUTS * env.config.election_timeout_ms();
+        self.followers.next_transfer_ms = env.now_ms + interval_ms;
+        if env.disk_stalls.is_stalled {
+            env.counters.disk_stall_transfers.increment();
+        } else {
+            env.counters.disk_full_transfers.increment();
+        }
+        self.member.transfer_leader(successor, env, queues);
+    }
+
+    /// Wakes a hibernating leader that should transfer leadership because of its disk.
+    pub(super) fn wake_for_disk_transfer(&mut self, env: &Environment, queues: &mut WorkQueues) {
+        if self.is_hibernating() && self.successor_with_better_disk(env, queues).is_some() {
+            self.member.wake_up(env, queues);
+        }
+    }
+
+    /// Handles this node's disk becoming full or stalled, or recovering. Only hibernating groups need this call; the
+    /// others notice the change on their next tick or response.
+    pub(crate) fn on_disk_changed(&mut self, shared: &mut Shared) {
+        self.wake_for_disk_transfer(&shared.env, &mut shared.queues);
+        self.member.report_changed_space(&shared.env, &mut shared.outbox);
+    }
+
+    /// Wakes a follower whose leader's disk has stalled, so that it notices if the leader sends no heartbeats.
+    pub(crate) fn on_peer_stalled(&mut self, node: NodeId, env: &Environment, queues: &mut WorkQueues) {
+        if self.member.remote_leader() == Some(node) {
+            self.member.wake_up(env, queues);
+        }
+    }
+}
