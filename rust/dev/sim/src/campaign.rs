@@ -13,6 +13,8 @@ use crate::schedule::{Outcome, OutputMode, run};
 /// The seeds to run, and the limits of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Campaign {
+    /// Generates the plan of a seed and a duration: [`Plan::draw`] or [`Plan::draw_liveness`].
+    pub draw: fn(u64, u64) -> Plan,
     /// The first seed.
     pub from: u64,
     /// Number of consecutive seeds.
@@ -92,7 +94,7 @@ impl Campaign {
                         {
                             return;
                         }
-                        let outcome = run(&Plan::draw(seed, self.duration_ms), OutputMode::Quiet);
+                        let outcome = run(&(self.draw)(seed, self.duration_ms), OutputMode::Quiet);
                         let mut totals = totals.lock();
                         on_outcome(&outcome, &totals);
                         totals.add(outcome);

@@ -73,6 +73,7 @@ paths! {
     snapshot_chunks_sent: "a snapshot is sent in chunks",
     snapshot_chunk_retries: "chunks of a snapshot are requested again",
     disk_full_transfers: "a leader with a full disk transfers its leadership",
+    disk_stall_transfers: "a leader with a stalled disk transfers its leadership",
     replicas_replaced: "a corrupt or incomplete replica is replaced",
     disk_rollbacks: "a node learns that its disk is an older copy",
     checksums_compared: "two replicas compare the checksums of their logs",

@@ -34,8 +34,8 @@ pub use campaign::{Campaign, Totals};
 pub use coverage::{OBSERVED_RARE_PATHS, RARE_PATHS, RarePath, uncovered_paths};
 pub use minimise::minimise;
 pub use plan::{
-    Balancing, ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan, SyncPlan,
-    Target, Unsynced, WorkloadPlan,
+    Balancing, ClusterPlan, CutShape, DiskOperation, Fault, FaultKind, NetworkPlan, Noise, Plan,
+    ProgressPlan, SyncPlan, Target, Unsynced, WorkloadPlan,
 };
 pub use random::Random;
 pub use schedule::{Finding, Outcome, OutputMode, run};

@@ -309,6 +309,7 @@ impl Node {
                 ages_from_ms: None,
                 gate_cap_ms,
                 peer_timeout_ms: timers.peer_timeout_ms,
+                disk_stall_timeout_ms: chronik_replica::limits::DISK_STALL_TIMEOUT_MS,
                 shards: 1,
                 interceptions: Arc::default(),
                 timeline: env.recording.as_ref().map(|recording| Arc::clone(&recording.node_events)),
@@ -374,7 +375,7 @@ impl Node {
             self.reset_contact_times(now_ms);
         }
         self.last_heartbeat_ms.set(now_ms);
-        self.host.borrow_mut().check_disk_space(now_ms);
+        self.host.borrow_mut().check_disk(now_ms);
         self.broker.on_heartbeat_interval(now_ms);
     }
 

@@ -7,6 +7,7 @@
 mod balancing;
 mod conditions;
 mod draw;
+mod liveness;
 mod lost_majorities;
 mod operators;
 mod reads;
@@ -18,6 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::random::Random;
 pub use balancing::Balancing;
+pub use liveness::ProgressPlan;
 
 /// The topic for which unclean elections are requested.
 pub(crate) const REBUILT_TOPIC: &str = "rebuilt";
@@ -228,6 +230,9 @@ pub struct WorkloadPlan {
     /// Whether an operator rebuilds an additional topic with unclean elections.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unclean_elections: bool,
+    /// The progress that probes require during the faults. Set only in liveness mode.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<ProgressPlan>,
 }
 
 fn is_none(count: &usize) -> bool {
@@ -320,6 +325,16 @@ pub enum FaultKind {
         target: Target,
         /// Mean duration of a sync, in microseconds.
         sync_us: u64,
+    },
+    /// Every sync of every node takes longer by the same time.
+    SlowDisks {
+        /// The additional time, in milliseconds.
+        delay_ms: u64,
+    },
+    /// No sync of a node completes until the fault ends.
+    StallDisk {
+        /// The affected node.
+        target: Target,
     },
     /// A node's turns are delayed.
     SlowNode {
@@ -538,6 +553,8 @@ impl FaultKind {
             FaultKind::Silence { .. } => "silent node",
             FaultKind::Noise(_) => "loss, duplication and delay",
             FaultKind::SlowDisk { .. } => "slow disk",
+            FaultKind::SlowDisks { .. } => "all disks slow",
+            FaultKind::StallDisk { .. } => "stalled disk",
             FaultKind::SlowNode { .. } => "slow node",
             FaultKind::FullDisk { .. } => "full disk",
             FaultKind::SyncError { .. } => "failed sync",
@@ -584,11 +601,12 @@ impl Plan {
         if Random::new(seed ^ 0x7468_726f_7474_6c65).chance(300) {
             plan.add_balancing();
         }
+        plan.maybe_add_stalled_disks(&mut Random::new(seed ^ 0x0073_7461_6c6c));
         plan
     }
 
-    /// Like [`Plan::draw`], but without wide readers, idle partitions, distance, weaker read consistency and
-    /// balancing.
+    /// Like [`Plan::draw`], but without wide readers, idle partitions, distance, weaker read consistency,
+    /// balancing and stalled disks.
     pub fn draw_without_read_conditions(seed: u64, duration_ms: u64) -> Plan {
         draw::draw_plan(seed, duration_ms)
     }

@@ -64,6 +64,8 @@ const LOG_TASK_STEP_US: u64 = 3_000;
 /// Mean duration of a read that misses the page cache, in microseconds. It is long enough for an election or
 /// a truncation to happen in the meantime.
 const COLD_READ_US: u64 = 40_000;
+/// Interval at which a sync checks whether its disk is still stalled, in microseconds.
+const STALL_POLL_US: u64 = 50_000;
 
 /// A simulated cluster.
 pub(crate) struct Simulation {
@@ -353,8 +355,8 @@ impl Simulation {
     /// Starts a sync with a random duration. A real sync makes its data durable at some point during the
     /// call; here that is randomly either the start or the end.
     fn start_sync(&mut self, id: NodeId, incarnation: Incarnation, job: SyncJob) {
-        let mean_us = self.servers.get(id).map_or(1, |server| server.disk.mean_sync_us());
-        let duration_us = 1 + self.random.exponential(mean_us);
+        let Some(disk) = self.servers.get(id).map(|server| &server.disk) else { return };
+        let duration_us = 1 + self.random.exponential(disk.mean_sync_us()) + disk.sync_delay_us;
         let early = self.random.chance(500);
         let end = if early { PendingSync::Report(job.run()) } else { PendingSync::Job(job) };
         self.env.schedule_after(duration_us, Event::Synced(id, incarnation, end));
@@ -366,6 +368,9 @@ impl Simulation {
             return;
         }
         let Some(node) = self.servers.node_in_incarnation(id, incarnation) else { return };
+        if self.servers.get(id).is_some_and(|server| server.disk.is_stalled) {
+            return self.env.schedule_after(STALL_POLL_US, Event::Synced(id, incarnation, end));
+        }
         node.journal.iter().for_each(|journal| journal.step(&self.env));
         let report = match end {
             PendingSync::Job(job) => job.run(),

@@ -15,6 +15,7 @@ mod group_requests;
 mod leader_cache;
 mod members;
 mod observations;
+mod probe;
 mod producer;
 mod rack_reads;
 mod readers;

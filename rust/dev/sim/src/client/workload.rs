@@ -12,6 +12,7 @@ use super::copiers::{self, COPIERS_GROUP};
 use super::group_consumers::{self, CLASSIC_GROUP, CONSUMER_PROTOCOL_GROUP};
 use super::members::GroupMember;
 use super::observations::{HistoryCheckpoint, Observations};
+use super::probe::Probe;
 use super::transactions::{self, TransactionalProducer};
 use super::users::{self, User, UserWrites};
 use super::{
@@ -188,6 +189,13 @@ impl Workload {
         }
         if self.plan.unclean_elections {
             self.spawn_client(unclean_elections::write_and_elect(client("elector", None)));
+        }
+        if let Some(plan) = &self.plan.progress {
+            for node in plan.nodes.iter().copied().map(NodeId) {
+                self.spawn_client(
+                    Probe { client: client("probe", Some(node)), node, plan: plan.clone() }.run(),
+                );
+            }
         }
         self.start_wide_clients(&all_partitions, client);
     }

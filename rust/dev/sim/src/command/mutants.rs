@@ -4,7 +4,7 @@
 use std::time::Instant;
 
 use chronik_mutants::{Mutant, inject};
-use chronik_sim::Campaign;
+use chronik_sim::{Campaign, Plan};
 
 use super::report::{print_findings, print_totals};
 use super::{available_cores, silence_panics};
@@ -68,6 +68,7 @@ impl Mutants {
 
     fn build_campaign(&self, seeds: u64, failures_max: usize) -> Campaign {
         Campaign {
+            draw: Plan::draw,
             from: self.from,
             seeds,
             duration_ms: self.seconds * 1_000,

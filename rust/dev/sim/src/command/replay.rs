@@ -18,6 +18,9 @@ pub(crate) struct Replay {
     /// Duration of the fault phase, in simulated seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
+    /// Use the plan that the seed has in liveness mode.
+    #[arg(long, conflicts_with = "plan")]
+    liveness: bool,
     /// Also print every client operation.
     #[arg(long)]
     operations: bool,
@@ -40,6 +43,7 @@ impl Replay {
     pub(crate) fn execute(&self) -> Result<bool, String> {
         let plan = match &self.plan {
             Some(path) => read_plan(path)?,
+            None if self.liveness => Plan::draw_liveness(self.seed.unwrap_or_default(), self.seconds * 1_000),
             None => Plan::draw(self.seed.unwrap_or_default(), self.seconds * 1_000),
         };
         if self.show_plan {

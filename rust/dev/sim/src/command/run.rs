@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use chronik_sim::{Campaign, OutputMode, minimise};
+use chronik_sim::{Campaign, OutputMode, Plan, minimise};
 
 use super::report::{
     print_and_check_coverage, print_faults, print_findings, print_totals, read_plan, rerun_and_save_timeline,
@@ -32,6 +32,9 @@ pub(crate) struct Run {
     /// Duration of the fault phase, in simulated seconds.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
+    /// Use liveness mode: the faults are permanent, and the cluster must make progress during them.
+    #[arg(long)]
+    liveness: bool,
     /// Number of schedules to run in parallel; by default one per core.
     #[arg(long)]
     threads: Option<usize>,
@@ -58,6 +61,7 @@ impl Run {
         silence_panics();
         let mut passed = self.run_regressions()?;
         let campaign = Campaign {
+            draw: if self.liveness { Plan::draw_liveness } else { Plan::draw },
             from: self.from,
             seeds: self.seeds,
             duration_ms: self.seconds * 1_000,

@@ -146,6 +146,7 @@ fn draw_workload(random: &mut Random, cluster: &ClusterPlan) -> WorkloadPlan {
         users: false,
         registry_clients: 0,
         unclean_elections: false,
+        progress: None,
     };
     // Compacted topics get no transactional writers: compaction removes the records of aborted transactions,
     // which the checker would report as lost.

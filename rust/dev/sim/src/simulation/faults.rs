@@ -143,6 +143,12 @@ impl Simulation {
             FaultKind::SlowDisk { sync_us, .. } => {
                 servers.update_each(victims, |server| server.disk.slow_down(*sync_us))
             }
+            FaultKind::SlowDisks { delay_ms } => {
+                servers.update_each(victims, |server| server.disk.sync_delay_us = delay_ms * 1_000)
+            }
+            FaultKind::StallDisk { .. } => {
+                servers.update_each(victims, |server| server.disk.is_stalled = true)
+            }
             FaultKind::SlowNode { turn_us, .. } => servers.set_max_turn_delay_us(victims, *turn_us),
             FaultKind::FullDisk { room_bytes: free_bytes, .. } => {
                 servers.update_each(victims, |server| server.disk.limit_free_space(*free_bytes))
@@ -320,6 +326,12 @@ impl Simulation {
             }
             FaultKind::SlowDisk { .. } => {
                 servers.update_each(&victims, |server| server.disk.set_mean_sync_us(sync_us));
+            }
+            FaultKind::SlowDisks { .. } => {
+                servers.update_each(&victims, |server| server.disk.sync_delay_us = 0);
+            }
+            FaultKind::StallDisk { .. } => {
+                servers.update_each(&victims, |server| server.disk.is_stalled = false);
             }
             FaultKind::SlowNode { .. } => {
                 servers.set_max_turn_delay_us(&victims, turn_us);

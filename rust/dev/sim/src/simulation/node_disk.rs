@@ -23,6 +23,10 @@ pub(super) struct NodeDisk {
     files: MemDisk,
     /// Mean duration of a sync, in microseconds.
     sync_us: u64,
+    /// The time that every sync takes in addition, in microseconds.
+    pub(super) sync_delay_us: u64,
+    /// Whether no sync completes.
+    pub(super) is_stalled: bool,
     /// What happens to unsynced writes in the delayed power cut, if one is pending.
     pending_power_cut: Option<UnsyncedPolicy>,
     integrity: Integrity,
@@ -36,6 +40,8 @@ impl NodeDisk {
         NodeDisk {
             files: MemDisk::new(),
             sync_us,
+            sync_delay_us: 0,
+            is_stalled: false,
             pending_power_cut: None,
             integrity: Integrity::Intact,
             failed: false,

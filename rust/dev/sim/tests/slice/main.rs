@@ -2,4 +2,5 @@
 
 mod determinism;
 mod disasters;
+mod liveness;
 mod schedules;

@@ -15,6 +15,7 @@ fn describe_findings(outcome: &Outcome) -> String {
 
 fn assert_schedules_pass(seeds: u64) -> Totals {
     let campaign = Campaign {
+        draw: Plan::draw,
         from: 1,
         seeds,
         duration_ms: DURATION_MS,

@@ -12,6 +12,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
         FaultKind::Crash { target, .. }
         | FaultKind::Pause { target }
         | FaultKind::SlowDisk { target, .. }
+        | FaultKind::StallDisk { target }
         | FaultKind::SlowNode { target, .. }
         | FaultKind::FullDisk { target, .. }
         | FaultKind::Silence { target }
@@ -34,6 +35,7 @@ pub(super) fn victims_of(servers: &Servers, kind: &FaultKind) -> Vec<NodeId> {
             }
             CutShape::Ring => return servers.ids(),
         },
+        FaultKind::SlowDisks { .. } => return servers.ids(),
         FaultKind::PowerCut { .. } => return servers.running().map(|(id, _)| id).collect(),
         FaultKind::RemoveNode { node }
         | FaultKind::RestoreDisk { node, .. }

@@ -1,0 +1,126 @@
+//! Generates the plans of liveness mode, in which the cluster must make progress *during* its faults.
+//!
+//! An ordinary plan checks liveness only after all faults are healed, which hides every fault that stops the cluster
+//! for as long as it lasts. As in TigerBeetle's liveness mode, the faults here are permanent, but they leave a majority
+//! that can work. A probe at each node of that majority must complete every operation within a bound (see
+//! `client::probe`).
+
+use serde::{Deserialize, Serialize};
+
+use super::draw::draw_plan;
+use super::{CutShape, Fault, FaultKind, Noise, Plan, SyncPlan, Target, Unsynced};
+use crate::random::Random;
+
+/// The earliest start of a fault, in milliseconds. The probes create their topics before it.
+const WARM_UP_MS: u64 = 2_000;
+/// The bound of an operation with fast disks, in milliseconds. It covers the detection of a stalled disk, an election
+/// and a few requests that time out at the previous leader.
+const BOUND_MS: u64 = 8_000;
+/// The number of slow syncs that an operation may take in addition, for an election and the write itself.
+const BOUND_SYNCS: u64 = 12;
+/// The time for which a probe waits for a response with fast disks, in milliseconds.
+const REQUEST_TIMEOUT_MS: u64 = 1_500;
+/// The number of slow syncs for which a probe waits for a response in addition.
+const REQUEST_SYNCS: u64 = 4;
+
+/// The progress that the cluster must make during the faults.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProgressPlan {
+    /// The nodes through which clients must be able to work.
+    pub nodes: Vec<i32>,
+    /// The time within which each operation must succeed, including its retries, in milliseconds.
+    pub bound_ms: u64,
+    /// The time after which a probe retries a request, in milliseconds.
+    pub request_timeout_ms: u64,
+    /// Whether the faults are no reason for an election, so that every partition must keep its leader.
+    pub keeps_leaders: bool,
+}
+
+impl Plan {
+    /// Generates the liveness plan of a seed, with a fault phase of `duration_ms`.
+    pub fn draw_liveness(seed: u64, duration_ms: u64) -> Plan {
+        let mut plan = draw_healthy_plan(seed, duration_ms);
+        let mut random = Random::new(seed ^ 0x6c69_7665_6e65_7373);
+        let nodes = plan.cluster.nodes;
+        let first = random.below(nodes as u64) as i32;
+        let mut working: Vec<i32> = (0..nodes).map(|number| (first + number) % nodes + 1).collect();
+        let (mut kinds, mut sync_ms) = (Vec::new(), 0);
+        match seed % 4 {
+            0 => {
+                sync_ms = *random.pick(&[300, 700, 2_000]).unwrap_or(&300);
+                kinds.push(FaultKind::SlowDisks { delay_ms: sync_ms });
+                if random.chance(600) {
+                    kinds.push(crash(Target::Node(working.remove(0)), &mut random));
+                }
+            }
+            1 if random.chance(700) => {
+                kinds.push(FaultKind::Cut { shape: CutShape::Pair(working[0], working[1]) });
+            }
+            1 => kinds.push(FaultKind::Cut { shape: CutShape::OneWay(working[0], working[1]) }),
+            _ => {
+                let minority = working.drain(..nodes as usize / 2);
+                kinds.extend(minority.map(|node| draw_node_fault(Target::Node(node), &mut random)));
+            }
+        }
+        plan.workload.progress = Some(ProgressPlan {
+            nodes: working,
+            bound_ms: BOUND_MS + BOUND_SYNCS * sync_ms,
+            request_timeout_ms: REQUEST_TIMEOUT_MS + REQUEST_SYNCS * sync_ms,
+            keeps_leaders: matches!(kinds[..], [FaultKind::SlowDisks { .. }]),
+        });
+        let mut at_ms = WARM_UP_MS;
+        for kind in kinds {
+            at_ms += random.below(4_000);
+            plan.faults.push(Fault { at_ms, for_ms: duration_ms, kind });
+        }
+        plan
+    }
+
+    /// In some ordinary plans, adds disks that stall for a while, and periods in which all disks are slow.
+    pub(super) fn maybe_add_stalled_disks(&mut self, random: &mut Random) {
+        if self.cluster.durability != SyncPlan::Fsync || !random.chance(150) {
+            return;
+        }
+        let mut at_ms = random.exponential(5_000);
+        while at_ms < self.duration_ms {
+            let kind = match random.below(3) {
+                0 => FaultKind::SlowDisks { delay_ms: random.between(50, 1_000) },
+                _ => FaultKind::StallDisk { target: Target::LeaderOf(random.below(4) as usize) },
+            };
+            let for_ms = random.between(1_000, 8_000);
+            self.faults.push(Fault { at_ms, for_ms, kind });
+            at_ms += for_ms + random.exponential(12_000);
+        }
+        self.faults.sort_by_key(|fault| fault.at_ms);
+    }
+}
+
+/// Returns a plan with the topics and clients of a seed, on a cluster of servers without any fault.
+fn draw_healthy_plan(seed: u64, duration_ms: u64) -> Plan {
+    let mut plan = draw_plan(seed, duration_ms);
+    let Plan { cluster, network, workload, faults, .. } = &mut plan;
+    cluster.nodes = cluster.nodes.max(3);
+    cluster.clock_per_mille = vec![1_000; cluster.nodes as usize];
+    (cluster.durability, cluster.server_timers, cluster.tick_ms) = (SyncPlan::Fsync, true, 50);
+    cluster.min_insync = cluster.min_insync.min(cluster.nodes / 2 + 1);
+    (cluster.previous_release, cluster.previous_level, cluster.scrubs) = (false, None, false);
+    (network.noise, network.ordered) = (Noise::default(), true);
+    workload.unclean_elections = false;
+    faults.clear();
+    plan
+}
+
+fn draw_node_fault(target: Target, random: &mut Random) -> FaultKind {
+    match random.below(12) {
+        0 => crash(target, random),
+        1 => FaultKind::Pause { target },
+        2 => FaultKind::Cut { shape: CutShape::Deaf(target) },
+        3 => FaultKind::Cut { shape: CutShape::Mute(target) },
+        4 => FaultKind::Silence { target },
+        _ => FaultKind::StallDisk { target },
+    }
+}
+
+fn crash(target: Target, random: &mut Random) -> FaultKind {
+    FaultKind::Crash { target, unsynced: Unsynced::Keep, told: random.chance(500), after_changes: None }
+}
