@@ -106,4 +106,9 @@ class InternalError(ChronikError, RuntimeError):
 
 
 class ChronikWarning(UserWarning):
-    """An option or call was accepted but may not do what is intended, such as a Kafka setting that has no effect."""
+    """An option or call was accepted but may not do what is intended, such as a Kafka setting that has no effect.
+
+    If a test may pass for the wrong reason, the message begins with ``possible false pass``, and names the cause and
+    the remedy. To fail such tests, add ``error:possible false pass:chronik.ChronikWarning`` to pytest's
+    ``filterwarnings``.
+    """
