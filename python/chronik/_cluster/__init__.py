@@ -20,6 +20,7 @@
 - ``record_waits``: waiting for records;
 - ``summaries``: records, topics and groups in error messages and reports;
 - ``group_waits``: waiting for the members or the commits of a consumer group;
+- ``members``: the members of all groups;
 - ``steps`` and ``timeline``: the marks and faults of a test, and the HTML page that shows them;
 - ``event_log``: the events of a history;
 - ``logs``: forwarding of node logs to ``logging``;

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from .._cluster import initial_topics, launch
 from .._cluster.base import runtime_of
+from .._cluster.members import describe_group_members
 from .._cluster.settings import LISTENER_SETTINGS
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
-from .members import describe_group_members
 
 if TYPE_CHECKING:
     from .external import ExternalCluster

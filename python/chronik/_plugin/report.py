@@ -8,12 +8,12 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
+from .._cluster.members import describe_group_members
 from .._common import clock
 from ..cluster import Cluster
 from ..errors import ChronikError
 from ..node import LogLine
 from .data_report import DataReport
-from .members import describe_group_members
 
 if TYPE_CHECKING:
     import pytest
