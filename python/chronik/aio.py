@@ -6,14 +6,15 @@ Each call that can block runs on its own thread, so the event loop is never bloc
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Generator, Iterable
+from contextlib import AbstractContextManager
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ._cluster.async_records import AsyncRecords
-from ._cluster.base import runtime_of
 from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
+from ._cluster.records import connect_function
 from ._cluster.unknown_names import SuggestsAttributes
 from ._common.durations import Duration
 from ._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread, run_to_completion, sleep, wait_for
@@ -204,6 +205,27 @@ class AsyncInterception:
         return repr(self._interception)
 
 
+class AsyncScope:
+    """The result of :meth:`AsyncCluster.scope`: an async context manager. Awaiting it first is optional."""
+
+    def __init__(self, scope: AbstractContextManager[Cluster]) -> None:
+        """For internal use; call :meth:`AsyncCluster.scope`."""
+        self._scope = scope
+
+    def __await__(self) -> Generator[None, None, AsyncScope]:
+        yield from ()
+        return self
+
+    async def __aenter__(self) -> AsyncCluster:
+        view = await run_to_completion(self._scope.__enter__, undo=lambda: self._scope.__exit__(None, None, None))
+        return wrap_cluster(view)
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        await run_to_completion(lambda: self._scope.__exit__(kind, error, traceback))
+
+
 class AsyncCluster(AsyncRecords, SuggestsAttributes):
     """A cluster for async programs. It has the methods of :class:`chronik.Cluster` as coroutines.
 
@@ -250,6 +272,14 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         await self.stop()
+
+    def scope(self) -> AsyncScope:
+        """As :meth:`chronik.Cluster.scope`. Not a coroutine: ``async with cluster.scope() as scoped: ...``."""
+        return AsyncScope(self._blocking.scope())
+
+    def as_async(self) -> AsyncCluster:
+        """Returns this object, so that a helper can accept either kind of cluster. Not a coroutine."""
+        return self
 
     @property
     def is_running(self) -> bool:
@@ -428,13 +458,13 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def wait_for_group(self, group: str, topic: str | None = None, timeout: Duration = 30) -> None:
         """As :meth:`chronik.Cluster.wait_for_group`."""
-        await _wait_for_group(create_commit_wait(runtime_of(self._blocking).connect, group, topic, timeout))
+        await _wait_for_group(create_commit_wait(connect_function(self._blocking), group, topic, timeout))
 
     async def wait_for_members(
         self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30
     ) -> None:
         """As :meth:`chronik.Cluster.wait_for_members`."""
-        await _wait_for_group(create_members_wait(runtime_of(self._blocking).connect, group, count, topic, timeout))
+        await _wait_for_group(create_members_wait(connect_function(self._blocking), group, count, topic, timeout))
 
     async def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0
@@ -448,7 +478,14 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
     logs = as_coroutine(Cluster.logs)
 
     def __repr__(self) -> str:
-        return repr(self._blocking).replace("<chronik.Cluster", "<chronik.AsyncCluster")
+        return repr(self._blocking).replace("chronik.Cluster", "chronik.AsyncCluster", 1)
+
+
+def wrap_cluster(cluster: Any) -> AsyncCluster:
+    """Returns an ``AsyncCluster`` that controls an existing cluster of any kind, or the view of a scope."""
+    wrapper = object.__new__(AsyncCluster)
+    wrapper._blocking = cluster
+    return wrapper
 
 
 async def _wait_for_group(wait: GroupWait) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import warnings
 from collections.abc import Callable, Mapping, Sequence
@@ -16,22 +17,26 @@ from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
 from ._cluster.initial_topics import PARTITIONS_MAX
+from ._cluster.internal_client import WAIT_RESPONSE_SECONDS
+from ._cluster.lasting_faults import LINKS, LastingFaults
 from ._cluster.links import LinkFaults
 from ._cluster.option_types import Durability, KafkaVersion, SecurityProtocol, Transport
 from ._cluster.records import Records
 from ._cluster.runtime import Runtime
+from ._cluster.scope import Scopes
 from ._cluster.security import Security
 from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
 from ._common import hooks
 from ._common.durations import Duration
 from ._kafka.client.brokers import Brokers
+from ._kafka.client.checkpoint import Checkpoint
 from ._kafka.protocol.security import PROTOCOLS
 from ._schemas.registry import Registry
 from ._waiting.blocking import wait_for
 from .acl import Acl, validate_acls
 from .cluster_options import OpenOptions
-from .errors import ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
+from .errors import ChronikError, ChronikWarning, ClusterStateError, InvalidTypeError, InvalidValueError
 from .node import LogLine, Node
 
 if TYPE_CHECKING:
@@ -259,7 +264,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         import copy
 
         clone = object.__new__(type(self))
-        vars(clone).update(vars(self), _runtime=copy.copy(self._runtime))
+        vars(clone).update(vars(self), _runtime=copy.copy(self._runtime), _scopes=Scopes())
         return clone
 
     def __del__(self) -> None:
@@ -438,6 +443,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             raise InvalidTypeError(f"snapshot={snapshot!r} is not a Snapshot; pass the result of snapshot()")
         with self._runtime.inject_fault("restore of a snapshot") as engine:
             engine.restore(snapshot)
+        self._rewind_scopes()
 
     def reset(self) -> None:
         """Returns the cluster to its state right after the start, and ends all faults between clients and brokers.
@@ -454,6 +460,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         with self._runtime.inject_fault("reset") as engine:
             engine.reset()
         self._runtime.steps.end_spans()
+        self._runtime.lasting_faults.discard(lambda kind: kind != LINKS)
+        self._rewind_scopes()
         self._writers = {}
         self._users = dict(self._runtime.options.users)
         initial_topics.create(self._initial_topics, self.create_topic)
@@ -663,6 +671,21 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
     def _connect(self, timeout: float) -> Brokers:
         return self._runtime.connect(timeout)
+
+    def _lasting_faults(self) -> LastingFaults:
+        return self._runtime.lasting_faults
+
+    def _rewind_scopes(self) -> None:
+        """Keeps new records visible in the open scopes, after offsets have gone back."""
+        self._scopes.failed = None
+        if not self._scopes.open:
+            return
+        # If the ends are unknown, it stays empty. The scopes then show too many records instead of hiding new ones.
+        current = Checkpoint()
+        with contextlib.suppress(ChronikError), contextlib.closing(self._connect(WAIT_RESPONSE_SECONDS)) as brokers:
+            brokers.retry(lambda: current.take(brokers))
+        for checkpoint in self._scopes.open:
+            checkpoint.rewind(current)
 
     def _registry(self) -> Registry | None:
         return self._runtime.registry()

@@ -169,12 +169,13 @@ class Interception:
         try:
             yield lambda: self.count >= count, timeout, f"{count} {awaited}"
         except ClusterTimeoutError as error:
-            facts = [str(error), f"{self.count} matched"]
+            message, separator, hint = str(error).partition("\n")
+            facts = [message, f"{self.count} matched"]
             if not self.is_active:
                 facts.append("the interception has ended")
             elif problem := self._describe_unknown_client():
                 facts.append(problem)
-            raise ClusterTimeoutError("; ".join(facts)) from None
+            raise ClusterTimeoutError("; ".join(facts) + separator + hint) from None
 
     def _describe_unknown_client(self) -> str | None:
         """Returns a message if the ``client_id`` filter names a client that has never connected."""

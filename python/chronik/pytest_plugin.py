@@ -2,7 +2,9 @@
 
 Fixtures:
     ``chronik_cluster``: a three-node cluster, in its initial state at the start of each test.
+    ``chronik_async_cluster``: the same cluster as an ``AsyncCluster``.
     ``chronik_session_cluster``: one cluster for the whole session, which is never reset.
+    ``chronik_scoped_cluster``: a scope of the session cluster, which shows only the records of one test.
     ``chronik_topic``: a unique topic name.
     ``chronik_cluster_factory``: starts additional clusters and stops them after the test.
 
@@ -36,6 +38,7 @@ if TYPE_CHECKING:
     from ._plugin.pool import Pool
     from ._plugin.report import ClusterWatch
     from ._plugin.timelines import Timelines
+    from .aio import AsyncCluster
     from .cluster import Cluster
     from .fixture_types import ClusterFactory
 
@@ -49,6 +52,8 @@ _SESSION_WATCHES: WeakKeyDictionary[pytest.Config, ClusterWatch] = WeakKeyDictio
 # The cluster of `chronik_listen`.
 _LISTEN_CLUSTERS: WeakKeyDictionary[pytest.Config, Cluster | ExternalCluster] = WeakKeyDictionary()
 _TIMELINES: WeakKeyDictionary[pytest.Config, Timelines] = WeakKeyDictionary()
+# The report's lines about the groups that had lag when the scope of `chronik_scoped_cluster` began.
+_INITIAL_LAG: WeakKeyDictionary[pytest.Item, list[str]] = WeakKeyDictionary()
 # The fixtures that are being set up and will outlive their test, the innermost last.
 _SHARED_FIXTURES: list[str] = []
 # The ini name, flag, metavar and help of the options that take a list.
@@ -186,6 +191,12 @@ def chronik_cluster(request: pytest.FixtureRequest) -> Generator[Cluster | Exter
     _fail_on_errors([watch])
 
 
+@pytest.fixture
+def chronik_async_cluster(chronik_cluster: Cluster) -> AsyncCluster:
+    """chronik_cluster as a chronik.AsyncCluster, whose methods do not block the event loop."""
+    return chronik_cluster.as_async()
+
+
 @pytest.fixture(autouse=True)
 def _chronik_marker(request: pytest.FixtureRequest) -> Generator[None]:
     """Sets the marker's ``env=`` variables, and creates its ``topics=`` if the test uses the session cluster.
@@ -253,6 +264,22 @@ def chronik_session_cluster(
 
 
 @pytest.fixture
+def chronik_scoped_cluster(request: pytest.FixtureRequest, chronik_session_cluster: Cluster) -> Generator[Cluster]:
+    """A view of chronik_session_cluster that shows only this test's records, and ends its faults after the test."""
+    from ._plugin.scopes import scope_for_test
+
+    if _is_shared_by_workers(request.config):
+        _warn(
+            request.node,
+            "the pytest-xdist workers share the cluster of chronik_scoped_cluster, so tests can see each other's "
+            "records and faults; give each test its own topics, or run these tests with -n 0",
+        )
+    with scope_for_test(chronik_session_cluster) as (scoped, lag):
+        _INITIAL_LAG[request.node] = lag
+        yield scoped
+
+
+@pytest.fixture
 def chronik_topic(request: pytest.FixtureRequest) -> str:
     """A topic name that no other test uses. The topic does not exist yet."""
     import secrets
@@ -314,7 +341,9 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     watch = _SESSION_WATCHES.get(item.config)
     if uses_session and watch is not None:
         from ._cluster.base import runtime_of
+        from ._cluster.records import scopes_of
 
+        scopes_of(watch.cluster).failed = None
         runtime = runtime_of(watch.cluster)
         if runtime.is_in_own_process and watch.cluster.is_running:
             runtime.begin_timeline()
@@ -348,6 +377,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Resul
     if outcome.excinfo is not None:
         return
     report = outcome.get_result()
+    if report.failed and (lag := _INITIAL_LAG.get(item)):
+        report.sections.append(("chronik scope", "\n".join(lag)))
     if watches or item.config in _TIMELINES:
         from ._plugin.report import add_sections
 
@@ -384,6 +415,20 @@ def _uses_session_cluster(item: pytest.Item) -> bool:
     return "chronik_session_cluster" in fixtures or (
         item.config in _LISTEN_CLUSTERS and "chronik_cluster" not in fixtures
     )
+
+
+def _is_shared_by_workers(config: pytest.Config) -> bool:
+    """Whether other pytest-xdist workers use this worker's session cluster."""
+    is_elsewhere = config in _LISTEN_CLUSTERS or config.getoption("--chronik-bootstrap") is not None
+    return is_elsewhere and getattr(config, "workerinput", {}).get("workercount", 1) > 1
+
+
+def _warn(item: pytest.Item, text: str) -> None:
+    """Warns of a false pass at the definition of the test, because no frame of the test is on the stack."""
+    from ._common.false_passes import warn_of_false_pass
+
+    path, line, _ = item.reportinfo()
+    warn_of_false_pass(text, location=(str(path), (line or 0) + 1))
 
 
 def _start_listen_cluster(config: pytest.Config, arguments: Namespace) -> None:

@@ -41,7 +41,7 @@ def test_async_classes_have_the_same_public_names_as_the_blocking_classes():
                 # A class method is an alternative constructor. Its result is used in `async with`, so it is not a
                 # coroutine.
                 assert isinstance(inspect.getattr_static(async_class, name), classmethod)
-            else:
+            elif name not in ("scope", "as_async"):
                 assert inspect.iscoroutinefunction(inspect.getattr_static(async_class, name))
 
 

@@ -14,6 +14,8 @@ from tests.support.paths import ROOT
 
 # A module may import from its own layer and the layers before it. All other modules are tests and must not be imported.
 LAYERS = ["support", "clients", "tools"]
+# The one import against the direction: `Cluster.as_async()` returns an `AsyncCluster`, which wraps a `Cluster`.
+UPWARD_IMPORT = ("chronik._cluster.records", "chronik.aio")
 
 
 def layer_of(module: str) -> int:
@@ -65,7 +67,7 @@ def import_order(sources: dict[str, str]) -> list[str]:
             loaded = [file for prefix in prefixes for file in (prefix, f"{prefix}.__init__") if file in sources]
             # An import also runs the packages above its target, except those that contain the importing module.
             packages = [file for file in loaded[:-1] if not module.startswith(file.removesuffix("__init__"))]
-            graph[module].update(packages, loaded[-1:])
+            graph[module].update(file for file in (*packages, *loaded[-1:]) if (module, file) != UPWARD_IMPORT)
     return list(graphlib.TopologicalSorter(graph).static_order())
 
 

@@ -43,6 +43,17 @@ def produce(library: str, servers: str, topic: str, records: Sequence[KeyValue],
         assert errors == [None] * len(records)
 
 
+def open_transaction(servers: str, transactional_id: str, topic: str, value: str) -> confluent_kafka.Producer:
+    """Returns a producer whose open transaction has written one record to partition 0."""
+    producer = confluent_kafka.Producer({"bootstrap.servers": servers, "transactional.id": transactional_id})
+    producer.list_topics(topic, timeout=SECONDS)
+    producer.init_transactions(SECONDS)
+    producer.begin_transaction()
+    producer.produce(topic, value, partition=0)
+    assert producer.flush(SECONDS) == 0
+    return producer
+
+
 async def _produce_with_aiokafka(servers: str, topic: str, records: Sequence[KeyValue], client_id: str) -> None:
     async with aiokafka.AIOKafkaProducer(bootstrap_servers=servers, client_id=client_id) as producer:
         for key, value in records:

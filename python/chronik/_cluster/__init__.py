@@ -16,6 +16,7 @@
 - ``client_faults`` and ``kafka_names``: faults between clients and brokers;
 - ``internal_client``: the Kafka client that the methods of ``Cluster`` use to reach the brokers;
 - ``records`` and ``async_records``: the base classes for writing and reading records and offsets;
+- ``scope``, ``scoped_faults`` and ``lasting_faults``: the views of ``Cluster.scope``, and the end of their faults;
 - ``serialization`` and ``loading``: records from Python values and from files;
 - ``record_waits``: waiting for records;
 - ``summaries``: records, topics and groups in error messages and reports;

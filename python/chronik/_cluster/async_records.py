@@ -9,7 +9,6 @@ from .._common.durations import Duration
 from .._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread
 from ..record import Record
 from ..schema import SchemaLike
-from .base import runtime_of
 from .records import Records, V, create_record_wait
 from .serialization import Data
 
@@ -46,8 +45,7 @@ class AsyncRecords(AsyncWrapper["Cluster"]):
         self, topic: str, count: int = 1, *, where: Callable[[Record], object] | None = None, timeout: Duration = 10
     ) -> list[Record]:
         """As :meth:`chronik.Cluster.wait_for_records`. ``where`` is a plain function, and runs on another thread."""
-        runtime = runtime_of(self._blocking)
-        wait = create_record_wait(runtime.connect, runtime.registry(), topic, count, where, timeout)
+        wait = create_record_wait(self._blocking, topic, count, where, timeout)
         try:
             while (records := await on_thread(wait.step)) is None:
                 pass

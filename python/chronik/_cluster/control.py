@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import TYPE_CHECKING, TypedDict
 
 from .._common.durations import Duration, duration
@@ -9,6 +10,7 @@ from .._common.suggestions import did_you_mean
 from ..errors import InvalidTypeError, InvalidValueError
 from ..node import Node
 from . import options
+from .lasting_faults import quota_kind
 from .mixin import ClusterBase
 
 if TYPE_CHECKING:
@@ -157,6 +159,9 @@ class Control(ClusterBase):
         changes = ", ".join(f"{name}={rate}" for name, rate in rates.items())
         with self._runtime.inject_fault(f"quota for {' and '.join(entity) or 'all clients'}: {changes}") as engine:
             engine.set_quota(client_id, user, checked)
+        for name, rate in checked.items():
+            repeat = functools.partial(engine.set_quota, client_id, user, {name: rate})
+            self._runtime.lasting_faults.add(quota_kind(client_id, user, name), repeat)
 
     def advance(self, seconds: Duration) -> None:
         """Advances the broker clock of all nodes, and returns when the cluster reflects the new time.

@@ -14,6 +14,7 @@ from .._kafka.client.coordinator import coordinator_of, read_group_at
 from .._kafka.client.progress import read_progress, topics_of
 from .._kafka.connection.groups import describe_group
 from .._waiting.blocking import poll_intervals
+from .._waiting.event_loops import describe_blocked_loop
 from ..errors import ChronikError, ClusterTimeoutError
 from . import options, summaries
 from .internal_client import WAIT_RESPONSE_SECONDS
@@ -57,7 +58,9 @@ class GroupWait:
                 shown = "; ".join(missing[:_REASONS_SHOWN_MAX] + more)
                 groups = summaries.group_names(self._brokers) if has_response else []
                 suggestion = "" if self._group in groups else did_you_mean(self._group, groups)
-                raise ClusterTimeoutError(f"{self._failure} after {self._timeout:g} s: {shown}{suggestion}")
+                raise ClusterTimeoutError(
+                    f"{self._failure} after {self._timeout:g} s: {shown}{suggestion}{describe_blocked_loop()}"
+                )
         return not missing
 
     def close(self) -> None:

@@ -31,8 +31,10 @@ class LinkFaults(ClusterBase):
         """
         first, second = self._node_id("a", a), self._node_id("b", b)
         template = "from node {} to node {}" if one_way else "between nodes {} and {}"
-        with self._runtime.inject_fault(f"cut {template.format(first, second)}", first, second, lasts=True) as engine:
-            engine.cut(first, second, bool(one_way))
+        description = f"cut {template.format(first, second)}"
+        self._runtime.inject_link_fault(
+            lambda engine: engine.cut(first, second, bool(one_way)), description, first, second
+        )
 
     def isolate(self, node: Node | int) -> None:
         """Blocks the traffic between a node and all other nodes until :meth:`recover`. Clients can still reach it.
@@ -47,8 +49,7 @@ class LinkFaults(ClusterBase):
             cluster.isolate(cluster.leader("orders"))
         """
         id = self._node_id("node", node)
-        with self._runtime.inject_fault(f"isolation of node {id}", id, lasts=True) as engine:
-            engine.isolate(id)
+        self._runtime.inject_link_fault(lambda engine: engine.isolate(id), f"isolation of node {id}", id)
 
     def delay(self, a: Node | int, b: Node | int, ms: int | timedelta) -> None:
         """Adds latency between two nodes. To delay the requests of clients, use :meth:`intercept`.
@@ -68,8 +69,9 @@ class LinkFaults(ClusterBase):
         checked = options.integer("ms", milliseconds(ms), 0, DELAY_MS_MAX)
         first, second = self._node_id("a", a), self._node_id("b", b)
         description = f"delay of {checked} ms between nodes {first} and {second}"
-        with self._runtime.inject_fault(description, first, second, lasts=checked > 0) as engine:
-            engine.delay(first, second, checked)
+        self._runtime.inject_link_fault(
+            lambda engine: engine.delay(first, second, checked), description, first, second, lasts=checked > 0
+        )
 
     def drop(self, a: Node | int, b: Node | int, ratio: float) -> None:
         """Drops a random fraction of the messages between two nodes.
@@ -88,8 +90,9 @@ class LinkFaults(ClusterBase):
         checked = options.number("ratio", ratio, 0.0, 1.0)
         first, second = self._node_id("a", a), self._node_id("b", b)
         description = f"loss of {checked} between nodes {first} and {second}"
-        with self._runtime.inject_fault(description, first, second, lasts=checked > 0) as engine:
-            engine.drop_ratio(first, second, checked)
+        self._runtime.inject_link_fault(
+            lambda engine: engine.drop_ratio(first, second, checked), description, first, second, lasts=checked > 0
+        )
 
     def recover(self) -> None:
         """Restores all links between nodes, which ends every cut, isolation, delay and message loss.

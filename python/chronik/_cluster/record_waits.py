@@ -12,8 +12,10 @@ from .._common import clock
 from .._common.suggestions import nearest
 from .._kafka import limits
 from .._kafka.client.brokers import Brokers
+from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.retry import is_retriable
+from .._waiting.event_loops import describe_blocked_loop
 from .._waiting.predicates import RequireAwait
 from ..errors import ChronikError, ClusterStateError, ClusterTimeoutError, InvalidTypeError
 from ..record import DecodeFunction, Record, enable_decoding
@@ -44,12 +46,14 @@ class RecordWait:
         where: Callable[[Record], object] | None,
         timeout: float,
         decode: DecodeFunction | None = None,
+        checkpoint: Checkpoint | None = None,
     ) -> None:
         """Takes ownership of ``brokers``. The timeout starts now."""
         self._brokers, self._topic, self._count, self._where, self._timeout = brokers, topic, count, where, timeout
         self._decode = decode
         self._deadline = clock.monotonic() + timeout
-        self._reader = TopicReader(brokers, topic)
+        self._checkpoint = checkpoint
+        self._reader = TopicReader(brokers, topic, checkpoint=checkpoint)
         self._filtered: dict[int, _FilteredPartition] = {}
         self._lock = threading.Lock()
 
@@ -99,15 +103,18 @@ class RecordWait:
         records = self._reader.all_records()
         expected = summaries.format_count(self._count, "record" if self._where is None else "matching record")
         found = f"{len(records):,} arrived" + ("" if self._where is None else f", {len(self._matches()):,} matched")
+        found += "" if self._checkpoint is None else " since the scope began"
         lines = [f"timed out after {self._timeout:g} s waiting for {expected} in topic {self._topic!r}; {found}"]
         lines += [f"  {line}" for line in summaries.format_last_records(records)]
         failure = failure or _catch_transient_error(lambda: lines.extend(self._describe_topics()))
         if failure is not None:
             lines.append(f"the last request failed: {failure}")
-        return "\n".join(lines)
+        return "\n".join(lines) + describe_blocked_loop()
 
     def _describe_topics(self) -> list[str]:
         topics = summaries.offset_ranges(self._brokers, self._brokers.leaders())
+        if self._checkpoint is not None:
+            topics = self._checkpoint.narrow(self._brokers, topics)
         lines = []
         if self._topic not in topics:
             similar = nearest(self._topic, topics)

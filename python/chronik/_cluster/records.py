@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 from .._common.durations import Duration, duration
 from .._common.suggestions import did_you_mean
 from .._kafka.client.brokers import Brokers
+from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import GroupState, read_group
 from .._kafka.client.offsets import list_offsets
 from .._kafka.client.producer import NewRecord
@@ -27,8 +29,16 @@ from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
 from . import options, serialization, summaries
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
+from .lasting_faults import LastingFaults
 from .record_waits import RecordWait
+from .scope import Scopes, open_scope
+from .scoped_faults import ScopedFaults
 from .serialization import Data, Headers
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+    from ..aio import AsyncCluster
 
 V = TypeVar("V", bound=Data)
 
@@ -45,6 +55,9 @@ class Records:
     argument retries for 30 seconds, for example during an election, and then raises ``ClusterTimeoutError``.
     """
 
+    # Only the view of a scope has one.
+    _checkpoint: Checkpoint | None = None
+
     if TYPE_CHECKING:
         # Idle writers by process id and topic. Reusing a writer avoids an InitProducerId request and a new producer id
         # on the broker.
@@ -55,6 +68,52 @@ class Records:
         def _broker_time_ms(self) -> int: ...
 
         def _registry(self) -> Registry | None: ...
+
+    @contextlib.contextmanager
+    def scope(self) -> Iterator[Self]:
+        """Returns a context manager for a view of the cluster, for one test of an application that keeps running.
+
+        The view has the methods of the cluster. Its :meth:`records` and :meth:`wait_for_records`, and pytest's failure
+        report, cover only records that were committed after the block began, also in topics that are created or
+        recreated later. Nothing is deleted, so offsets keep rising, and clients stay connected.
+
+        At the end of the block, the faults that were injected through the view or its nodes end, including quotas and
+        certificates, and the nodes that it stopped run again. Other faults stay active. Changes to topics, groups,
+        users, ACLs, the set of nodes and the clock remain.
+
+        Returns:
+            A context manager that yields the view.
+
+        Raises:
+            ClusterTimeoutError: The end of a partition is unknown, for example because most of its replicas are down.
+
+        Example:
+            cluster.produce("orders", "earlier")
+            with cluster.scope() as scoped:
+                scoped.leader("orders").kill()
+                assert scoped.records("orders") == []
+        """
+        checkpoint = Checkpoint()
+        with self._open_client() as brokers:
+            brokers.retry(lambda: checkpoint.take(brokers))
+        with open_scope(self, checkpoint, self._scopes, ScopedFaults(self, self._lasting_faults())) as view:
+            yield view
+
+    def as_async(self) -> AsyncCluster:
+        """Returns the same cluster or scope with coroutines as methods, which do not block an event loop.
+
+        The result belongs to no event loop, and works with asyncio, anyio and trio.
+
+        Returns:
+            The asynchronous view.
+
+        Example:
+            [bill] = await cluster.as_async().wait_for_records("bills")
+        """
+        # Imported late, because that module builds on this one, and imports asyncio.
+        from ..aio import wrap_cluster
+
+        return wrap_cluster(self)
 
     def produce(
         self,
@@ -250,7 +309,7 @@ class Records:
         level = _ISOLATION_LEVELS[options.choice("isolation", isolation, tuple(_ISOLATION_LEVELS))]
         options.flag("missing_ok", missing_ok)
         with self._open_client() as brokers:
-            reader = TopicReader(brokers, topic, level, _validate_partition(partition))
+            reader = TopicReader(brokers, topic, level, _validate_partition(partition), checkpoint=self._checkpoint)
             if not brokers.retry(reader.read) and not missing_ok:
                 raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
             return enable_decoding(reader.all_records(), _decode_function(self._registry(), topic))
@@ -282,9 +341,7 @@ class Records:
         Example:
             (bill,) = cluster.wait_for_records("bills", where=lambda bill: bill.key == b"alice")
         """
-        with contextlib.closing(
-            create_record_wait(self._connect, self._registry(), topic, count, where, timeout)
-        ) as wait:
+        with contextlib.closing(create_record_wait(self, topic, count, where, timeout)) as wait:
             while (records := wait.step()) is None:
                 pass
             return records
@@ -371,6 +428,14 @@ class Records:
                 raise brokers.unknown_topic_error(topic)
         return sum(partition.lag for partition in progress.values())
 
+    @functools.cached_property
+    def _scopes(self) -> Scopes:
+        return Scopes()
+
+    def _lasting_faults(self) -> LastingFaults:
+        """Returns the faults without a handle that this process knows of."""
+        return LastingFaults()
+
     def _serialize(
         self, schema: SchemaLike | None, subject: str, argument: str, items: list[Any]
     ) -> Callable[[], list[bytes | None]]:
@@ -414,8 +479,7 @@ class Records:
 
 
 def create_record_wait(
-    connect: Callable[[float], Brokers],
-    registry: Registry | None,
+    cluster: Records,
     topic: str,
     count: int,
     where: Callable[[Record], object] | None,
@@ -427,7 +491,19 @@ def create_record_wait(
     if where is not None and not callable(where):
         raise InvalidTypeError(f"where={where!r} is not callable; expected a function that takes a Record")
     seconds = duration("timeout", timeout, 0.0, options.TIMEOUT_SECONDS_MAX)
-    return RecordWait(connect(WAIT_RESPONSE_SECONDS), topic, count, where, seconds, _decode_function(registry, topic))
+    decode = _decode_function(cluster._registry(), topic)  # noqa: SLF001
+    brokers = connect_function(cluster)(WAIT_RESPONSE_SECONDS)
+    return RecordWait(brokers, topic, count, where, seconds, decode, cluster._checkpoint)  # noqa: SLF001
+
+
+def connect_function(cluster: Records) -> Callable[[float], Brokers]:
+    """Returns a function that connects to a cluster of any kind, with a timeout in seconds."""
+    return cluster._connect  # noqa: SLF001
+
+
+def scopes_of(cluster: Records) -> Scopes:
+    """Returns the scopes of a cluster of any kind."""
+    return cluster._scopes  # noqa: SLF001
 
 
 def _decode_function(registry: Registry | None, topic: str) -> DecodeFunction | None:

@@ -18,6 +18,7 @@ from .._schemas.registry import Registry
 from ..errors import ChronikError, ClusterStateError, InvalidValueError
 from . import auth, internal_client, lifetime, logs, settings
 from .kafka_version import SETTING as KAFKA_VERSION
+from .lasting_faults import LINKS, LastingFaults
 from .options import Options
 from .steps import StepLog
 
@@ -52,6 +53,7 @@ class Runtime:
             calls, or an interception with ``drop_response`` was created. The pytest plugin does not reuse such a
             cluster: ``reset()`` restores neither the clock nor the links, and disconnected clients can return.
         steps: The marks and faults of the current timeline.
+        lasting_faults: The faults without a handle that are in effect.
         interception_seeds: One line for the failure report per interception with a probability.
         fault_listeners: Called with the description of each fault, to add it to the histories that are being recorded.
         history_logs: The events of the most recent histories, which the timeline shows.
@@ -67,6 +69,7 @@ class Runtime:
         self.internal_password = ""
         self.had_faults = False
         self.steps = StepLog()
+        self.lasting_faults = LastingFaults()
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
         self.fault_listeners: set[Callable[[str], None]] = set()
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
@@ -111,6 +114,7 @@ class Runtime:
         self.refresh_nodes(engine)
         self._is_node_list_current = True
         self.steps = StepLog()  # a restarted cluster inherits no link faults
+        self.lasting_faults = LastingFaults()
         return engine, ignored
 
     def stop(self) -> None:
@@ -237,6 +241,20 @@ class Runtime:
             listener(description)
         with self.steps.fault(description, nodes, lasts=lasts, heals=heals):
             yield engine
+        if heals:
+            self.lasting_faults.discard(lambda kind: kind == LINKS)
+
+    def inject_link_fault(
+        self, inject: Callable[[_chronik.Cluster], None], description: str, *nodes: int, lasts: bool = True
+    ) -> None:
+        """Like :meth:`inject_fault`. The fault is injected again when a scope has healed the links to end its own."""
+
+        def repeat() -> None:
+            with self.inject_fault(description, *nodes, lasts=lasts) as engine:
+                inject(engine)
+
+        repeat()
+        self.lasting_faults.add(LINKS, repeat)
 
     def begin_timeline(self) -> None:
         """Starts a new timeline, keeping only the current node states, leaders and link faults."""

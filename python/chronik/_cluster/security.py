@@ -11,6 +11,7 @@ from .._kafka.protocol.security import MECHANISMS, OAUTHBEARER
 from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
 from . import auth, options
+from .lasting_faults import CERTIFICATE
 from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
 
@@ -239,6 +240,6 @@ class Security(ClusterBase):
         Example:
             cluster.use_certificate("expired")
         """
-        self._runtime.running_engine().use_certificate(
-            options.choice("certificate", certificate, get_args(ServerCertificate))
-        )
+        engine = self._runtime.running_engine()
+        engine.use_certificate(options.choice("certificate", certificate, get_args(ServerCertificate)))
+        self._runtime.lasting_faults.add(CERTIFICATE, lambda: engine.use_certificate(certificate))

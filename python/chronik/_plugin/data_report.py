@@ -12,10 +12,12 @@ from typing import Any, Final
 from .._cluster import summaries
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
+from .._cluster.records import scopes_of
 from .._cluster.summaries import format_count, printable
 from .._cluster.timeline import events_of
 from .._common import clock
 from .._kafka.client.brokers import Brokers
+from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import coordinator_of, read_group_at
 from .._kafka.client.progress import read_progress, topics_of
 from .._kafka.client.reader import TopicReader
@@ -68,9 +70,16 @@ class DataReport:
                 part["topic"] for event in self._requests for part in event.get("partitions", ()) if "topic" in part
             }
             names = _sort_used_first(partitions, used)
+            scope = scopes_of(self._cluster).reported()
             lines = _describe_each(
-                names, TOPICS_MAX, "topic", brokers, lambda name: _describe_topic(brokers, name, partitions[name])
+                names,
+                TOPICS_MAX,
+                "topic",
+                brokers,
+                lambda name: _describe_topic(brokers, name, partitions[name], scope),
             )
+        if lines and scope is not None:
+            return ["since the scope began:", *lines]
         return lines or ["no topics"]
 
     def groups(self) -> list[str]:
@@ -122,15 +131,18 @@ def _describe_each(
     return lines
 
 
-def _describe_topic(brokers: Brokers, name: str, partitions: list[tuple[str, int]]) -> list[str]:
-    ranges = summaries.offset_ranges(brokers, partitions)[name]
+def _describe_topic(
+    brokers: Brokers, name: str, partitions: list[tuple[str, int]], scope: Checkpoint | None
+) -> list[str]:
+    whole = summaries.offset_ranges(brokers, partitions)
+    ranges = (whole if scope is None else scope.narrow(brokers, whole))[name]
     size = sum(map(len, ranges.values()))
     is_complete = size <= COUNTED_OFFSETS_MAX
     starts = {
         number: max(offsets.start, 0 if is_complete else offsets.stop - TAIL_OFFSETS)
         for number, offsets in ranges.items()
     }
-    reader = TopicReader(brokers, name, starts=starts)
+    reader = TopicReader(brokers, name, starts=starts, checkpoint=scope)
     reader.read()
     records = reader.all_records()
     count = format_count(len(records), "record") if is_complete else f"about {size:,} records"

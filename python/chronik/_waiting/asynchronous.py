@@ -40,7 +40,9 @@ def as_coroutine(
 
     @functools.wraps(method)
     async def run(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return await on_thread(method, self._blocking, *args, **kwargs)
+        # Looked up by name, because the object may be the view of a scope, or an external cluster.
+        result: T = await on_thread(getattr(self._blocking, method.__name__), *args, **kwargs)
+        return result
 
     return run
 

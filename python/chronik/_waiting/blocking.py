@@ -10,6 +10,7 @@ from typing import TypeAlias
 from .._common import clock
 from .._common.durations import Duration, duration
 from ..errors import ClusterTimeoutError, InvalidTypeError
+from .event_loops import describe_blocked_loop
 from .predicates import RequireAwait
 
 # The polling interval doubles from the first value to the second, so that long waits use little CPU.
@@ -82,7 +83,7 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
         if is_done:
             return
         if clock.monotonic() >= deadline:
-            raise timeout_error(predicate, seconds, message)
+            raise ClusterTimeoutError(f"{timeout_error(predicate, seconds, message)}{describe_blocked_loop()}")
         clock.sleep(pause)
 
 

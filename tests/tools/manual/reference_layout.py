@@ -71,7 +71,7 @@ PAGES = [
 # The members of the large classes, by task. Other classes list their members in alphabetical order.
 TASKS = {
     "Cluster": {
-        "Start and connect": "start stop is_running bootstrap_servers client_config schema_registry_url "
+        "Start and connect": "start stop as_async is_running bootstrap_servers client_config schema_registry_url "
         "schema_registry_config http_url",
         "Manage topics": "create_topic delete_topic topics",
         "Write and read records": "produce produce_many load records end_offsets",
@@ -82,6 +82,7 @@ TASKS = {
         "Inject node and network faults": "cut isolate delay drop power_cut recover heal history",
         "Change leaders and members": "transfer_leader add_node remove_node cancel_removal",
         "Advance time and compact": "advance compact",
+        "Isolate a test": "scope",
         "Save and restore": "snapshot restore reset open",
         "Change users and certificates": "set_password token add_acls remove_acls use_certificate",
         "Observe": "stats logs mark timeline",

@@ -96,6 +96,15 @@ class Brokers:
             work()
             return connection.finish(api, version, pending)
 
+    def request_all(self, api: str, requests: Iterable[tuple[int, FieldDict]]) -> list[FieldDict]:
+        """Sends each request to its node before waiting for any response, and returns the responses in order."""
+        with contextlib.ExitStack() as stack:
+            started: list[tuple[BrokerConnection, Any]] = []
+            for node, fields in requests:
+                connection = stack.enter_context(self.connection_to(self.address(node)))
+                started.append((connection, connection.start(api, connection.version(api), **fields)))
+            return [connection.finish(api, connection.version(api), pending) for connection, pending in started]
+
     def request_any(self, api: str, /, **fields: object) -> FieldDict:
         """Sends a request to the known brokers in turn until one responds. Addresses that failed before come last."""
         failures = []

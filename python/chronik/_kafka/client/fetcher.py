@@ -24,6 +24,8 @@ _BATCH_HEADER = struct.Struct(">qi4xb4xhi16xq6xi")
 # The size of the base offset and length fields, which a batch's length does not include.
 _LOG_OVERHEAD = 12
 _TRANSACTIONAL, _CONTROL = 0x10, 0x20
+# The version and the type of a control record.
+_COMMIT_MARKER_KEY = struct.pack(">hh", 0, 1)
 # The end offset of a cursor that follows its partition indefinitely.
 NO_END = 1 << 63
 
@@ -126,7 +128,6 @@ def _decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tupl
 
     The list of records is empty for a transaction marker and for a batch of an aborted transaction.
     """
-    data, position = result["records"] or b"", 0
     upcoming_aborts = sorted(
         (
             (transaction["first_offset"], transaction["producer_id"])
@@ -135,6 +136,34 @@ def _decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tupl
         reverse=True,
     )
     aborted_producers = set()
+    for batch in split_batches(result["records"] or b"", remedy):
+        while upcoming_aborts and upcoming_aborts[-1][0] < batch.offsets.stop:
+            aborted_producers.add(upcoming_aborts.pop()[1])
+        if batch.is_marker:
+            aborted_producers.discard(batch.producer)
+        is_hidden = batch.is_marker or (batch.is_transactional and batch.producer in aborted_producers)
+        records = [] if is_hidden or batch.is_empty else decode_records(batch.data, topic, result["partition_index"])
+        yield records, batch.offsets.stop
+
+
+class EncodedBatch(NamedTuple):
+    """A record batch, and the fields of its header."""
+
+    data: bytes
+    offsets: range
+    producer: int
+    is_transactional: bool
+    is_marker: bool
+    is_empty: bool
+
+    def is_commit_marker(self) -> bool:
+        """Whether this marker commits its transaction instead of aborting it."""
+        return any(record.key == _COMMIT_MARKER_KEY for record in decode_records(self.data))
+
+
+def split_batches(data: bytes, remedy: str) -> Iterator[EncodedBatch]:
+    """Yields the complete batches of a partition's Fetch response. ``remedy`` ends the message of a DecodeError."""
+    position = 0
     while position + _BATCH_HEADER.size <= len(data):
         base, length, magic, attributes, last_delta, producer, count = _BATCH_HEADER.unpack_from(data, position)
         if magic != 2 or length <= 0:
@@ -142,12 +171,5 @@ def _decode_batches(topic: str, result: FieldDict, remedy: str) -> Iterator[tupl
         start, position = position, position + _LOG_OVERHEAD + length
         if position > len(data):
             return
-        while upcoming_aborts and upcoming_aborts[-1][0] <= base + last_delta:
-            aborted_producers.add(upcoming_aborts.pop()[1])
-        if attributes & _CONTROL:
-            aborted_producers.discard(producer)
-        is_hidden = attributes & _CONTROL or (attributes & _TRANSACTIONAL and producer in aborted_producers)
-        records = (
-            [] if is_hidden or count == 0 else decode_records(data[start:position], topic, result["partition_index"])
-        )
-        yield records, base + last_delta + 1
+        flags = bool(attributes & _TRANSACTIONAL), bool(attributes & _CONTROL), count == 0
+        yield EncodedBatch(data[start:position], range(base, base + last_delta + 1), producer, *flags)

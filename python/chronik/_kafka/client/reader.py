@@ -9,6 +9,7 @@ from ...record import Record
 from .. import limits
 from ..protocol.messages import EARLIEST, LATEST, READ_COMMITTED, FieldDict
 from .brokers import Brokers, require_partitions
+from .checkpoint import Checkpoint
 from .fetcher import NO_END, Cursor, Fetcher
 from .offsets import try_list_offsets
 
@@ -23,9 +24,14 @@ class TopicReader(Fetcher):
         isolation: int = READ_COMMITTED,
         partition: int | None = None,
         starts: Mapping[int, int] | None = None,
+        checkpoint: Checkpoint | None = None,
     ) -> None:
-        """Reads all partitions or only ``partition``, from the offsets in ``starts`` or from the beginning."""
+        """Reads all partitions or only ``partition``, from the offsets in ``starts`` or from the beginning.
+
+        Records that were committed before ``checkpoint`` are left out.
+        """
         super().__init__(brokers, topic, isolation)
+        self._checkpoint = checkpoint or Checkpoint()
         self._partition = partition
         self._topic_id: str | None = None
         self._leaders: dict[int, list[int]] = {}
@@ -56,16 +62,20 @@ class TopicReader(Fetcher):
         # A partition can disappear when a snapshot is restored, so the last read's ends no longer apply.
         for cursor in self.cursors.values():
             cursor.end = 0
+        earlier = self._checkpoint.of_topic(self._topic, topic_id or "")
         for partition_id in self.partitions if self._partition is None else [self._partition]:
             if (leader := self._leader(partition_id)) < 0:
                 raise AddressError(f"{self._topic}/{partition_id} has no leader")
             self._leaders.setdefault(leader, []).append(partition_id)
             # Every partition is fetched at least once, to detect a truncation or an open transaction.
-            self.cursors.setdefault(partition_id, Cursor(0, 0)).end = NO_END
+            self.cursors.setdefault(partition_id, Cursor(earlier.starts.get(partition_id, 0), 0)).end = NO_END
         self._ends = self._list_end_offsets()
         while not self.is_done():
             for batch in self.poll():
-                self.records.setdefault(batch.partition, []).extend(batch.records)
+                records = batch.records
+                if excluded := earlier.excluded.get(batch.partition):
+                    records = [record for record in records if record.offset not in excluded]
+                self.records.setdefault(batch.partition, []).extend(records)
         return True
 
     def wait_for_more(self, seconds: float) -> None:

@@ -26,6 +26,7 @@ from ..tables import CHRONIK, Sample, Samples
 SEEDED_RECORDS = 100_000
 # `cluster.records` reads the whole topic on each call, so each topic gets only a few records.
 SMALL_TOPICS, RECORDS_PER_TOPIC = 20, 10
+SCOPES, SCOPE_TOPICS, SCOPE_PARTITIONS_PER_TOPIC = 200, 10, 10
 LATER_GROUPS = 4
 CONNECT_SECONDS = 0.3
 PAUSE_SECONDS_MIN = 0.02
@@ -33,7 +34,7 @@ HELD_GIGABYTES = 2
 
 
 def measure(run: Run) -> Samples:
-    for part in (_record_helpers, _new_groups, _reactions, _memory):
+    for part in (_record_helpers, _scopes, _new_groups, _reactions, _memory):
         for _ in range(run.rounds):
             yield from part(run)
     for wheel in (ROOT / "target" / "wheels").glob("*.whl"):
@@ -69,6 +70,20 @@ def _record_helpers(run: Run) -> Samples:
         yield Sample("The same records with confluent-kafka", CHRONIK, time.perf_counter() - began, "s")
         assert cluster.end_offsets("seeded") == {0: 2 * len(values)}
         del producer  # It would log errors when the cluster stops.
+
+
+def _scopes(run: Run) -> Samples:
+    topics = {f"topic-{number}": SCOPE_PARTITIONS_PER_TOPIC for number in range(SCOPE_TOPICS)}
+    with Cluster(3, topics=topics) as cluster:
+        seconds = []
+        for number in range(run.scaled(SCOPES)):
+            cluster.produce(f"topic-{number % SCOPE_TOPICS}", number)
+            began = time.perf_counter()
+            with cluster.scope():
+                pass
+            seconds.append(time.perf_counter() - began)
+    row = f"`cluster.scope()` without faults, with {sum(topics.values())} partitions"
+    yield Sample(row, CHRONIK, median(seconds), "s", limit=0.002)
 
 
 def _new_groups(run: Run) -> Samples:
