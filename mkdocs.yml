@@ -47,6 +47,7 @@ nav:
       - testing/timeline.md
       - testing/recipes.md
       - testing/integrations.md
+      - testing/other-languages.md
       - testing/troubleshooting.md
   - Operating:
       - operating/deploy.md
@@ -74,6 +75,7 @@ nav:
           - reference/python/testcontainers.md
           - reference/python/errors.md
       - reference/pytest.md
+      - reference/control-api.md
       - reference/chronik.md
       - reference/chronik-server.md
       - reference/settings.md

@@ -21,6 +21,7 @@ from tests.support.paths import ROOT
 
 HERE = Path(__file__).resolve().parent
 BUILD_DIR = ROOT / "target" / "clients"
+JUNIT_JARS = str(BUILD_DIR / "junit" / "jars" / "*")
 
 
 class ToolMissingError(Exception):
@@ -120,6 +121,19 @@ def java_registry() -> Recipe:
             ("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"),
             ("javac", "-d", "classes", "-cp", "jars/*", "Registry.java"),
         ),
+    )
+
+
+def junit() -> Recipe:
+    """Returns the recipe for JUnit's console launcher, which finds compiled tests in the current directory."""
+    return Recipe(
+        command=(
+            *("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),
+            *("-cp", f".:{JUNIT_JARS}", "org.junit.platform.console.ConsoleLauncher", "execute"),
+        ),
+        language="junit",
+        tools=("java", "javac", "mvn"),
+        steps=(("mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", "-DoutputDirectory=jars"),),
     )
 
 

@@ -12,7 +12,7 @@ import pytest
 
 import chronik
 from tests.support.markdown import code_blocks
-from tests.tools.manual import api_reference, cluster_defaults
+from tests.tools.manual import api_reference, cluster_defaults, control_reference
 from tests.tools.manual.reference_layout import PAGES, TASKS
 
 PUBLIC = {name: value for page in PAGES for name, value in api_reference.entries(page).items()}
@@ -34,6 +34,10 @@ def field_names(owner: type) -> list[str]:
 
 def test_the_defaults_of_test_clusters_are_current():
     assert cluster_defaults.PATH.read_text() == cluster_defaults.render(), REMEDY
+
+
+def test_the_reference_of_the_control_api_is_current():
+    assert control_reference.PATH.read_text() == control_reference.render(), REMEDY
 
 
 def test_the_python_reference_is_current():

@@ -3,6 +3,7 @@
 - Each `python` block runs as a file of its own: under pytest if it defines a test, otherwise as a script.
   If "It prints:" and a `text` block follow, that must be its output.
   `test_frameworks.py` runs the framework examples, and `test_generated.py` checks the fragments in the API reference.
+- `test_other_languages.py` runs the `curl` commands and the `java`, `go` and `js` blocks.
 - Each `toml` block must pass `chronik-server --check` without a warning. If the block configures pytest instead,
   pytest runs with it on free ports.
 - Each command, in a `sh` block or inline, must exist and accept its flags. `chronik-server` commands run with
@@ -53,6 +54,7 @@ CHECKED_ELSEWHERE = {
     *framework_blocks(),
     *procedure_blocks(),
     *(block for block in BLOCKS if block.page.parent.name == "python"),
+    *(block for block in BLOCKS if block.page.name == "other-languages.md" and block.language in ("java", "go", "js")),
 }
 
 
@@ -146,7 +148,7 @@ def test_examples_and_code_blocks_are_discovered():
     assert len(EXAMPLES) >= 5
     assert any(documented_output(block) for block in BLOCKS)
     # A `text` block shows output or a signature.
-    assert {block.language for block in BLOCKS} - {"text"} == {"python", "sh", "toml"}, (
+    assert {block.language for block in set(BLOCKS) - CHECKED_ELSEWHERE} - {"text"} == {"python", "sh", "toml"}, (
         "a code block has a language that no test checks"
     )
     assert [block.language for block in BLOCKS if block.page == README].count("python") == 2
@@ -228,6 +230,7 @@ CHECKS = {
         list(itertools.takewhile(lambda word: word != "--", words[2:])), "chronik", words[1]
     ),
     "chronik-server": check_server,
+    "curl": lambda words: None,  # test_other_languages.py runs these commands
     "docker": check_docker,
     "echo": lambda words: None,
     "helm": lambda words: None,  # tests/packaging/test_helm.py renders the chart with these arguments

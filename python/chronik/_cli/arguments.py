@@ -17,6 +17,7 @@ from ..schema import FORMATS as SCHEMA_FORMATS
 from . import cluster, configs, elections, groups, limits, parsing, schemas, topics
 from .completion import SCRIPTS
 from .consume import ISOLATION_LEVELS, consume
+from .control import CONTROL_VARIABLE
 from .kafka_flags import explain_unknown_option
 from .parsing import Parser, int_in_range, parse_name_value, show_value_errors
 from .produce import produce
@@ -361,7 +362,7 @@ def _add_schemas_actions(command: Parser) -> None:
     add("--set", dest="level", type=str.upper, choices=schemas.LEVELS, metavar="LEVEL", help=", ".join(schemas.LEVELS))
 
 
-def _add_cluster_options(command: Parser) -> None:
+def _add_start_options(command: Parser) -> None:
     add = command.add_argument
     add("--nodes", type=int, help="number of nodes (default: 3)")
     add("--host", help="address to listen on (default: 127.0.0.1)")
@@ -386,6 +387,14 @@ def _add_cluster_options(command: Parser) -> None:
         metavar="PORT",
         help="serve the Schema Registry (default port: a free one)",
     )
+    add("--control", action="store_true", help="serve the control API on loopback, and print its URL")
+
+
+def _add_cluster_options(command: Parser) -> None:
+    _add_start_options(command)
+    start = command.add_child("start", "run a cluster until Ctrl-C, as without an action")
+    start.set_defaults(command="cluster")
+    _add_start_options(start)
 
     description = "move leaders to the preferred replicas, or rebuild partitions"
     add = _add_client_command(command, "elect", elections.elect, description).add_argument
@@ -417,6 +426,7 @@ Registry. Signals are forwarded to COMMAND, and the exit status is that of COMMA
 examples:
   chronik run -- python -m unittest
   chronik run --env KAFKA_BROKERS -- go test ./...
+  chronik run --nodes 3 --control -- mvn verify
   chronik run --env 'BROKER_URL=kafka://{address}' --set num.partitions=3 -- npm test"""
     add = command.add_argument
     add("words", nargs=REMAINDER, metavar="COMMAND", help="the command to run, with its arguments")
@@ -467,4 +477,5 @@ examples:
         help=f"serve the Schema Registry and set {REGISTRY_VARIABLE} "
         f"(default port: {DEFAULT_REGISTRY_PORT}, or a free one if the Kafka port is auto)",
     )
+    add("--control", action="store_true", help=f"serve the control API on loopback, and set {CONTROL_VARIABLE}")
     add("-q", "--quiet", action="store_true", help="do not print the cluster's address")

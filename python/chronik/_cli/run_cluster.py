@@ -15,6 +15,7 @@ from .._cluster import launch
 from .._cluster.base import runtime_of
 from .._platform import system
 from ..errors import AddressError, ChronikWarning
+from .control import CONTROL_VARIABLE, serving_control
 from .failures import UsageError
 from .terminal import print_lines, print_notice
 
@@ -39,7 +40,7 @@ def run_cluster(options: Namespace) -> None:
     terminated = threading.Event()
     signal.signal(system.STOP_SIGNAL, lambda *_: terminated.set())
     cluster = Cluster(**kwargs) if options.open is None else Cluster.open(options.open, **kwargs)
-    with running_cluster(cluster, "--ports"):
+    with running_cluster(cluster, "--ports"), contextlib.ExitStack() as stack:
         print_lines(f"bootstrap servers: {cluster.bootstrap_servers}")
         for node in cluster.nodes:
             print_lines(
@@ -49,6 +50,8 @@ def run_cluster(options: Namespace) -> None:
             print_lines(f"web UI: {cluster.http_url}")
         if options.schema_registry:
             print_lines(f"Schema Registry: {cluster.schema_registry_url}")
+        if options.control:
+            print_lines(f"control API: {CONTROL_VARIABLE}={stack.enter_context(serving_control(cluster))}")
         with contextlib.suppress(KeyboardInterrupt):
             print_lines("Press Ctrl-C to stop the cluster.")
             sys.stdout.flush()

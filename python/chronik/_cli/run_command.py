@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import sys
 from argparse import Namespace
@@ -10,6 +11,7 @@ from typing import Any
 from .._cluster import launch
 from .._platform import system
 from ..errors import InvalidValueError
+from .control import CONTROL_VARIABLE, serving_control
 from .failures import UsageError
 from .properties import SERVER_VARIABLE
 from .run_cluster import running_cluster
@@ -38,15 +40,20 @@ def run_command(options: Namespace) -> int:
         cluster = Cluster(**cluster_options(options))
     except InvalidValueError as error:
         raise UsageError(str(error)) from None
-    with system.command_runner() as run, running_cluster(cluster, "--port"):
+    with system.command_runner() as run, running_cluster(cluster, "--port"), contextlib.ExitStack() as stack:
         if not options.quiet:
             web_ui = f", web UI at {cluster.http_url}" if options.http else ""
             registry = f", Schema Registry at {cluster.schema_registry_url}" if options.schema_registry else ""
             print_notice(f"chronik: listening on {cluster.bootstrap_servers}{registry}{web_ui}")
-        variables = launch.render_variables(templates, cluster)
+        environment = {**os.environ, SERVER_VARIABLE: cluster.bootstrap_servers}
+        # An inherited URL would control another cluster than the one that the command connects to.
+        environment.pop(CONTROL_VARIABLE, None)
+        if options.control:
+            environment[CONTROL_VARIABLE] = stack.enter_context(serving_control(cluster))
+        environment |= launch.render_variables(templates, cluster)
         sys.stderr.flush()
         try:
-            return run(options.words, {**os.environ, SERVER_VARIABLE: cluster.bootstrap_servers, **variables})
+            return run(options.words, environment)
         except (OSError, ValueError) as error:
             return _report_start_failure(options.words[0], error)
 
@@ -63,7 +70,7 @@ def cluster_options(options: Namespace) -> dict[str, Any]:
         "config": launch.parse_settings("--set", options.settings),
         "topics": launch.parse_topics("--topic", options.topics),
         "http": options.http or False,
-        "timeline": False,
+        "timeline": options.control,
     }
 
 

@@ -39,6 +39,11 @@ def events_of(cluster: RuntimeHandle) -> Events:
     return Events(runtime.steps.merge_events(lines, logs), runtime.steps.began_ns)
 
 
+def render(cluster: RuntimeHandle) -> str:
+    """Returns the cluster's timeline as a self-contained HTML page."""
+    return _chronik.timeline_page(events_of(cluster).lines, [])
+
+
 def write(
     cluster: RuntimeHandle, path: str | os.PathLike[str], *, title: str | None = None, notes: Iterable[Note] = ()
 ) -> Path:

@@ -1,0 +1,147 @@
+"""Converts the arguments of a call from JSON, and its result to JSON."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+import inspect
+import reprlib
+from collections.abc import Mapping
+from typing import Any, Final
+
+from .._cli.decoded import decode_record
+from .._cluster import options
+from .._common.suggestions import did_you_mean
+from .._formats import record_json
+from .._schemas.decoding import Decoder
+from .._schemas.registry import Registry
+from ..acl import Acl
+from ..errors import InvalidTypeError, InvalidValueError
+from ..node import Node
+from ..record import Record
+from .handles import Handles
+from .routes import Route
+
+BASE64_SUFFIX: Final = "_base64"
+BINARY_ARGUMENTS: Final = ("key", "value", "values")
+"""The arguments that can be given in Base64, under their name with ``BASE64_SUFFIX``."""
+
+
+def to_arguments(route: Route, given: Mapping[str, Any], handles: Handles) -> dict[str, Any]:
+    """Returns the keyword arguments for a route. The method itself validates what is not specific to JSON."""
+    parameters = route.parameters()
+    named = {name: parameter for name, parameter in parameters.items() if parameter.kind != parameter.VAR_KEYWORD}
+    arguments = dict(given)
+    for name in named.keys() & BINARY_ARGUMENTS:
+        _decode_base64(arguments, name)
+    if len(named) == len(parameters):
+        _reject_unknown(route.name, arguments, list(named))
+    for name, parameter in named.items():
+        if name in arguments:
+            arguments[name] = _convert(parameter, arguments[name], handles)
+        elif parameter.default is parameter.empty:
+            raise InvalidTypeError(f"{route.name} needs the argument {name!r}; its arguments are {', '.join(named)}")
+    return arguments
+
+
+def _reject_unknown(owner: str, given: Mapping[str, Any], known: list[str]) -> None:
+    for name in given:
+        if name not in known:
+            expected = f"; expected one of {', '.join(known)}" if known else "; it takes none"
+            raise InvalidTypeError(f"{owner} has no argument {name!r}{did_you_mean(name, known) or expected}")
+
+
+def _convert(parameter: inspect.Parameter, value: Any, handles: Handles) -> object:
+    name = parameter.name
+    if isinstance(parameter.default, bool):
+        # Some methods take any true value, which the text "false" is.
+        return options.flag(name, value)
+    if name == "timeout":
+        return options.duration(name, value, 0, options.TIMEOUT_SECONDS_MAX)
+    if name == "snapshot":
+        return handles.get(value)
+    if name == "acls" and isinstance(value, list):
+        return [_to_acl(entry) for entry in value]
+    if name == "headers" and isinstance(value, list):
+        return [_to_header(entry) for entry in value]
+    return value
+
+
+def _decode_base64(fields: dict[str, Any], name: str) -> None:
+    """Replaces the Base64 form of a field, if it is present, with the bytes under ``name``."""
+    encoded_name = name + BASE64_SUFFIX
+    if encoded_name not in fields:
+        return
+    if name in fields:
+        raise InvalidValueError(f"{name} and {encoded_name} exclude each other; pass only one of them")
+    encoded = fields.pop(encoded_name)
+    try:
+        if name == "values":
+            fields[name] = [base64.b64decode(item, validate=True) for item in encoded]
+        else:
+            fields[name] = base64.b64decode(encoded, validate=True)
+    except (TypeError, ValueError):
+        raise InvalidValueError(f"{encoded_name}={reprlib.repr(encoded)} is not Base64; use {name} for text") from None
+
+
+def _to_header(entry: object) -> object:
+    """Accepts a header in the form that results have, in addition to the pairs that ``produce`` takes."""
+    if not isinstance(entry, dict):
+        return entry
+    _decode_base64(entry, "value")
+    _reject_unknown("a header", entry, ["name", "value"])
+    return entry.get("name"), entry.get("value")
+
+
+def _to_acl(entry: object) -> Acl:
+    if not (isinstance(entry, dict) and entry.keys() >= {"user", "operation"}):
+        example = '{"user": "alice", "operation": "read", "topic": "orders"}'
+        raise InvalidTypeError(f"acls contains {reprlib.repr(entry)}; expected objects such as {example}")
+    _reject_unknown("an ACL", entry, [field.name for field in dataclasses.fields(Acl)])
+    for name, value in entry.items():
+        (options.flag if name in ("cluster", "deny") else options.text)(name, value)
+    return Acl(**entry)
+
+
+class ResultEncoder:
+    """Converts the result of one call."""
+
+    def __init__(self, registry: Registry | None) -> None:
+        """Records that have a schema in ``registry`` are also decoded."""
+        self._registry = registry
+        self._decoders: dict[str, Decoder] = {}
+
+    def encode(self, value: Any) -> object:
+        """Returns a value that JSON can represent."""
+        if isinstance(value, str | int | float | None):
+            return value
+        if isinstance(value, Node):
+            return value.id
+        if isinstance(value, Record):
+            return self._encode_record(value)
+        if isinstance(value, tuple) and hasattr(value, "_asdict"):
+            return self.encode(value._asdict())
+        if isinstance(value, list):
+            return [self.encode(item) for item in value]
+        if isinstance(value, dict):
+            return self._encode_dict(value)
+        # Only the settings of Python clients contain such objects.
+        raise InvalidValueError(f'the result contains a Python {type(value).__name__}; pass "client": "java"')
+
+    def _encode_dict(self, items: dict[Any, Any]) -> dict[Any, Any]:
+        encoded: dict[Any, Any] = {}
+        for key, item in items.items():
+            if isinstance(key, tuple):
+                topic, partition = key
+                encoded.setdefault(topic, {})[partition] = self.encode(item)
+            else:
+                encoded[key] = self.encode(item)
+        return encoded
+
+    def _encode_record(self, record: Record) -> dict[str, object]:
+        fields = record_json.to_json(record.topic, record.partition, -1, record)
+        del fields["served_by"]
+        if self._registry is None:
+            return fields
+        decoder = self._decoders.setdefault(record.topic, Decoder(self._registry, record.topic))
+        return fields | decode_record(decoder, record, requires_schema=False).json_fields()
