@@ -27,9 +27,11 @@ _HINTS: Final = Hints(
 )
 
 
-def connect_in_process(engine: _chronik.Cluster, timeout: float) -> Brokers:
+def connect_in_process(
+    engine: _chronik.Cluster, timeout: float, kind: type[InProcessBrokers] = InProcessBrokers
+) -> Brokers:
     """Returns a client for a cluster in this process. It opens no socket and bypasses injected client faults."""
-    return InProcessBrokers(engine, _settings("localhost", timeout))
+    return kind(engine, _settings("localhost", timeout))
 
 
 def connect_over_sockets(bootstrap_servers: str, timeout: float) -> Brokers:

@@ -51,14 +51,14 @@ class InProcessBrokers(Brokers):
         for node, fields in requests.items():
             connection = self._connect(self.address(node))
             pending.append(connection.start(api, connection.version(api), **fields))
-        first_response(pending, seconds, self._was_aborted)
+        self._first_response(pending, seconds)
 
     def wait_for_topic(self, topic: str, seconds: float) -> None:
         """Returns as soon as a node knows the topic, or after ``seconds``."""
-        first_response([self._engine.watch_for_topic(topic, round(seconds * 1000))], seconds, self._was_aborted)
+        self._first_response([self._engine.watch_for_topic(topic, round(seconds * 1000))], seconds)
 
     def _connect(self, address: str) -> InProcessConnection:
-        return InProcessConnection(self._engine, int(address), self.settings.response_timeout, self._was_aborted)
+        return InProcessConnection(self._engine, int(address), self.settings.response_timeout, self._first_response)
 
-    def _was_aborted(self) -> bool:
-        return self._is_aborted
+    def _first_response(self, requests: list[_chronik.PendingResponse], seconds: float) -> bytes | None:
+        return first_response(requests, seconds, lambda: self._is_aborted)

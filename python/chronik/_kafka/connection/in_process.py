@@ -24,17 +24,20 @@ _HEADER = struct.Struct(">hhih")
 _CLIENT_ID_BYTES = CLIENT_ID.encode()
 _CORRELATION_ID_BYTES = 4
 
+ResponseWait = Callable[[list[_chronik.PendingResponse], float], bytes | None]
+"""Returns the first response to any of the requests, or None if none arrives within a number of seconds."""
+
 
 class InProcessConnection:
     """The counterpart of ``NegotiatedConnection`` for one node of a cluster in this process."""
 
-    def __init__(self, engine: _chronik.Cluster, node: int, timeout: float, is_aborted: Callable[[], bool]) -> None:
-        """A request fails after ``timeout`` seconds, or soon after ``is_aborted()`` becomes true."""
+    def __init__(self, engine: _chronik.Cluster, node: int, timeout: float, wait: ResponseWait) -> None:
+        """A request fails after ``timeout`` seconds."""
         self.address = f"node {node}"
         self.timeout = timeout
         self._engine = engine
         self._node = node
-        self._is_aborted = is_aborted
+        self._wait = wait
 
     def close(self) -> None:
         """Does nothing, because the connection holds no resource."""
@@ -66,7 +69,7 @@ class InProcessConnection:
     def finish(self, api: str, version: int, pending: _chronik.PendingResponse) -> FieldDict:
         """Waits for the response to a request that was sent with ``start``."""
         try:
-            response = first_response([pending], self.timeout, self._is_aborted)
+            response = self._wait([pending], self.timeout)
         except AddressError as error:
             raise AddressError(f"no response to {api} from {self.address}: {error}") from None
         if response is None:
