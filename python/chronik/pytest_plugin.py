@@ -147,7 +147,7 @@ def pytest_xdist_setupnodes(config: pytest.Config) -> None:
     if config in _LISTEN_CLUSTERS:
         from ._plugin.listening import share_with_workers
 
-        share_with_workers(_LISTEN_CLUSTERS[config])
+        share_with_workers(config, _LISTEN_CLUSTERS[config])
 
 
 def pytest_report_header(config: pytest.Config) -> list[str]:

@@ -83,10 +83,9 @@ def test_shared(chronik_session_cluster, worker_id):
     assert cluster.client_config(client="aiokafka")["bootstrap_servers"] == SERVERS
     cluster.produce("workers", worker_id)
     assert {record.text for record in cluster.wait_for_records("workers", 2, timeout=60)} == {"gw0", "gw1"}
-    with pytest.raises(chronik.ClusterStateError, match="Cluster.isolate is not available .* -n 0"):
-        cluster.isolate(1)
-    with pytest.raises(chronik.ClusterStateError, match="Node.kill is not available"):
-        cluster.leader("workers").kill()
+    for method in ("reset", "snapshot", "stop"):
+        with pytest.raises(chronik.ClusterStateError, match=f"Cluster.{method} is not available .* -n 0"):
+            getattr(cluster, method)()
 """
     )
     options = ["--chronik-listen", ports, "--chronik-env", "SERVERS"]

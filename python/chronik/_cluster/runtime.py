@@ -59,6 +59,9 @@ class Runtime:
         history_logs: The events of the most recent histories, which the timeline shows.
     """
 
+    is_shared = False
+    """Whether tests in other processes use the cluster at the same time."""
+
     def __init__(self, options: Options) -> None:
         """Creates the state of a cluster that has not been started."""
         self.options = options

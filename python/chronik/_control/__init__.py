@@ -5,6 +5,6 @@
 - ``calls``: finds the method that a path names, and calls it;
 - ``values``: converts arguments from JSON, and results to JSON;
 - ``handles``: the ids of interceptions and similar objects;
-- ``engine``: the calls of pytest-xdist workers, which ``chronik run`` and ``chronik cluster`` do not offer;
+- ``engine`` and ``remote_engine``: the calls of pytest-xdist workers, which ``--control`` does not offer;
 - ``limits``: the bounds of all of these.
 """

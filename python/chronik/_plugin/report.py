@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Final
 
+from .._cluster.base import runtime_of
 from .._cluster.members import describe_group_members
 from .._common import clock
 from ..cluster import Cluster
@@ -84,7 +85,7 @@ class ClusterWatch:
         """Switches to the next test on the same cluster. Its report shows the log lines from ``at_ms`` on."""
         # An error that the previous test allowed may be logged after that test has ended. Mark such lines as seen
         # before the patterns are replaced.
-        for id, lines in self._logs(self._errors_since_ms).items():
+        for id, lines in self._checked_logs().items():
             self._seen.update((id, line) for line in lines if line.level == "ERROR" and self._is_allowed(line))
         self._allowed = _compile_patterns(allowed)
         self._shown_since_ms = at_ms
@@ -92,7 +93,7 @@ class ClusterWatch:
     def new_errors(self) -> list[str]:
         """Returns the ERROR lines that are not allowed and that no earlier call has returned."""
         found = []
-        for id, lines in self._logs(self._errors_since_ms).items():
+        for id, lines in self._checked_logs().items():
             for line in lines:
                 if line.level == "ERROR" and (id, line) not in self._seen:
                     self._seen.add((id, line))
@@ -123,6 +124,10 @@ class ClusterWatch:
     def _state_lines(self) -> list[str]:
         members = describe_group_members(self.cluster) if self.cluster.is_running else []
         return [repr(self.cluster), *self._counter_lines(), *members]
+
+    def _checked_logs(self) -> dict[int, list[LogLine]]:
+        # An error in a shared cluster may be the expected result of a test in another pytest-xdist worker.
+        return {} if runtime_of(self.cluster).is_shared else self._logs(self._errors_since_ms)
 
     def _logs(self, since_ms: int) -> dict[int, list[LogLine]]:
         try:
