@@ -120,6 +120,19 @@ def test_a_snapshot_is_restored_by_its_id_until_it_is_removed(control):
     assert control.post("restore", json.dumps({"snapshot": snapshot}))[0] == 404
 
 
+def test_a_scope_shows_only_new_records_and_ends_its_faults(cluster, control):
+    cluster.produce("orders", "earlier")
+    scope = f"handles/{control('scope')}"
+    cluster.produce("orders", "own")
+    fault = control(f"{scope}/intercept", error="NOT_LEADER_OR_FOLLOWER")
+    control(f"{scope}/nodes/2/kill")
+    assert [record["value"] for record in control(f"{scope}/records", topic="orders")] == ["own"]
+    assert control(f"{scope}/nodes") == [1, 2, 3]
+    control(f"{scope}/remove")
+    assert (cluster.node(2).is_running, control(f"handles/{fault}/is_active")) == (True, False)
+    assert control.post(f"{scope}/nodes/2/kill")[0] == 404
+
+
 def test_users_and_acls():
     with chronik.Cluster(1, security="SASL_SSL", acls=[]) as cluster, control_of(cluster) as control:
         control("set_password", user="alice", password="secret")

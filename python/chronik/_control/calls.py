@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from typing import Any, Final
 
 from .._chronik import Snapshot
@@ -35,7 +35,8 @@ class Calls:
             id, path = _parse_id("handle", path[1]), path[2:]
             target = self._handles.get(id)
             if path == [REMOVE]:
-                return self._remove(id, target, given)
+                self._remove(id, target, given)
+                return None
         if path[:1] == ["nodes"] and len(path) > 2 and isinstance(target, Cluster):
             try:
                 target, path = target.node(_parse_id("node", path[1])), path[2:]
@@ -54,24 +55,19 @@ class Calls:
     def _call(self, route: Route, target: object, given: dict[str, Any]) -> object:
         function, arguments = route.bind(target), to_arguments(route, given, self._handles)
         if route.result == HANDLE:
-            return self._handles.add(lambda: _enter(function(**arguments)))
+            return self._handles.add(lambda block: _enter(block, function(**arguments)))
         result = function(**arguments)
         return ResultEncoder(runtime_of(self._cluster).registry()).encode(result)
 
-    def _remove(self, id: int, value: object, given: dict[str, Any]) -> object:
+    def _remove(self, id: int, value: object, given: dict[str, Any]) -> None:
         if given:
             raise InvalidTypeError(f"{REMOVE} has no argument {next(iter(given))!r}; it takes none")
-        # A snapshot is forgotten, because it holds all data of the cluster.
-        was_open = self._handles.end(id, keep=not isinstance(value, Snapshot))
-        if was_open and isinstance(value, AbstractContextManager):
-            value.__exit__(None, None, None)
-        return None
+        # A snapshot holds all data of the cluster, and a fault through an ended scope would never end.
+        self._handles.end(id, keep=not isinstance(value, Snapshot | Cluster))
 
 
-def _enter(value: object) -> object:
-    if isinstance(value, AbstractContextManager):
-        value.__enter__()
-    return value
+def _enter(block: ExitStack, value: object) -> object:
+    return block.enter_context(value) if isinstance(value, AbstractContextManager) else value
 
 
 def _parse_id(kind: str, text: str) -> int:

@@ -37,7 +37,7 @@ class EngineCalls:
         function, arguments = self._find(path), decode(given.get("arguments", []))
         try:
             if path in (["engine", "intercept"], ["engine", "block_client"]):
-                return {"handle": self._handles.add(lambda: function(*arguments))}
+                return {"handle": self._handles.add(lambda _: function(*arguments))}
             return encode(function(*arguments))
         except (TypeError, ValueError, OverflowError) as error:
             raise (InvalidTypeError if isinstance(error, TypeError) else InvalidValueError)(str(error)) from None

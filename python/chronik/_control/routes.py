@@ -107,6 +107,7 @@ ROUTES: Final = {
         Route(Cluster, "heal"),
     ),
     "State and time": (
+        Route(Cluster, "scope", HANDLE),
         Route(Cluster, "snapshot", HANDLE),
         Route(Cluster, "restore"),
         Route(Cluster, "reset"),

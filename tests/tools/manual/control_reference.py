@@ -63,6 +63,10 @@ the end of a `with` block does in Python: it ends a fault, or frees a snapshot.
 The {limits.ENDED_HANDLES_MAX:,} most recently ended interceptions can still be read.
 `/restore` takes the handle of a snapshot.
 
+The handle of a scope has all methods of the cluster, as in `/handles/ID/records` and `/handles/ID/nodes/2/kill`. It
+shows only the records that were committed after `/scope`, and its removal ends the faults that were injected through
+it.
+
 ## Methods
 
 Each method links to its full description. An argument without a default value is required.
