@@ -464,7 +464,8 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30
     ) -> None:
         """As :meth:`chronik.Cluster.wait_for_members`."""
-        await _wait_for_group(create_members_wait(connect_function(self._blocking), group, count, topic, timeout))
+        cluster = self._blocking
+        await _wait_for_group(create_members_wait(connect_function(cluster), group, count, topic, timeout, cluster))
 
     async def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0

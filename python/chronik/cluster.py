@@ -20,6 +20,7 @@ from ._cluster.initial_topics import PARTITIONS_MAX
 from ._cluster.internal_client import WAIT_RESPONSE_SECONDS
 from ._cluster.lasting_faults import LINKS, LastingFaults
 from ._cluster.links import LinkFaults
+from ._cluster.members import describe_running_consumers
 from ._cluster.option_types import Durability, KafkaVersion, SecurityProtocol, Transport
 from ._cluster.records import Records
 from ._cluster.runtime import Runtime
@@ -29,6 +30,7 @@ from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
 from ._common import hooks
 from ._common.durations import Duration
+from ._common.false_passes import warn_of_false_pass
 from ._kafka.client.brokers import Brokers
 from ._kafka.client.checkpoint import Checkpoint
 from ._kafka.protocol.security import PROTOCOLS
@@ -426,7 +428,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """Returns the cluster to the state in a snapshot, and starts the nodes that were running when it was taken.
 
         Connections are closed as in a restart, and clients reconnect. Link faults stay active, and the broker clock
-        does not go back.
+        does not go back. A running consumer keeps its position and would skip records, which a :class:`ChronikWarning`
+        reports; use :meth:`scope` for an application that keeps running.
 
         Args:
             snapshot: A result of :meth:`snapshot` on this cluster.
@@ -441,6 +444,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """
         if not isinstance(snapshot, Snapshot):
             raise InvalidTypeError(f"snapshot={snapshot!r} is not a Snapshot; pass the result of snapshot()")
+        self._warn_of_running_consumers("restore()")
         with self._runtime.inject_fault("restore of a snapshot") as engine:
             engine.restore(snapshot)
         self._rewind_scopes()
@@ -449,7 +453,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """Returns the cluster to its state right after the start, and ends all faults between clients and brokers.
 
         This includes the users, the ACLs and the certificate that the nodes present. Link faults stay active, the
-        counters of :meth:`stats` keep their values, and the broker clock does not go back.
+        counters of :meth:`stats` keep their values, and the broker clock does not go back. As with :meth:`restore`, a
+        :class:`ChronikWarning` reports running consumers.
 
         Raises:
             ClusterStateError: The cluster has a ``data_dir``, or nodes were added or removed after the start.
@@ -457,6 +462,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.reset()
         """
+        self._warn_of_running_consumers("reset()")
         with self._runtime.inject_fault("reset") as engine:
             engine.reset()
         self._runtime.steps.end_spans()
@@ -544,6 +550,11 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     def wait_for_members(self, group: str, count: int = 1, topic: str | None = None, timeout: Duration = 30) -> None:
         """Waits until a consumer group is stable and has assigned every partition to a member.
 
+        It then waits until the members have looked up where to start in partitions without a committed offset, so that
+        a consumer with ``auto.offset.reset=latest`` receives the next record. A member that is paused or does not poll
+        never does that, so this step ends after two seconds, without an error. With ``timeline=False`` the lookups are
+        not visible, and the step takes the full two seconds.
+
         Args:
             group: The group id. The group need not exist yet.
             count: The minimum number of members.
@@ -556,7 +567,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             cluster.wait_for_members("billing", count=2)
         """
-        group_waits.create_members_wait(self._runtime.connect, group, count, topic, timeout).run()
+        group_waits.create_members_wait(self._runtime.connect, group, count, topic, timeout, self).run()
 
     def history(
         self, topic: str = "history", *, partitions: int = 1, writers: int = 1, seed: int = 0
@@ -633,10 +644,10 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             assert cluster.stats()["fetches_served_as_follower"] > 0
         """
-        engine = self._runtime.running_engine()
+        self._runtime.running_engine()
         total: dict[str, int] = {}
         for id in self._runtime.nodes:
-            for name, count in engine.node_stats(id).items():
+            for name, count in self._runtime.node_stats(id).items():
                 total[name] = total.get(name, 0) + count
         return total
 
@@ -674,6 +685,17 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
 
     def _lasting_faults(self) -> LastingFaults:
         return self._runtime.lasting_faults
+
+    def _advanced_ms(self) -> int:
+        return self._runtime.advanced_ms
+
+    def _warn_of_running_consumers(self, call: str) -> None:
+        if consumers := describe_running_consumers(self):
+            more = f" and {len(consumers) - 1} more" if len(consumers) > 1 else ""
+            warn_of_false_pass(
+                f"{call} moves the offsets back under the running consumers of {consumers[0]}{more}, which keep their "
+                "positions and will skip records; close them first, or use scope(), which keeps the offsets"
+            )
 
     def _rewind_scopes(self) -> None:
         """Keeps new records visible in the open scopes, after offsets have gone back."""

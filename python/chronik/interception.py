@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ._cluster import lifetime, options
 from ._common.durations import Duration
+from ._common.false_passes import warn_of_false_pass
 from ._common.suggestions import did_you_mean
 from ._waiting.blocking import Condition, wait_for
 from .errors import ClusterTimeoutError, NotFoundError
@@ -78,7 +79,9 @@ def unknown_client_message(client_id: str, known: list[str]) -> str:
 class Interception:
     """The handle that :meth:`Cluster.intercept` and :meth:`Cluster.unreachable` return.
 
-    As a context manager, it is removed at the end of the block. Its counters remain readable afterwards.
+    As a context manager, it is removed at the end of the block. Its counters remain readable afterwards. If an
+    error, a delay or an outage ends without having affected a request, a :class:`ChronikWarning` reports that, unless
+    :attr:`count` or :attr:`requests` was read before.
     """
 
     def __init__(
@@ -90,6 +93,7 @@ class Interception:
         span: FaultSpan | None,
         seed: int | None = None,
         requires_client: bool = False,
+        has_fired: bool = False,
     ) -> None:
         """Created by the cluster."""
         self._engine = engine
@@ -98,11 +102,14 @@ class Interception:
         self._span = span
         self._seed = seed
         self._requires_client = requires_client
+        # Whether a fault needs no warning: it has had an effect, the test has looked at its requests, or was warned.
+        self._is_accounted_for = has_fired or span is None
         self._pid = os.getpid()
 
     @property
     def count(self) -> int:
         """How many requests it has intercepted. Those that ``skip`` or ``probability`` let pass do not count."""
+        self._is_accounted_for = True
         return self._engine.count()
 
     @property
@@ -110,6 +117,7 @@ class Interception:
         """The newest 1,000 requests that it has intercepted, oldest first."""
         # Not allowed in the child of a fork, where the list's lock may be held by a thread that no longer exists.
         lifetime.check_process(self._pid)
+        self._is_accounted_for = True
         return [
             InterceptedRequest(
                 request.api, request.version, request.client_id, request.topics, request.node, request.at_ms / 1000
@@ -154,6 +162,22 @@ class Interception:
             ...
             slow.remove()
         """
+        self._end()
+        if problem := self._describe_unfired():
+            warn_of_false_pass(problem)
+
+    def _describe_unfired(self) -> str | None:
+        """Returns a warning, only once, if this is a fault that has affected no request."""
+        was_accounted_for, self._is_accounted_for = self._is_accounted_for, True
+        if was_accounted_for or os.getpid() != self._pid or self._engine.count():
+            return None
+        unknown = self._describe_unknown_client()
+        return (
+            f"a fault never fired, because it intercepted no {self._filters.describe()}; "
+            f"{unknown or 'check its filters, or call its wait()'}; if that is expected, check its count before it ends"
+        )
+
+    def _end(self) -> None:
         # After a fork, the cluster and its interceptions belong to the parent.
         if os.getpid() == self._pid:
             self._engine.remove()
@@ -180,7 +204,7 @@ class Interception:
     def _describe_unknown_client(self) -> str | None:
         """Returns a message if the ``client_id`` filter names a client that has never connected."""
         client_id = self._filters.client_id
-        known = None if client_id is None or self.count else self._client_ids()
+        known = None if client_id is None or self._engine.count() else self._client_ids()
         return (
             None
             if client_id is None or known is None or client_id in known
@@ -196,13 +220,21 @@ class Interception:
         # Check the client id only if the interception is still active. `reset()` ends it and clears the known client
         # ids.
         should_check_client = self._requires_client and kind is None and os.getpid() == self._pid and self.is_active
-        self.remove()
-        if should_check_client and (problem := self._describe_unknown_client()):
-            raise NotFoundError(f"unreachable() had no effect: {problem}")
+        self._end()
+        problem = self._describe_unfired()
+        if should_check_client and (unknown := self._describe_unknown_client()):
+            raise NotFoundError(f"unreachable() had no effect: {unknown}")
+        if problem and kind is None:
+            warn_of_false_pass(problem)
 
     def __repr__(self) -> str:
         state = "active" if self.is_active else "over"
-        return f"<chronik.Interception of {self._filters.describe()}, {state}, {self.count} matched>"
+        return f"<chronik.Interception of {self._filters.describe()}, {state}, {self._engine.count()} matched>"
+
+
+def unfired_check(interception: Interception) -> Callable[[], str | None]:
+    """Returns a function that returns a warning if the interception is a fault that never fired."""
+    return interception._describe_unfired  # noqa: SLF001
 
 
 def waiting_for(interception: Interception, count: int, timeout: Duration) -> AbstractContextManager[Condition]:

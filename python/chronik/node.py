@@ -250,7 +250,7 @@ class Node(RuntimeHandle):
         Example:
             assert cluster.followers("orders")[0].stats()["fetches_served_as_follower"] > 0
         """
-        return self._runtime.running_engine().node_stats(self._id)
+        return self._runtime.node_stats(self._id)
 
     def logs(self) -> list[LogLine]:
         """Reads the node's most recent log lines. Also works after the cluster has stopped.
@@ -261,7 +261,7 @@ class Node(RuntimeHandle):
         Example:
             assert not [line for line in node.logs() if line.level == "ERROR"]
         """
-        lines = self._runtime.latest_engine().node_logs(self._id)
+        lines = self._runtime.node_logs(self._id)
         return [LogLine(line.at_ms, line.level, line.target, line.text) for line in lines]
 
     def __eq__(self, other: object) -> bool:

@@ -8,9 +8,9 @@ Fixtures:
     ``chronik_topic``: a unique topic name.
     ``chronik_cluster_factory``: starts additional clusters and stops them after the test.
 
-The marker ``@pytest.mark.chronik(...)`` takes every option of ``chronik.Cluster``, and also ``env``, ``snapshot`` and
-``allow_errors``. ``pytest --help`` lists the command-line and ini options. Unless ``chronik_listen`` or ``chronik_env``
-is set, no cluster starts before a test requests one, and each pytest-xdist worker has its own clusters.
+The marker ``@pytest.mark.chronik(...)`` takes every option of ``chronik.Cluster``, and also ``env``, ``snapshot``,
+``allow_errors`` and ``inherit``. ``pytest --help`` lists the command-line and ini options. Unless ``chronik_listen`` or
+``chronik_env`` is set, no cluster starts before a test requests one, and each pytest-xdist worker has its own clusters.
 
 pytest loads this module in every project of the environment, including those that do not use chronik. It therefore
 imports almost nothing, and uses only what pytest 6.2 has: no stash and no new-style hook wrappers.
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     import pluggy
 
     from ._plugin.external import ExternalCluster
+    from ._plugin.other_clusters import StrayClients
     from ._plugin.pool import Pool
     from ._plugin.report import ClusterWatch
     from ._plugin.timelines import Timelines
@@ -54,6 +55,7 @@ _LISTEN_CLUSTERS: WeakKeyDictionary[pytest.Config, Cluster | ExternalCluster] = 
 _TIMELINES: WeakKeyDictionary[pytest.Config, Timelines] = WeakKeyDictionary()
 # The report's lines about the groups that had lag when the scope of `chronik_scoped_cluster` began.
 _INITIAL_LAG: WeakKeyDictionary[pytest.Item, list[str]] = WeakKeyDictionary()
+_STRAY_CLIENTS: WeakKeyDictionary[pytest.Item, StrayClients] = WeakKeyDictionary()
 # The fixtures that are being set up and will outlive their test, the innermost last.
 _SHARED_FIXTURES: list[str] = []
 # The ini name, flag, metavar and help of the options that take a list.
@@ -119,10 +121,12 @@ def pytest_configure(config: pytest.Config) -> None:
     """Registers the marker, validates the options, and subscribes to the start of every cluster."""
     config.addinivalue_line(
         "markers",
-        "chronik(nodes=3, topics={...}, env=..., config={...}, snapshot=..., allow_errors=[...], **options): "
+        "chronik(nodes=3, topics={...}, env=..., config={...}, snapshot=..., allow_errors=[...], inherit=..., "
+        "**options): "
         "options for the test's cluster; env names the variables that receive its address; "
         "snapshot is a file to start from, relative to the test file; "
-        "allow_errors are regular expressions for ERROR log lines that do not fail the test",
+        "allow_errors are regular expressions for ERROR log lines that do not fail the test; "
+        "inherit is whether the options of the class's and the module's markers apply too",
     )
     if (mode := _timeline_mode(config)) not in _TIMELINE_MODES:
         raise pytest.UsageError(f"chronik_timeline = {mode} is unknown; expected one of {', '.join(_TIMELINE_MODES)}")
@@ -203,13 +207,20 @@ def _chronik_marker(request: pytest.FixtureRequest) -> Generator[None]:
 
     It runs before the test's other function-scoped fixtures are set up.
     """
-    marker = request.node.get_closest_marker("chronik")
-    topics = marker.kwargs.get("topics") if marker else None
-    uses_session = "chronik_cluster" not in request.fixturenames and _uses_session_cluster(request.node)
-    if uses_session and topics is not None:
-        from ._plugin.pool import create_missing_topics
+    if request.node.get_closest_marker("chronik") is None:
+        yield
+        return
+    from ._plugin.marker import describe_lost_options
 
-        create_missing_topics(request.getfixturevalue("chronik_session_cluster"), topics)
+    uses_session = "chronik_cluster" not in request.fixturenames and _uses_session_cluster(request.node)
+    _warn(request.node, *describe_lost_options(request.node, has_session_cluster=uses_session))
+    topics = _marker_keywords(request.node).get("topics")
+    if uses_session and topics is not None:
+        from ._plugin.pool import create_missing_topics, describe_differing_topics
+
+        session_cluster = request.getfixturevalue("chronik_session_cluster")
+        create_missing_topics(session_cluster, topics)
+        _warn(request.node, *describe_differing_topics(session_cluster, topics))
     templates = _read_marker_variables(request.node)
     if templates is None:
         yield
@@ -351,7 +362,14 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
         _TIMELINES[item.config].begin(item)
     if watch is not None and item.config in _LISTEN_CLUSTERS:
         _track_timeline(item.config, watch.cluster)
+    _watch_other_clusters(item)
     yield
+    if watch is None:
+        # A fixture may have started the session cluster.
+        _watch_other_clusters(item)
+    if item in _STRAY_CLIENTS:
+        # The test may have received the cluster of an earlier one.
+        _STRAY_CLIENTS[item].unwatch(_own_clusters(item))
     watch = _SESSION_WATCHES.get(item.config)
     if uses_session and watch is not None:
         watch.begin(allowed, begun_ms)
@@ -360,11 +378,20 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    """Fails a test that passed although a node logged an ERROR.
+    """Fails a test that passed although a node logged an ERROR, and warns if it may have passed for the wrong reason.
 
     pytest's own implementation runs the test; this one comes after it, and only if the test raised nothing.
     """
     _fail_on_errors(_WATCHES.get(item, []))
+    if texts := _describe_false_passes(item):
+        _warn(item, *texts)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_teardown(item: pytest.Item) -> None:
+    """Stops watching other clusters."""
+    if item in _STRAY_CLIENTS:
+        _STRAY_CLIENTS.pop(item).close()
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -377,6 +404,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Resul
     if outcome.excinfo is not None:
         return
     report = outcome.get_result()
+    if report.failed and item in _STRAY_CLIENTS:
+        report.sections += _stray_client_sections(item)
     if report.failed and (lag := _INITIAL_LAG.get(item)):
         report.sections.append(("chronik scope", "\n".join(lag)))
     if watches or item.config in _TIMELINES:
@@ -423,12 +452,83 @@ def _is_shared_by_workers(config: pytest.Config) -> bool:
     return is_elsewhere and getattr(config, "workerinput", {}).get("workercount", 1) > 1
 
 
-def _warn(item: pytest.Item, text: str) -> None:
+def _watch_other_clusters(item: pytest.Item) -> None:
+    """Starts to watch the running clusters that the application could use in place of the test's cluster."""
+    pool, session = _POOLS.get(item.config), _SESSION_WATCHES.get(item.config)
+    fixtures = getattr(item, "fixturenames", ())
+    has_marker = item.get_closest_marker("chronik") is not None
+    has_own_cluster = has_marker or "chronik_cluster" in fixtures or "chronik_cluster_factory" in fixtures
+    if (pool is None and session is None) or not (has_own_cluster or _uses_session_cluster(item)):
+        return
+    from ._plugin.other_clusters import StrayClients, session_cluster
+
+    strays = _STRAY_CLIENTS.setdefault(item, StrayClients())
+    has_variables = any("env" in marker.kwargs for marker in item.iter_markers("chronik"))
+    for other in [] if pool is None else pool.other_clusters(has_variables=has_variables):
+        strays.watch(other)
+    is_expected = _names_session_cluster(item) or _is_shared_by_workers(item.config)
+    if session is not None and has_own_cluster and not is_expected:
+        strays.watch(session_cluster(session.cluster))
+
+
+def _names_session_cluster(item: pytest.Item) -> bool:
+    """Whether the test itself takes the session cluster as an argument, so that it can check that cluster too."""
+    import inspect
+
+    function = getattr(item, "function", None)
+    arguments = () if function is None else inspect.signature(function).parameters
+    return "chronik_session_cluster" in arguments or "chronik_scoped_cluster" in arguments
+
+
+def _find_stray_clients(item: pytest.Item) -> dict[Cluster, str]:
+    """Returns a warning for each cluster that the application has used in place of the test's cluster."""
+    strays = _STRAY_CLIENTS.get(item)
+    if strays is None:
+        return {}
+    # A test that has a cluster of its own checks that one, even if a fixture also uses the session cluster.
+    return strays.find(_own_clusters(item) or [watch.cluster for watch in _WATCHES.get(item, [])])
+
+
+def _own_clusters(item: pytest.Item) -> list[Cluster]:
+    return [watch.cluster for watch in _WATCHES.get(item, []) if watch is not _SESSION_WATCHES.get(item.config)]
+
+
+def _describe_false_passes(item: pytest.Item) -> list[str]:
+    """Returns the warnings for a test that has passed."""
+    if item not in _WATCHES:
+        return []
+    from ._cluster.base import runtime_of
+    from ._plugin.other_clusters import UNUSED_CLUSTER_WARNING, has_had_clients
+
+    texts = list(_find_stray_clients(item).values())
+    own = _own_clusters(item)
+    # The writes to a shared cluster may be those of any worker.
+    is_directed = _names_session_cluster(item) or _marker_keywords(item).get("env") is not None
+    if own and _is_shared_by_workers(item.config) and not is_directed and not has_had_clients(own):
+        texts.append(UNUSED_CLUSTER_WARNING)
+    checks = [check for watch in _WATCHES[item] for check in list(runtime_of(watch.cluster).fault_checks)]
+    return texts + [text for check in checks if (text := check())]
+
+
+def _stray_client_sections(item: pytest.Item) -> list[tuple[str, str]]:
+    """Returns the report sections that show what the application has done in other clusters."""
+    from ._plugin.data_report import DataReport
+    from ._plugin.report import section
+
+    def lines() -> list[str]:
+        found = _find_stray_clients(item).items()
+        return [line for cluster, text in found for line in (text, *DataReport(cluster).topics())]
+
+    return section("chronik clients of other clusters", lines)
+
+
+def _warn(item: pytest.Item, *texts: str) -> None:
     """Warns of a false pass at the definition of the test, because no frame of the test is on the stack."""
     from ._common.false_passes import warn_of_false_pass
 
-    path, line, _ = item.reportinfo()
-    warn_of_false_pass(text, location=(str(path), (line or 0) + 1))
+    for text in texts:
+        path, line, _ = item.reportinfo()
+        warn_of_false_pass(text, location=(str(path), (line or 0) + 1))
 
 
 def _start_listen_cluster(config: pytest.Config, arguments: Namespace) -> None:
@@ -487,22 +587,24 @@ def _with_default_options(
     return {**options, "snapshot": os.path.join(folder, options["snapshot"])}
 
 
+def _marker_keywords(item: pytest.Item) -> dict[str, Any]:
+    if item.get_closest_marker("chronik") is None:
+        return {}
+    from ._plugin.marker import combine_markers
+
+    return combine_markers(item).options
+
+
 def _read_marker(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
-    """Returns the cluster options of the closest marker, and the errors that it and the configuration allow."""
-    options: dict[str, Any] = {}
-    marker = item.get_closest_marker("chronik")
-    if marker is not None:
-        if marker.args:
-            raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik takes keywords only, such as nodes=5")
-        options.update(marker.kwargs)
-        options.pop("env", None)
+    """Returns the cluster options of the markers, and the errors that they and the configuration allow."""
+    options = _marker_keywords(item)
+    options.pop("env", None)
     return options, _pop_allowed_errors(options, item.config, item.nodeid)
 
 
 def _read_marker_variables(item: pytest.Item) -> dict[str, str] | None:
     """Returns the templates of the marker's ``env=``, or None if there is none."""
-    # The closest marker with `env=` applies, so a module can set it once for tests that have markers of their own.
-    variables = next((marker.kwargs["env"] for marker in item.iter_markers("chronik") if "env" in marker.kwargs), None)
+    variables = _marker_keywords(item).get("env")
     if variables is None:
         return None
     from ._cluster.launch import parse_variables

@@ -21,7 +21,8 @@
 - ``record_waits``: waiting for records;
 - ``summaries``: records, topics and groups in error messages and reports;
 - ``group_waits``: waiting for the members or the commits of a consumer group;
-- ``members``: the members of all groups;
+- ``members`` and ``positions``: the consumers of a cluster, and whether they know where to read;
+- ``misleading_results``: warnings about results that would let a test pass for the wrong reason;
 - ``steps`` and ``timeline``: the marks and faults of a test, and the HTML page that shows them;
 - ``event_log``: the events of a history;
 - ``logs``: forwarding of node logs to ``logging``;

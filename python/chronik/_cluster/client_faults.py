@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 
 from .. import _chronik
 from .._common.durations import Duration, duration
+from .._common.false_passes import warn_of_false_pass
 from ..errors import InvalidValueError, NotFoundError
-from ..interception import REQUESTS_MAX, Filters, Interception, unknown_client_message
+from ..interception import REQUESTS_MAX, Filters, Interception, unfired_check, unknown_client_message
 from ..node import Node
 from . import options
 from .mixin import ClusterBase
@@ -123,7 +124,7 @@ class ClientFaults(ClusterBase):
         self._runtime.had_faults |= drop_response
         fault = _describe_fault(checked, filters)
         span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line)
-        return Interception(handle, filters, self._client_id_reader(), span=span, seed=checked.seed)
+        return self._track(Interception(handle, filters, self._client_id_reader(), span=span, seed=checked.seed))
 
     def unreachable(self, client_id: str | None = None) -> Interception:
         """Makes the cluster unreachable for one client, or for all, until the end of a ``with`` block.
@@ -160,7 +161,10 @@ class ClientFaults(ClusterBase):
             raise
         span = self._runtime.steps.begin_span(f"cluster unreachable for {clients}")
         filters = Filters(client_id=client_id)
-        return Interception(handle, filters, self._client_id_reader(), span=span, requires_client=closed == 0)
+        client_ids = self._client_id_reader()
+        return self._track(
+            Interception(handle, filters, client_ids, span=span, requires_client=closed == 0, has_fired=closed > 0)
+        )
 
     def disconnect(self, client_id: str | None = None) -> int:
         """Closes the connections of one client, or of all, once. Clients can reconnect immediately.
@@ -183,7 +187,14 @@ class ClientFaults(ClusterBase):
             closed = engine.disconnect(client_id)
             if client_id is not None and closed == 0 and client_id not in (known := engine.client_ids()):
                 raise NotFoundError(unknown_client_message(client_id, known))
+        if client_id is None and closed == 0:
+            warn_of_false_pass("disconnect() had no effect, because no client is connected; wait until one is")
         return closed
+
+    def _track(self, interception: Interception) -> Interception:
+        """Lets the pytest plugin warn about a fault that never fired, even if the test does not end it."""
+        self._runtime.fault_checks.append(unfired_check(interception))
+        return interception
 
     def _client_id_reader(self) -> Callable[[], list[str] | None]:
         """Returns a function that lists the client ids while the cluster runs, and does not keep the cluster alive."""

@@ -184,6 +184,7 @@ class Control(ClusterBase):
         """
         checked = duration("seconds", seconds, 0.0, ADVANCE_SECONDS_MAX)
         with self._runtime.inject_fault(f"broker clock advanced by {checked:.10g} s") as engine:
+            self._runtime.advanced_ms += round(checked * 1000)
             engine.advance(round(checked * 1000))
 
 

@@ -1,7 +1,8 @@
-"""Waits for consumer groups. Only standard Kafka requests are used, so the waits work with any cluster."""
+"""Waits for consumer groups. The conditions need only standard Kafka requests, so they work with any cluster."""
 
 from __future__ import annotations
 
+import contextlib
 import threading
 from collections.abc import Callable
 from typing import Final
@@ -17,10 +18,15 @@ from .._waiting.blocking import poll_intervals
 from .._waiting.event_loops import describe_blocked_loop
 from ..errors import ChronikError, ClusterTimeoutError
 from . import options, summaries
+from .base import RuntimeHandle
 from .internal_client import WAIT_RESPONSE_SECONDS
+from .misleading_results import warn_of_unread_records
+from .positions import Positions
 
 _REASONS_SHOWN_MAX: Final = 10
 _MEMBERS_MAX: Final = 10_000
+# How long `wait_for_members` waits for positions. A member that is paused or does not poll never looks them up.
+POSITIONS_SECONDS_MAX: Final = 2.0
 
 Connect = Callable[[float], Brokers]
 """A function that returns a client with the given timeout in seconds."""
@@ -30,15 +36,24 @@ class GroupWait:
     """Polls a consumer group until a condition holds. The checks may run on different threads, one at a time."""
 
     def __init__(
-        self, connect: Connect, group: str, missing: Callable[[Brokers], list[str]], timeout: float, failure: str
+        self,
+        connect: Connect,
+        group: str,
+        missing: Callable[[Brokers], list[str]],
+        timeout: float,
+        failure: str,
+        is_settled: Callable[[Brokers], bool] = lambda _: True,
     ) -> None:
         """Starts the timeout.
 
         ``missing`` returns the reasons why the condition does not hold yet, or an empty list once it holds.
-        ``failure`` is the beginning of the timeout's error message.
+        ``failure`` is the beginning of the timeout's error message. Once the condition holds, the wait continues
+        until ``is_settled`` is true too, but only briefly, and it can no longer time out.
         """
         self._group = group
         self._missing = missing
+        self._is_settled = is_settled
+        self._has_held = False
         self._timeout = timeout
         self._failure = failure
         self._deadline = clock.monotonic() + timeout
@@ -53,7 +68,12 @@ class GroupWait:
             except ChronikError as error:
                 # Treated as transient, because a leader or the coordinator may be changing.
                 missing, has_response = [str(error)], False
-            if missing and clock.monotonic() >= self._deadline:
+            if not missing and not self._has_held:
+                self._has_held = True
+                self._deadline = min(self._deadline, clock.monotonic() + POSITIONS_SECONDS_MAX)
+            if clock.monotonic() >= self._deadline:
+                if self._has_held:
+                    return True
                 more = [f"and {len(missing) - _REASONS_SHOWN_MAX} more"] if len(missing) > _REASONS_SHOWN_MAX else []
                 shown = "; ".join(missing[:_REASONS_SHOWN_MAX] + more)
                 groups = summaries.group_names(self._brokers) if has_response else []
@@ -61,7 +81,9 @@ class GroupWait:
                 raise ClusterTimeoutError(
                     f"{self._failure} after {self._timeout:g} s: {shown}{suggestion}{describe_blocked_loop()}"
                 )
-        return not missing
+            with contextlib.suppress(ChronikError):
+                return not missing and self._is_settled(self._brokers)
+            return False
 
     def close(self) -> None:
         """Closes the connections. A check that is running on another thread fails."""
@@ -91,17 +113,25 @@ def create_commit_wait(connect: Connect, group: str, topic: str | None, timeout:
         if not topics:
             return ["it has no members and has committed nothing"]
         progress = read_progress(brokers, state, topics)
-        return _describe_missing_topics(topics - {name for name, _ in progress}) + [
+        missing = _describe_missing_topics(topics - {name for name, _ in progress}) + [
             f"{name}/{number} committed {'nothing' if committed is None else committed}, end {end}"
             for (name, number), (committed, end, lag) in progress.items()
             if lag
         ]
+        if not missing:
+            warn_of_unread_records(brokers, state, progress)
+        return missing
 
     return GroupWait(connect, group, describe_lag, seconds, f"group {group!r} has not read everything")
 
 
-def create_members_wait(connect: Connect, group: str, count: int, topic: str | None, timeout: Duration) -> GroupWait:
-    """Returns a wait that ends when the group is stable, has at least ``count`` members, and is fully assigned."""
+def create_members_wait(
+    connect: Connect, group: str, count: int, topic: str | None, timeout: Duration, cluster: object = None
+) -> GroupWait:
+    """Returns a wait that ends when the group is stable, has at least ``count`` members, and is fully assigned.
+
+    It also waits for the members' positions. Unless ``cluster`` has a timeline that shows them, it allows a fixed time.
+    """
     seconds = _validate_arguments(group, topic, timeout)
     options.integer("count", count, 1, _MEMBERS_MAX)
 
@@ -127,7 +157,17 @@ def create_members_wait(connect: Connect, group: str, count: int, topic: str | N
         ]
         return _describe_missing_topics(topics - {name for name, _ in partitions}) + unassigned
 
-    return GroupWait(connect, group, describe_unmet_conditions, seconds, f"group {group!r} is not ready")
+    positions = Positions(cluster) if isinstance(cluster, RuntimeHandle) else None
+
+    def has_positions(brokers: Brokers) -> bool:
+        with coordinator_of(brokers, group) as coordinator:
+            state = read_group_at(coordinator, group)
+        leaders = brokers.leaders(state.group.topics if topic is None else {topic})
+        # A member continues at the committed offset, however late it starts to read.
+        uncommitted = {key: leader for key, leader in leaders.items() if key not in state.offsets}
+        return not uncommitted or (positions is not None and positions.are_known(state.group, uncommitted))
+
+    return GroupWait(connect, group, describe_unmet_conditions, seconds, f"group {group!r} is not ready", has_positions)
 
 
 def _validate_arguments(group: str, topic: str | None, timeout: Duration) -> float:

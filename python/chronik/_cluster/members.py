@@ -1,9 +1,10 @@
-"""Lists the members of consumer groups, for failure reports and to identify consumers that outlive their test."""
+"""Finds the consumers of a running cluster: the members of its groups, and the requests of its clients."""
 
 from __future__ import annotations
 
 import contextlib
-from typing import Final
+import json
+from typing import Any, Final
 
 from .._kafka.connection.groups import Group, describe_group, list_groups
 from ..errors import ChronikError
@@ -28,11 +29,36 @@ def groups_with_members(cluster: RuntimeHandle) -> list[Group]:
     return [group for group in groups if group.members]
 
 
+def client_requests(cluster: RuntimeHandle) -> list[dict[str, Any]]:
+    """Returns the requests on the timeline in the order of their arrival, or none if the cluster records none."""
+    lines = runtime_of(cluster).running_engine().timeline_events() or ""
+    # Not `splitlines`: JSON leaves some of its separators, such as U+2028, unescaped.
+    events = (json.loads(line) for line in lines.split("\n") if '"kind":"request"' in line)
+    return sorted(events, key=lambda event: event["at_us"])
+
+
+def describe_running_consumers(cluster: RuntimeHandle) -> list[str]:
+    """Names the groups that have members or, if there are none, the clients that are fetching."""
+    runtime = runtime_of(cluster)
+    engine = runtime.running_engine()
+    if not any(engine.node_stats(id)["connections_open"] for id in runtime.nodes):
+        return []
+    if groups := groups_with_members(cluster):
+        return [f"group {group.name!r}" for group in groups]
+    fetches = (request for request in client_requests(cluster) if request["api"] == "Fetch" and "end_us" not in request)
+    return sorted({f"client {request.get('client', '')!r}" for request in fetches})
+
+
 def describe_group_members(cluster: RuntimeHandle) -> list[str]:
     """Returns a line per member of the groups of ``groups_with_members``, up to a limit."""
+    return describe_members(groups_with_members(cluster))
+
+
+def describe_members(groups: list[Group]) -> list[str]:
+    """Returns a line per member, up to a limit."""
     lines = [
         f"group {group.name!r}: client {member.client_id!r}, member {printable(member.member_id)}"
-        for group in groups_with_members(cluster)
+        for group in groups
         for member in group.members
     ]
     return lines[:MEMBERS_MAX] + ([f"and {len(lines) - MEMBERS_MAX} more members"] if len(lines) > MEMBERS_MAX else [])

@@ -15,11 +15,13 @@ from .._kafka.client.brokers import Brokers
 from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.reader import TopicReader
 from .._kafka.client.retry import is_retriable
+from .._waiting.blocking import is_met
 from .._waiting.event_loops import describe_blocked_loop
 from .._waiting.predicates import RequireAwait
 from ..errors import ChronikError, ClusterStateError, ClusterTimeoutError, InvalidTypeError
 from ..record import DecodeFunction, Record, enable_decoding
 from . import summaries
+from .misleading_results import RETENTION_REMEDY
 
 # The maximum wait time of one Fetch. New partitions are discovered only between fetches.
 _LONG_POLL_SECONDS: Final = 0.5
@@ -121,6 +123,9 @@ class RecordWait:
             lines.append(f"topic {self._topic!r} does not exist" + (f"; did you mean {similar!r}?" if similar else ""))
         elif self._reader.has_open_transaction:
             lines.append("an open transaction hides the records after its first one until it commits or aborts")
+        if deleted := self._reader.deleted_count:
+            count = summaries.format_count(deleted, "earlier record")
+            lines.append(f"retention or an admin client has deleted {count}; {RETENTION_REMEDY}")
         sizes = {name: sum(map(len, ranges.values())) for name, ranges in topics.items() if name != self._topic}
         others = [f"{name} ({size:,})" for name, size in sizes.items() if size]
         more = [f"and {len(others) - _TOPICS_SHOWN_MAX} more"] if len(others) > _TOPICS_SHOWN_MAX else []
@@ -134,7 +139,7 @@ def _matches_predicate(where: Callable[[Record], object], record: Record) -> boo
         if inspect.iscoroutine(result):
             result.close()
         raise InvalidTypeError("where= returned an awaitable, which is always true; pass a function that is not async")
-    return bool(result)
+    return is_met(result, "where=")
 
 
 def _catch_transient_error(attempt: Callable[[], object]) -> ChronikError | None:

@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
 from .._common.durations import Duration, duration
+from .._common.false_passes import warn_of_false_pass
 from .._common.suggestions import did_you_mean
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.checkpoint import Checkpoint
@@ -24,10 +25,10 @@ from .._kafka.protocol.messages import LATEST, READ_COMMITTED, READ_UNCOMMITTED
 from .._schemas.decoding import Decoder
 from .._schemas.encoding import EncodedColumn
 from .._schemas.registry import Registry
-from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, NotFoundError
+from ..errors import ClusterStateError, ClusterTimeoutError, InvalidTypeError, InvalidValueError, NotFoundError
 from ..record import DecodeFunction, Record, enable_decoding
 from ..schema import SchemaLike
-from . import options, serialization, summaries
+from . import misleading_results, options, serialization, summaries
 from .internal_client import CALL_SECONDS, WAIT_RESPONSE_SECONDS
 from .lasting_faults import LastingFaults
 from .record_waits import RecordWait
@@ -286,8 +287,8 @@ class Records:
         """Reads every record that was committed before the call.
 
         Reads are linearizable, even right after a failover. However, by default an open transaction hides all later
-        records of its partition, including acknowledged writes of other producers. An empty result therefore proves
-        that the topic has no committed records only if no transaction is open, or with ``"read_uncommitted"``.
+        records of its partition, including acknowledged writes of other producers. A :class:`ChronikWarning` reports
+        committed records that are hidden in this way.
 
         Args:
             topic: The topic. It is never created.
@@ -310,9 +311,15 @@ class Records:
         options.flag("missing_ok", missing_ok)
         with self._open_client() as brokers:
             reader = TopicReader(brokers, topic, level, _validate_partition(partition), checkpoint=self._checkpoint)
-            if not brokers.retry(reader.read) and not missing_ok:
-                raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
-            return enable_decoding(reader.all_records(), _decode_function(self._registry(), topic))
+            if not brokers.retry(reader.read):
+                if not missing_ok:
+                    raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
+                misleading_results.warn_of_misspelt_topic(brokers, topic)
+            records = reader.all_records()
+            misleading_results.warn_of_withheld_records(reader, topic)
+            if reader.deleted_count and not records and (advanced_ms := self._advanced_ms()):
+                misleading_results.warn_of_early_deletion(brokers, topic, advanced_ms)
+            return enable_decoding(records, _decode_function(self._registry(), topic))
 
     def wait_for_records(
         self,
@@ -413,6 +420,7 @@ class Records:
 
         Raises:
             NotFoundError: The group or the topic does not exist.
+            InvalidValueError: ``topic`` is required, because the group has neither members nor committed offsets.
 
         Example:
             assert cluster.lag("billing") == 0
@@ -421,11 +429,17 @@ class Records:
         if topic is not None:
             options.text("topic", topic)
         with self._open_client() as brokers:
-            state = _read_existing_group(brokers, group)
+            state = _read_existing_group(brokers, group) if topic else _read_group_with_topics(brokers, group)
             topics = topics_of(state) if topic is None else {topic}
             progress = brokers.retry(lambda: read_progress(brokers, state, topics))
             if topic is not None and not progress:
                 raise brokers.unknown_topic_error(topic)
+            if not progress:
+                warn_of_false_pass(
+                    f"lag({group!r}) is 0 because the group reads no topic that exists; its topics are "
+                    f"{sorted(topics)}; check their names, or create them"
+                )
+            misleading_results.warn_of_unread_records(brokers, state, progress)
         return sum(partition.lag for partition in progress.values())
 
     @functools.cached_property
@@ -435,6 +449,10 @@ class Records:
     def _lasting_faults(self) -> LastingFaults:
         """Returns the faults without a handle that this process knows of."""
         return LastingFaults()
+
+    def _advanced_ms(self) -> int:
+        """Returns how far ``advance()`` has moved the broker clock, as far as this process knows."""
+        return 0
 
     def _serialize(
         self, schema: SchemaLike | None, subject: str, argument: str, items: list[Any]
@@ -513,6 +531,20 @@ def _decode_function(registry: Registry | None, topic: str) -> DecodeFunction | 
 
 def _validate_partition(partition: int | None) -> int | None:
     return None if partition is None else options.integer("partition", partition, 0, _INT32_MAX)
+
+
+def _read_group_with_topics(brokers: Brokers, group: str) -> GroupState:
+    """Reads a group whose topics are known. Otherwise its lag would be a sum over no partitions."""
+    backoff = brokers.backoff()
+    # A classic group shows the subscriptions of its members only while it is stable.
+    while not topics_of(state := _read_existing_group(brokers, group)) and state.group.state != "Stable":
+        if not state.group.members:
+            raise InvalidValueError(
+                f"the topics of group {group!r} are unknown, because it has no members and has committed nothing; "
+                f"pass topic=, as in lag({group!r}, topic='orders')"
+            )
+        backoff.wait(ClusterTimeoutError(f"group {group!r} is rebalancing, so its topics are unknown; pass topic="))
+    return state
 
 
 def _read_existing_group(brokers: Brokers, group: str) -> GroupState:

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from .client_files import ClientFiles
     from .event_log import EventLog
 
+FAULT_CHECKS_MAX = 1024
 SEEDS_MAX = 20
 TIMELINE_HISTORIES_MAX = 4
 
@@ -52,6 +53,9 @@ class Runtime:
         had_faults: Whether :meth:`inject_fault` was called, as it also is for ``advance``, ``compact`` and similar
             calls, or an interception with ``drop_response`` was created. The pytest plugin does not reuse such a
             cluster: ``reset()`` restores neither the clock nor the links, and disconnected clients can return.
+        advanced_ms: How far ``advance`` has moved the broker clock.
+        fault_checks: For each recent interception of the current timeline, a function that returns a warning if it
+            never fired.
         steps: The marks and faults of the current timeline.
         lasting_faults: The faults without a handle that are in effect.
         interception_seeds: One line for the failure report per interception with a probability.
@@ -71,6 +75,10 @@ class Runtime:
         self.nodes: dict[int, _chronik.NodeInfo] = {}
         self.internal_password = ""
         self.had_faults = False
+        self.advanced_ms = 0
+        self.fault_checks: deque[Callable[[], str | None]] = deque(maxlen=FAULT_CHECKS_MAX)
+        self._earlier_stats: dict[int, dict[str, int]] = {}
+        self._earlier_logs: dict[int, tuple[int, str]] = {}
         self.steps = StepLog()
         self.lasting_faults = LastingFaults()
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
@@ -113,6 +121,8 @@ class Runtime:
         self.engine = engine = _chronik.Cluster.start(**self._options_with_internal_user()._asdict(), snapshot=snapshot)
         self._schema_registry_url = engine.schema_registry_url()
         self.had_faults = False
+        self.advanced_ms = 0
+        self._earlier_stats, self._earlier_logs = {}, {}
         self.nodes = {}
         self.refresh_nodes(engine)
         self._is_node_list_current = True
@@ -267,6 +277,29 @@ class Runtime:
         if release := self.options.config.get(KAFKA_VERSION):
             self.steps.add("mark", f"clients see Kafka {release}")
         self.history_logs.clear()
+        self.fault_checks.clear()
+
+    # Counters and logs.
+
+    def hide_earlier_activity(self) -> None:
+        """Makes the counters and logs start again, so that a cluster's next test cannot pass on those of the last."""
+        engine = self.running_engine()
+        for id in self.nodes:
+            # `connections_open` is a gauge.
+            self._earlier_stats[id] = engine.node_stats(id) | {"connections_open": 0}
+            self._earlier_logs.update((id, (line.at_ms, line.text)) for line in engine.node_logs(id)[-1:])
+
+    def node_stats(self, id: int) -> dict[str, int]:
+        """Returns the counters of a node of the running cluster."""
+        earlier = self._earlier_stats.get(id, {})
+        return {name: count - earlier.get(name, 0) for name, count in self.running_engine().node_stats(id).items()}
+
+    def node_logs(self, id: int) -> list[_chronik.LogRecord]:
+        """Returns the most recent log lines of a node, oldest first."""
+        lines = self.latest_engine().node_logs(id)
+        last_hidden = self._earlier_logs.get(id)
+        hidden = [number for number, line in enumerate(lines, start=1) if (line.at_ms, line.text) == last_hidden]
+        return lines[max(hidden, default=0) :]
 
     # Credentials.
 

@@ -164,8 +164,8 @@ def _describe_group(brokers: Brokers, name: str) -> list[str]:
     ]
     absent = sorted(topics_of(state) - {topic for topic, _ in progress})
     lines = [*(f"topic {topic!r} does not exist" for topic in absent), *lines]
-    total = sum(partition.lag for partition in progress.values())
-    title = f"{printable(name)}: {state.group.state}, {format_count(len(state.group.members), 'member')}, lag {total:,}"
+    total = f"{sum(partition.lag for partition in progress.values()):,}" if progress else "unknown"
+    title = f"{printable(name)}: {state.group.state}, {format_count(len(state.group.members), 'member')}, lag {total}"
     return [title, *(f"  {line}" for line in _truncate_lines(lines, PARTITIONS_MAX, "other partition"))]
 
 

@@ -8,18 +8,25 @@ exit of the process.
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import os
 from collections import OrderedDict, deque
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
+from weakref import WeakKeyDictionary
 
 from .._cluster import initial_topics, launch
 from .._cluster.base import runtime_of
-from .._cluster.members import describe_group_members
+from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
+from .._cluster.members import describe_members, groups_with_members
+from .._cluster.records import Records, connect_function
 from .._cluster.settings import LISTENER_SETTINGS
+from .._kafka.connection.groups import Group
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
 from ..errors import AddressError, ChronikError, ClusterTimeoutError
+from .other_clusters import OtherCluster
 
 if TYPE_CHECKING:
     from .external import ExternalCluster
@@ -47,6 +54,8 @@ class Pool:
     def __init__(self) -> None:
         self._idle: OrderedDict[str, Cluster] = OrderedDict()
         self._quarantined: deque[Cluster] = deque()
+        # The test that last used each idle or quarantined cluster, and the groups that it left running.
+        self._left_by: WeakKeyDictionary[Cluster, tuple[str, list[Group]]] = WeakKeyDictionary()
         self.leaked_members: deque[str] = deque(maxlen=LEAKED_MEMBERS_MAX)
         """One line per consumer group member that outlived its test, with the ID of that test."""
 
@@ -56,8 +65,26 @@ class Pool:
         # In the child of a fork, the idle clusters belong to the parent.
         if idle is None or not runtime_of(idle).is_in_own_process:
             return start(**options)
+        # A client that has cached the address may have written to the cluster since its reset.
+        if runtime_of(idle).running_engine().client_ids() and idle.stats()["records_appended"]:
+            self._quarantine(idle)
+            return start(**options)
         runtime_of(idle).begin_timeline()
         return idle
+
+    def other_clusters(self, *, has_variables: bool) -> list[OtherCluster]:
+        """Returns the clusters of earlier tests. ``has_variables`` is whether the next test's marker has ``env=``."""
+        remedy = (
+            "create the application's clients and settings again in each test, or let it outlive the tests with "
+            "chronik_env and chronik_scoped_cluster"
+        )
+        others = []
+        for cluster in (*self._idle.values(), *self._quarantined):
+            test, groups = self._left_by[cluster]
+            # Without `env=`, a consumer that was left running is no sign of an application that the test relies on.
+            readers = functools.partial(_still_connected, cluster, groups if has_variables else [])
+            others.append(OtherCluster(cluster, f"the cluster that {test} left behind", remedy, readers))
+        return others
 
     def release(self, cluster: Cluster, options: Mapping[str, Any], test: str) -> None:
         """Takes a cluster back after a test.
@@ -67,8 +94,9 @@ class Pool:
         if not cluster.is_running:
             return
         has_clients = _has_clients(cluster)
-        if has_clients:
-            self.leaked_members += [f"{test}: {member}" for member in describe_group_members(cluster)]
+        groups = groups_with_members(cluster) if has_clients else []
+        self.leaked_members += [f"{test}: {member}" for member in describe_members(groups)]
+        self._left_by[cluster] = test, groups
         if options.get("data_dir") is not None:
             _delete_topics(cluster)
         if _has_fixed_resources(cluster):
@@ -90,6 +118,7 @@ class Pool:
             stop_unless_in_use(self._quarantined.pop())
 
     def _reset_for_reuse(self, cluster: Cluster, key: str) -> None:
+        runtime_of(cluster).hide_earlier_activity()
         try:
             cluster.reset()
         except ChronikError:
@@ -171,6 +200,27 @@ def create_missing_topics(cluster: Cluster | ExternalCluster, topics: object) ->
         initial_topics.create([topic for topic in requested if topic.name not in existing], cluster.create_topic)
 
 
+def describe_differing_topics(cluster: Records, topics: object) -> list[str]:
+    """Returns a warning for each of ``topics=`` that already existed with other partitions or settings."""
+    texts = []
+    with (
+        contextlib.suppress(ChronikError),
+        contextlib.closing(connect_function(cluster)(WAIT_RESPONSE_SECONDS)) as brokers,
+    ):
+        for topic in initial_topics.validate(topics):
+            config = brokers.topic_config(topic.name) if topic.config else {}
+            lacking = [f"{name}={value}" for name, value in topic.config.items() if config.get(name) != value]
+            # One partition is also the default of a topic that is only named.
+            if topic.partitions > 1 and len(brokers.partitions(topic.name)) != topic.partitions:
+                lacking.append(f"{topic.partitions} partitions")
+            if lacking:
+                texts.append(
+                    f"topic {topic.name!r} already exists in the session cluster, without the marker's "
+                    f"{', '.join(lacking)}; use another name, or the same options in all tests"
+                )
+    return texts
+
+
 def _pool_key(options: Mapping[str, Any]) -> str:
     return repr(sorted(options.items()))
 
@@ -182,6 +232,10 @@ def _has_clients(cluster: Cluster) -> bool:
     except ClusterTimeoutError:
         return True
     return False
+
+
+def _still_connected(cluster: Cluster, groups: list[Group]) -> list[Group]:
+    return groups if groups and cluster.stats()["connections_open"] else []
 
 
 def _delete_topics(cluster: Cluster) -> None:

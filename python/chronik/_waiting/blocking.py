@@ -5,10 +5,12 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
+from types import BuiltinFunctionType, FunctionType, MethodType
 from typing import TypeAlias
 
 from .._common import clock
 from .._common.durations import Duration, duration
+from .._common.false_passes import warn_of_false_pass
 from ..errors import ClusterTimeoutError, InvalidTypeError
 from .event_loops import describe_blocked_loop
 from .predicates import RequireAwait
@@ -17,6 +19,8 @@ from .predicates import RequireAwait
 _PAUSE_FIRST_SECONDS = 0.0005
 _PAUSE_MAX_SECONDS = 0.02
 _USE_ASYNC_CLUSTER = "pass a synchronous function, or pass an async function to AsyncCluster.wait_for"
+# What a predicate returns by mistake, as in `lambda: future.done` or `lambda: filter(is_paid, orders)`.
+_ALWAYS_TRUE = (FunctionType, MethodType, BuiltinFunctionType, filter, map)
 
 Condition: TypeAlias = tuple[Callable[[], object], Duration, str]
 """The arguments of ``wait_for``: the predicate, the timeout, and a description of what is awaited."""
@@ -40,10 +44,17 @@ def validate_wait_arguments(predicate: object, timeout: Duration) -> float:
     return duration("timeout", timeout, -math.inf)
 
 
-def is_met(outcome: object) -> bool:
+def is_met(outcome: object, argument: str = "predicate") -> bool:
     """Returns the truth value of a predicate's result. Generators are rejected, because they are always true."""
     if isinstance(outcome, (Generator, AsyncGenerator)):
-        raise InvalidTypeError("predicate returned a generator, which is always true; return a bool, as any(...) does")
+        raise InvalidTypeError(
+            f"{argument} returned a generator, which is always true; return a bool, as any(...) does"
+        )
+    if isinstance(outcome, _ALWAYS_TRUE):
+        kind = type(outcome).__name__
+        warn_of_false_pass(
+            f"{argument} returned a {kind} object, which is always true; call or consume it, and return a bool"
+        )
     return bool(outcome)
 
 

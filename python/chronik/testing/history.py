@@ -9,6 +9,7 @@ from typing import Any
 
 from .. import _chronik
 from .._cluster.event_log import EventLog
+from .._common.false_passes import warn_of_false_pass
 from ..errors import HistoryError
 from ..verdict import Verdict
 from ._wrapped import wrap
@@ -107,6 +108,11 @@ class History(Recorder):
         """
         result = _chronik.check_history(self._log.text().encode())
         verdict = Verdict(result.events, result.anomalies, result.report)
+        if not verdict.events:
+            warn_of_false_pass(
+                "the history is empty, so check() has verified nothing; enter its with block, or send the requests "
+                "through the client that wrap() returns"
+            )
         if raise_on_anomaly and not verdict:
             raise HistoryError(verdict.text, verdict)
         return verdict

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from .._cluster import lifetime
 from .._common import clock
 from .._common.durations import Duration
+from .._common.false_passes import warn_of_false_pass
 from .._waiting.blocking import Condition, wait_for
 from ..errors import ClusterTimeoutError, HistoryError, InvalidValueError
 from ._readers import Reader, run_final_reads
@@ -215,6 +216,8 @@ class Conditions:
     def reads(self, more: int, nodes: Iterable[Node | int] | None, timeout: Duration) -> Condition:
         """Returns the condition that each node has served more reads."""
         ids = self._node_ids if nodes is None else [_node_id(node) for node in nodes]
+        if not ids:
+            warn_of_false_pass("wait_for_reads() returns immediately, because nodes is empty; pass at least one node")
         goals = {node: self._recording.reads(node) + more for node in ids}
 
         def are_served() -> bool:

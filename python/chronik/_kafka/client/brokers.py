@@ -24,6 +24,7 @@ BrokerConnection = NegotiatedConnection | InProcessConnection
 
 # A Metadata response has an error code but no error message.
 _TOPIC_NAME_RULE = "expected 1 to 249 ASCII letters, digits, '.', '_' or '-', and not '.' or '..' alone"
+_TOPIC_RESOURCE = 2
 
 
 class Brokers:
@@ -190,6 +191,13 @@ class Brokers:
     def topic_names(self) -> list[str]:
         """Returns the sorted names of all topics except the internal ones."""
         return sorted(topic["name"] for topic in self.retry(self.metadata)["topics"] if not topic["is_internal"])
+
+    def topic_config(self, topic: str) -> dict[str, str | None]:
+        """Returns the effective settings of a topic. Makes a single attempt."""
+        resource = {"resource_type": _TOPIC_RESOURCE, "resource_name": topic, "configuration_keys": None}
+        (result,) = self.request_any("DescribeConfigs", resources=[resource])["results"]
+        raise_for_error(result["error_code"], f"reading the settings of topic {topic!r}")
+        return {config["name"]: config["value"] for config in result["configs"]}
 
     def unknown_topic_error(self, topic: str, remedy: str | None = None) -> NotFoundError:
         """Returns the error for a topic that does not exist. It suggests a similar name, or else a remedy."""

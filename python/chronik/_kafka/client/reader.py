@@ -12,6 +12,7 @@ from .brokers import Brokers, require_partitions
 from .checkpoint import Checkpoint
 from .fetcher import NO_END, Cursor, Fetcher
 from .offsets import try_list_offsets
+from .transactions import committed_ranges
 
 
 class TopicReader(Fetcher):
@@ -40,8 +41,24 @@ class TopicReader(Fetcher):
         # The records read so far, by partition. A list only grows; if the log is truncated or the topic recreated, a
         # new list replaces it.
         self.records: dict[int, list[Record]] = {}
-        # Whether the last read saw a last stable offset below the high watermark.
-        self.has_open_transaction = False
+        # How many offsets were skipped because their records had been deleted.
+        self.deleted_count = 0
+        # The offsets from the last stable offset to the high watermark, in partitions where the last read saw any.
+        self._unstable: dict[int, range] = {}
+
+    @property
+    def has_open_transaction(self) -> bool:
+        """Whether the last read saw a last stable offset below the high watermark."""
+        return bool(self._unstable)
+
+    def count_withheld(self) -> int:
+        """Returns how many committed records the last read left out because they follow an open transaction."""
+        count = 0
+        excluded = self._checkpoint.of_topic(self._topic, self._topic_id or "").excluded
+        for number, unstable in self._unstable.items() if self._isolation == READ_COMMITTED else ():
+            ranges = committed_ranges(self._brokers, self._leader(number), (self._topic, number), unstable)
+            count += sum(len(offsets) for offsets in ranges if offsets.start not in excluded.get(number, ()))
+        return count
 
     def all_records(self) -> list[Record]:
         """Returns the records read so far, ordered by partition and offset."""
@@ -52,8 +69,8 @@ class TopicReader(Fetcher):
         topic = self._brokers.find_topic(self._topic)
         topic_id = None if topic is None else topic.get("topic_id", "")
         if self._topic_id not in (None, topic_id):
-            self.cursors, self.records = {}, {}
-        self._topic_id, self._leaders, self.has_open_transaction = topic_id, {}, False
+            self.cursors, self.records, self.deleted_count = {}, {}, 0
+        self._topic_id, self._leaders, self._unstable = topic_id, {}, {}
         if topic is None:
             return False
         if self._partition is not None:
@@ -123,7 +140,8 @@ class TopicReader(Fetcher):
         partition_id = result["partition_index"]
         cursor = self.cursors[partition_id]
         reported = result["last_stable_offset" if self._isolation == READ_COMMITTED else "high_watermark"]
-        self.has_open_transaction |= result["last_stable_offset"] < result["high_watermark"]
+        if unstable := range(result["last_stable_offset"], result["high_watermark"]):
+            self._unstable.setdefault(partition_id, unstable)
         # The first reported end offset is kept, so that a busy producer cannot prolong the read.
         cursor.end = end = self._ends.setdefault(partition_id, reported)
         if is_exhausted and cursor.offset < end:
@@ -141,6 +159,8 @@ class TopicReader(Fetcher):
         if start < cursor.offset:
             # The log was truncated, for example by restoring a snapshot.
             self.records[partition_id] = []
+        else:
+            self.deleted_count += start - cursor.offset
         cursor.offset = start
 
     def _handle_error(self, partition_id: int, error: ChronikError) -> None:

@@ -1,0 +1,193 @@
+"""Calls that could let a wrong test pass warn or raise, and stay silent in the correct tests that resemble them."""
+
+from __future__ import annotations
+
+import datetime
+from contextlib import AbstractContextManager, closing
+
+import pytest
+from confluent_kafka import Consumer, TopicPartition
+
+import chronik
+from chronik._cluster.members import client_requests
+from chronik._plugin.data_report import DataReport
+from chronik.testing import Connection, History
+from tests.support.applications import SECONDS, member, open_transaction
+
+pytestmark = [
+    pytest.mark.filterwarnings("error::chronik.ChronikWarning"),
+    pytest.mark.chronik(nodes=1, topics=["orders"]),
+]
+OLD_DATE = datetime.datetime(2024, 1, 1, tzinfo=datetime.timezone.utc)
+
+
+def warns(pattern: str) -> AbstractContextManager[pytest.WarningsRecorder]:
+    return pytest.warns(chronik.ChronikWarning, match=f"^possible false pass: .*{pattern}")
+
+
+def commit(cluster: chronik.Cluster, offset: int) -> None:
+    with closing(Consumer(cluster.client_config() | {"group.id": "billing"})) as consumer:
+        consumer.commit(offsets=[TopicPartition("orders", 0, offset)], asynchronous=False)
+
+
+# Records.
+
+
+def test_only_committed_records_behind_an_open_transaction_warn(chronik_cluster):
+    servers = chronik_cluster.bootstrap_servers
+    slow = open_transaction(servers, "slow", "orders", "open")
+    open_transaction(servers, "aborted", "orders", "aborted").abort_transaction(SECONDS)
+    chronik_cluster.wait_for(lambda: chronik_cluster.end_offsets("orders") == {0: 3}, SECONDS)
+    assert chronik_cluster.records("orders") == []
+    chronik_cluster.produce("orders", "plain")
+    open_transaction(servers, "quick", "orders", "committed").commit_transaction(SECONDS)
+    chronik_cluster.wait_for(lambda: chronik_cluster.end_offsets("orders") == {0: 6}, SECONDS)
+    with warns("omits 2 committed records behind an open transaction") as caught:
+        assert chronik_cluster.records("orders") == []
+    assert caught[0].filename == __file__
+    assert len(chronik_cluster.records("orders", isolation="read_uncommitted")) == 4
+    with chronik_cluster.scope() as scoped:
+        assert scoped.records("orders") == []
+    slow.abort_transaction(SECONDS)
+
+
+def test_records_that_retention_deletes_for_their_old_date_are_explained(chronik_cluster):
+    chronik_cluster.produce("orders", "old", timestamp=OLD_DATE)
+    chronik_cluster.advance(1)
+    with pytest.raises(TimeoutError, match=r"retention or an admin client has deleted 1 earlier record.*retention\.ms"):
+        chronik_cluster.wait_for_records("orders", timeout=0)
+    with warns("is empty because its records were deleted"):
+        assert chronik_cluster.records("orders") == []
+
+
+def test_records_that_expire_after_their_retention_do_not_warn(chronik_cluster):
+    chronik_cluster.produce("orders", "new")
+    chronik_cluster.advance(datetime.timedelta(days=8))
+    assert chronik_cluster.records("orders") == []
+
+
+def test_a_missing_topic_warns_if_only_its_spelling_differs(chronik_cluster):
+    assert chronik_cluster.records("orders.dlq", missing_ok=True) == []
+    chronik_cluster.produce("orders-DLQ", "dead")
+    with warns("does not exist, but 'orders-DLQ' does"):
+        chronik_cluster.records("orders.dlq", missing_ok=True)
+
+
+def test_predicates_that_are_always_true_are_reported(chronik_cluster):
+    chronik_cluster.produce("orders", "a")
+    with pytest.raises(chronik.InvalidTypeError, match="where= returned a generator"):
+        chronik_cluster.wait_for_records("orders", where=lambda record: (name for name, _ in record.headers))
+    with warns("where= returned a method object"):
+        chronik_cluster.wait_for_records("orders", where=lambda record: record.json)
+    with warns("predicate returned a filter object"):
+        chronik_cluster.wait_for(lambda: filter(None, []))
+
+
+# Groups.
+
+
+def test_the_lag_of_a_group_that_left_without_a_commit_needs_a_topic(chronik_cluster):
+    chronik_cluster.produce("orders", "a")
+    with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "orders") as consumer:
+        chronik_cluster.wait_for(lambda: consumer.records, SECONDS)
+        assert chronik_cluster.lag("billing") == 1
+    chronik_cluster.wait_for(lambda: "0 members" in DataReport(chronik_cluster).groups()[0], SECONDS)
+    with pytest.raises(chronik.InvalidValueError, match="pass topic="):
+        chronik_cluster.lag("billing")
+    assert chronik_cluster.lag("billing", "orders") == 1
+    assert DataReport(chronik_cluster).groups() == ["billing: Empty, 0 members, lag unknown"]
+
+
+def test_the_lag_in_topics_that_do_not_exist_warns(chronik_cluster):
+    settings = {"group.id": "billing", "group.protocol": "consumer"}
+    with closing(Consumer(chronik_cluster.client_config() | settings)) as consumer:
+        consumer.subscribe(["ordres"])
+        chronik_cluster.wait_for(lambda: consumer.poll(0.01) or consumer.memberid(), SECONDS)
+        chronik_cluster.wait_for(lambda: "1 member" in "".join(DataReport(chronik_cluster).groups()), SECONDS)
+        with warns(r"reads no topic that exists; its topics are \['ordres'\]"):
+            assert chronik_cluster.lag("billing") == 0
+
+
+def test_waiting_for_an_unknown_group_in_an_empty_topic_warns(chronik_cluster):
+    with warns("group 'biling' does not exist"):
+        chronik_cluster.wait_for_group("biling", "orders")
+
+
+@pytest.mark.parametrize("call", ["lag", "wait_for_group"])
+def test_a_commit_beyond_the_end_warns(chronik_cluster, call):
+    chronik_cluster.produce("orders", "a")
+    commit(chronik_cluster, 1)
+    getattr(chronik_cluster, call)("billing")
+    commit(chronik_cluster, 2)
+    with warns("committed offset 2 of orders/0, which ends at 1"):
+        getattr(chronik_cluster, call)("billing")
+
+
+def test_records_that_are_deleted_before_the_group_reads_them_warn(chronik_cluster):
+    commit(chronik_cluster, 0)
+    chronik_cluster.produce("orders", "old", timestamp=OLD_DATE)
+    chronik_cluster.advance(1)
+    with warns("no lag in orders/0 only because records were deleted"):
+        chronik_cluster.wait_for_group("billing")
+
+
+@pytest.mark.parametrize("call", ["restore", "reset"])
+def test_moving_offsets_back_under_a_running_group_warns_first(chronik_cluster, call):
+    arguments = [chronik_cluster.snapshot()] if call == "restore" else []
+    with Connection(chronik_cluster.bootstrap_servers) as producer:
+        producer.produce("orders", [b"a"])
+        getattr(chronik_cluster, call)(*arguments)
+    with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "orders"):
+        chronik_cluster.wait_for_members("billing")
+        chronik_cluster.produce("orders", "b")
+        with pytest.raises(chronik.ChronikWarning, match=rf"{call}\(\) .* of group 'billing'.*scope\(\)"):
+            getattr(chronik_cluster, call)(*arguments)
+        assert len(chronik_cluster.records("orders")) == 1
+
+
+def test_moving_offsets_back_under_a_consumer_without_a_group_warns(chronik_cluster):
+    settings = {"group.id": "unused", "client.id": "reader", "fetch.wait.max.ms": 30_000}
+    with closing(Consumer(chronik_cluster.client_config() | settings)) as consumer:
+        consumer.assign([TopicPartition("orders", 0, 0)])
+        chronik_cluster.wait_for(lambda: any(sent["api"] == "Fetch" for sent in client_requests(chronik_cluster)), 30)
+        with pytest.raises(chronik.ChronikWarning, match="running consumers of client 'reader'"):
+            chronik_cluster.reset()
+
+
+# Faults and histories.
+
+
+def test_a_fault_that_never_fired_warns_once(chronik_cluster):
+    with (
+        warns('never fired, because it intercepted no Produce requests to topic "ordres"'),
+        chronik_cluster.intercept(api="Produce", topic="ordres", error="NOT_ENOUGH_REPLICAS") as fault,
+    ):
+        pass
+    fault.remove()
+    with warns("no client with client_id='shop' has connected"):
+        chronik_cluster.intercept(client_id="shop", delay=1).remove()
+    with warns("never fired"), chronik_cluster.scope() as scoped:
+        scoped.unreachable()
+    with warns(r"disconnect\(\) had no effect"):
+        chronik_cluster.disconnect()
+
+
+def test_faults_that_fired_or_were_checked_do_not_warn(chronik_cluster):
+    with Connection(chronik_cluster.bootstrap_servers) as connection:
+        with chronik_cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS"):
+            connection.produce("orders", [b"a"])
+        with chronik_cluster.unreachable():
+            pass
+    with chronik_cluster.intercept(api="Produce"):
+        pass
+    with chronik_cluster.intercept(api="Produce", drop_response=True) as unused:
+        assert unused.count == 0
+    with pytest.raises(ZeroDivisionError), chronik_cluster.intercept(delay=1):
+        _ = 1 / 0
+
+
+def test_checks_of_a_history_that_verify_nothing_warn(chronik_cluster):
+    with warns("the history is empty"):
+        History().check()
+    with warns("nodes is empty"):
+        chronik_cluster.history().wait_for_reads(1, chronik_cluster.followers("history"))
