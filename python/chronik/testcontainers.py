@@ -15,6 +15,7 @@ import os
 import re
 import warnings
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 from types import TracebackType
@@ -22,7 +23,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from urllib.parse import urlsplit
 
 from ._cluster import options
-from ._cluster.settings import LISTENER_SETTINGS, setting_name
+from ._cluster.container_files import ContainerFiles
+from ._cluster.settings import LISTENER_SETTINGS, PROTOCOL_MAP, fits_security_option, listener_protocol, setting_name
 from ._kafka.protocol.security import PROTOCOLS
 from .cluster import Cluster
 from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValueError, NotFoundError
@@ -30,7 +32,7 @@ from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValu
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-__all__ = ["KafkaContainer", "RedpandaContainer"]
+__all__ = ["KafkaContainer", "RedpandaContainer", "kafka_config"]
 
 # pytest shows the arguments of frames that are not hidden, and variables may contain passwords.
 __tracebackhide__ = True
@@ -44,6 +46,42 @@ _DEFAULT_ENV = {
 # Keeps running clusters from being garbage-collected. Like a container, a cluster must run until it is stopped, even if
 # the test keeps only its address.
 _running: set[Cluster] = set()
+_NEEDS_DOCKER = (
+    "needs a Docker container; to pause or restart the broker, "
+    "call freeze(), thaw(), kill() or restart() on container.cluster.nodes[0]"
+)
+
+
+@dataclass
+class _KafkaConfig:
+    """The options of ``testcontainers.kafka``. ``limit_broker_to_first_host`` concerns Docker, and has no effect."""
+
+    limit_broker_to_first_host: bool = False
+
+
+kafka_config = _KafkaConfig()
+
+
+class _WrappedContainer:
+    """The part of Docker's container object that the wait strategies of testcontainers use."""
+
+    def __init__(self, container: KafkaContainer) -> None:
+        self._container = container
+
+    @property
+    def status(self) -> str:
+        return self._container.status
+
+    def reload(self) -> None:
+        pass
+
+    def logs(self, **options: object) -> bytes:
+        return self._container.get_logs()[0]
+
+    def __getattr__(self, name: str) -> NoReturn:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        raise ClusterStateError(f"get_wrapped_container().{name} {_NEEDS_DOCKER}")
 
 
 class KafkaContainer:
@@ -57,9 +95,10 @@ class KafkaContainer:
         port: The container port to pass to :meth:`get_exposed_port` and :meth:`with_bind_ports`.
         wait_strategy_check_string: Ignored; :meth:`start` returns when the broker is ready.
         listener_name: The listener's name in ``KAFKA_LISTENER_NAME_*`` variables.
-        security_protocol: ``"PLAINTEXT"``, ``"SSL"``, ``"SASL_PLAINTEXT"`` or ``"SASL_SSL"``.
+        security_protocol: ``"PLAINTEXT"``, ``"SSL"``, ``"SASL_PLAINTEXT"`` or ``"SASL_SSL"``. The listener's entry in
+            ``KAFKA_LISTENER_SECURITY_PROTOCOL_MAP`` takes precedence.
         env: Variables, as for :meth:`with_env`.
-        **kwargs: Docker options, which are ignored.
+        **kwargs: Docker options. All but ``name``, ``volumes`` and ``transferables`` are ignored.
 
     Raises:
         InvalidValueError: ``security_protocol`` is unknown.
@@ -85,11 +124,17 @@ class KafkaContainer:
         self.port = kwargs.get("port_to_expose", port)
         self.listener_name = listener_name
         self.security_protocol = options.choice("security_protocol", security_protocol, PROTOCOLS)
+        self.security_protocol_map = ""
         self.kraft_enabled = False
         self.env: dict[str, options.ConfigValue] = {**_DEFAULT_ENV, **(env or {})}
         self.ports: dict[int, int | None] = {self.port: None}
         self._name: str | None = kwargs.get("name")
         self._cluster: Cluster | None = None
+        self._files = ContainerFiles()
+        for volume in kwargs.get("volumes") or ():
+            self.with_volume_mapping(*volume)
+        for transferable in kwargs.get("transferables") or ():
+            self.with_copy_into_container(*transferable)
 
     def with_env(self, key: str, value: options.ConfigValue) -> Self:
         """Sets a variable, such as ``KAFKA_NUM_PARTITIONS``. :meth:`start` warns about those that have no effect."""
@@ -154,8 +199,25 @@ class KafkaContainer:
         return self._warn("with_network_aliases", "the broker is reachable at get_bootstrap_server() only")
 
     def with_volume_mapping(self, host: str | os.PathLike[str], container: str, mode: str = "ro") -> Self:
-        """Warns that there is no container file system."""
-        return self._warn("with_volume_mapping", "the broker reads files on the host, so use host paths in settings")
+        """Lets variables name the files of ``host``, such as key stores and JAAS files, by their container paths."""
+        self._files.add(Path(host), container)
+        if mode != "ro":
+            text = f"with_volume_mapping(): mode={mode!r} has no effect in chronik; the broker keeps its data in memory"
+            warnings.warn(text, ChronikWarning, stacklevel=2)
+        return self
+
+    def with_copy_into_container(
+        self, transferable: bytes | os.PathLike[str], destination_in_container: str, mode: int = 0o644
+    ) -> Self:
+        """Like :meth:`with_volume_mapping`, for bytes or a file. A directory appears inside the destination."""
+        source = transferable if isinstance(transferable, bytes) else Path(transferable)
+        inside = f"/{source.name}" if isinstance(source, Path) and source.is_dir() else ""
+        self._files.add(source, destination_in_container + inside)
+        return self
+
+    def with_tmpfs_mount(self, container_path: str, size: str | None = None) -> Self:
+        """Changes nothing, because the broker keeps its data in memory."""
+        return self
 
     def with_command(self, command: str | Sequence[str]) -> Self:
         """Warns that no command is run."""
@@ -175,12 +237,13 @@ class KafkaContainer:
         if self.status == "running":
             raise ClusterStateError("the container is already running; call stop() first")
         port = self.ports.get(self.port) or 0
-        security = None if self.security_protocol == "PLAINTEXT" else self.security_protocol
-        given: dict[str, Any] = {"ports": [port], "config": self._config(), "name": self._name, "security": security}
         try:
+            given: dict[str, Any] = {"ports": [port], "name": self._name, **self._security_and_config()}
             self._cluster = Cluster(1, **given, schema_registry=self._schema_registry_option()).start()
-        except AddressError as error:
-            if not (bound := " or ".join(str(host_port) for host_port in self.ports.values() if host_port)):
+        except BaseException as error:
+            self._files.remove_copies()
+            bound = " or ".join(str(host_port) for host_port in self.ports.values() if host_port)
+            if not (bound and isinstance(error, AddressError)):
                 raise
             raise AddressError(f"cannot listen on port {bound}; pass a free port to with_bind_ports()") from error
         _running.difference_update([cluster for cluster in list(_running) if not cluster.is_running])
@@ -192,6 +255,7 @@ class KafkaContainer:
         if self._cluster is not None:
             _running.discard(self._cluster)
             self._cluster.stop()
+        self._files.remove_copies()
 
     def __enter__(self) -> Self:
         return self.start()
@@ -223,7 +287,7 @@ class KafkaContainer:
         """Does nothing, because :attr:`status` is always current."""
 
     def get_bootstrap_server(self) -> str:
-        """Returns the broker's address as ``host:port``."""
+        """Returns the broker's address as ``host:port``. With TLS, the host is ``localhost``."""
         return self.cluster.bootstrap_servers
 
     def get_container_host_ip(self) -> str:
@@ -241,8 +305,11 @@ class KafkaContainer:
         return self.cluster.nodes[0].port
 
     def get_logs(self) -> tuple[bytes, bytes]:
-        """Returns the broker's most recent log lines as standard output, and an empty standard error."""
-        lines = (line for lines in self.cluster.logs().values() for line in lines)
+        """Returns the broker's most recent log lines as standard output, and an empty standard error.
+
+        The output begins with the lines by which the original reports its start, so that ``wait_for_logs`` returns.
+        """
+        lines = [*self._started_lines(), *(line for lines in self.cluster.logs().values() for line in lines)]
         return "".join(f"{line}\n" for line in lines).encode(), b""
 
     def exec(self, command: object) -> NoReturn:
@@ -251,22 +318,24 @@ class KafkaContainer:
             "exec() needs a Docker container; use the methods of container.cluster, such as create_topic()"
         )
 
-    def get_wrapped_container(self) -> NoReturn:
-        """Raises ClusterStateError, because there is no Docker container."""
-        raise ClusterStateError(
-            "get_wrapped_container() needs a Docker container; to pause or restart the broker, "
-            "call freeze(), thaw(), kill() or restart() on container.cluster.nodes[0]"
-        )
+    def get_wrapped_container(self) -> Any:
+        """Returns an object with ``status``, ``reload`` and ``logs``. Other members raise ClusterStateError."""
+        return _WrappedContainer(self)
+
+    def _started_lines(self) -> list[str]:
+        id = min(self.cluster.logs())
+        return [f"INFO [KafkaServer id={id}] started", f"INFO [KafkaRaftServer nodeId={id}] Kafka Server started"]
 
     def _schema_registry_option(self) -> bool | int:
         return False
 
-    def _config(self) -> dict[str, options.ConfigValue]:
+    def _security_and_config(self) -> dict[str, object]:
         config = {}
+        listener, protocol = self._listener()
         # chronik names its default listener after the security protocol.
-        given_prefix = f"listener.name.{self.listener_name.lower()}."
-        own_prefix = f"listener.name.{self.security_protocol.lower()}."
-        for variable, value in self.env.items():
+        given_prefix = f"listener.name.{listener.lower()}."
+        own_prefix = f"listener.name.{protocol.lower()}."
+        for variable, value in self._files.translate(self.env, listener).items():
             name = setting_name(variable)
             if name in LISTENER_SETTINGS:
                 text = f"{variable} has no effect; the broker has one listener, at get_bootstrap_server()"
@@ -276,9 +345,24 @@ class KafkaContainer:
             elif name.startswith(("listener.name.broker.", "listener.name.controller.")):
                 text = f"{variable} has no effect; the broker has no listener for other brokers or controllers"
                 warnings.warn(text, ChronikWarning, stacklevel=3)
-            elif name != "listener.security.protocol.map":
+            elif name != PROTOCOL_MAP:
                 config[variable] = value
-        return config
+        if protocol == "PLAINTEXT":
+            return {"config": config}
+        config["KAFKA_ADVERTISED_LISTENERS"] = f"{protocol}://{'localhost' if protocol.endswith('SSL') else ''}:0"
+        if protocol != self.security_protocol or not fits_security_option(config, protocol, protocol):
+            return {"config": config}
+        defaults = {"ssl.client.auth": _default_client_auth(config)} if protocol == "SSL" else {}
+        return {"security": protocol, "config": defaults | config}
+
+    def _listener(self) -> tuple[str, str]:
+        """Returns the name and the security protocol of the listener on the Kafka port."""
+        given = {setting_name(variable): str(value) for variable, value in self.env.items()}
+        declared = re.search(rf"([\w-]+)://[^,]*:{self.port}\b", given.get("listeners", ""))
+        name = self.listener_name if declared is None else declared[1]
+        # A later entry takes precedence. A name such as SSL stands for its protocol unless it is mapped.
+        default = f"{name}:{self.security_protocol}" if self.security_protocol != "PLAINTEXT" else ""
+        return name, listener_protocol(name, f"{default},{self.security_protocol_map},{given.get(PROTOCOL_MAP, '')}")
 
     def _warn(self, method: str, reason: str) -> Self:
         text = f"{type(self).__name__}.{method}() has no effect in chronik: {reason}"
@@ -329,6 +413,21 @@ class RedpandaContainer(KafkaContainer):
 
     def _schema_registry_option(self) -> bool | int:
         return self.ports.get(self.schema_registry_port) or True
+
+    def _started_lines(self) -> list[str]:
+        return ["INFO Started Kafka API server", "INFO Successfully started Redpanda!"]
+
+
+def _default_client_auth(config: Mapping[str, object]) -> str:
+    """Returns the default of ``ssl.client.auth`` for ``security_protocol="SSL"``.
+
+    Generated certificates are required, as with ``Cluster(security="SSL")``. A suite with its own key store was written
+    for Kafka, which requires none.
+    """
+    names = " ".join(map(setting_name, config))
+    if not re.search(r"ssl\.keystore\.(location|key)", names):
+        return "required"
+    return "requested" if re.search(r"ssl\.truststore\.(location|certificates)", names) else "none"
 
 
 def _port_number(port: int | str) -> int:

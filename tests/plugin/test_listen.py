@@ -165,3 +165,40 @@ def test_session_options_cannot_change_a_cluster_that_is_already_running(pyteste
     result = pytester.runpytest_subprocess("--chronik-listen", "auto")
     result.assert_outcomes(errors=1)
     result.stdout.fnmatch_lines(["*chronik_session_options sets nodes, but chronik_listen*"])
+
+
+def test_the_fixtures_have_the_security_of_a_compose_section_but_not_its_single_replicas(pytester):
+    (port,) = free_ports(1)
+    pytester.makeini(
+        f"""
+        [pytest]
+        chronik_listen = {port}
+        chronik_config =
+            KAFKA_ADVERTISED_LISTENERS=INSIDE://kafka:29092,HOST://localhost:{port}
+            KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=INSIDE:SASL_SSL,HOST:SASL_PLAINTEXT
+            KAFKA_LISTENER_NAME_INSIDE_SASL_ENABLED_MECHANISMS=PLAIN
+            KAFKA_LISTENER_NAME_HOST_SASL_ENABLED_MECHANISMS=PLAIN,SCRAM-SHA-256
+            KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1
+        """
+    )
+    pytester.makepyfile(
+        """
+        import pytest
+        from kafka import KafkaConsumer, TopicPartition
+
+        @pytest.mark.parametrize("fixture", ["chronik_session_cluster", "chronik_cluster"])
+        def test_sasl(request, fixture):
+            cluster = request.getfixturevalue(fixture)
+            cluster.set_password("alice", "secret")
+            settings = cluster.client_config("alice", "kafka-python")
+            assert settings["security_protocol"] == "SASL_PLAINTEXT"
+            with KafkaConsumer(group_id="billing", **settings) as consumer:
+                assert consumer.committed(TopicPartition("orders", 0)) is None
+            assert len(cluster.followers("__consumer_offsets")) == len(cluster.nodes) - 1
+
+        @pytest.mark.chronik(nodes=1, security="PLAINTEXT")
+        def test_plaintext(chronik_cluster):
+            assert chronik_cluster.client_config()["security.protocol"] == "PLAINTEXT"
+        """
+    )
+    pytester.runpytest_subprocess().assert_outcomes(passed=3)

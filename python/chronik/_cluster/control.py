@@ -12,6 +12,7 @@ from ..node import Node
 from . import options
 from .lasting_faults import quota_kind
 from .mixin import ClusterBase
+from .settings import default_protocol
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -149,7 +150,7 @@ class Control(ClusterBase):
         entity = []
         if user is not None:
             entity.append(f"user {options.text('user', user)}")
-            if user != _ANONYMOUS and self._runtime.options.security in (None, "PLAINTEXT"):
+            if user != _ANONYMOUS and default_protocol(self._runtime.options)[1] == "PLAINTEXT":
                 raise InvalidValueError(
                     f"user={user!r} cannot match a client, because the cluster does not authenticate users; "
                     "pass client_id= instead, or start the cluster with security="

@@ -74,6 +74,8 @@ class Runtime:
         self.engine: _chronik.Cluster | None = None
         self.nodes: dict[int, _chronik.NodeInfo] = {}
         self.internal_password = ""
+        # A listener that a container's variables secure has only the users that those define.
+        self._needs_internal_user = options.security not in (None, "PLAINTEXT")
         self.had_faults = False
         self.advanced_ms = 0
         self.fault_checks: deque[Callable[[], str | None]] = deque(maxlen=FAULT_CHECKS_MAX)
@@ -314,7 +316,7 @@ class Runtime:
     def _options_with_internal_user(self) -> Options:
         """Returns the options, with a superuser for chronik's internal requests if clients must authenticate."""
         protocol = self.options.security
-        if protocol in (None, "PLAINTEXT"):
+        if protocol is None or not self._needs_internal_user:
             return self.options
         self.internal_password = os.urandom(32).hex()
         config = auth.with_internal_user(self.options.config, protocol, self.internal_password)
@@ -322,7 +324,7 @@ class Runtime:
 
     def _internal_credentials(self, engine: _chronik.Cluster) -> credential_registry.Credentials | None:
         protocol = self.options.security
-        if protocol in (None, "PLAINTEXT"):
+        if protocol is None or not self.internal_password:
             return None
         by_password = protocol.startswith("SASL_")
         context = None

@@ -14,6 +14,7 @@ from . import auth, options
 from .lasting_faults import CERTIFICATE
 from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
+from .settings import default_protocol
 
 TOKEN_SECONDS_MAX = 10 * 365 * 86_400.0
 _DEFAULT_CLIENT = "confluent-kafka"
@@ -63,7 +64,7 @@ class Security(ClusterBase):
         library = self._client_library(user, client)
         options.choice("mechanism", mechanism, MECHANISMS)
         options.choice("certificate", certificate, get_args(ClientCertificate))
-        protocol = self._runtime.options.security or "PLAINTEXT"
+        _, protocol = default_protocol(self._runtime.options)
         uses_sasl = protocol.startswith("SASL_")
         by_token = uses_sasl and mechanism == OAUTHBEARER
         by_password = uses_sasl and not by_token
@@ -110,7 +111,7 @@ class Security(ClusterBase):
         """
         runtime = self._runtime
         settings = {"url": runtime.schema_registry_url()}
-        protocol = runtime.options.security or "PLAINTEXT"
+        _, protocol = default_protocol(runtime.options)
         uses_sasl = protocol.startswith("SASL_")
         if user is None:
             if uses_sasl or self._requires_certificate():
@@ -131,7 +132,7 @@ class Security(ClusterBase):
     def _missing_user_error(self, example: str) -> InvalidValueError:
         return InvalidValueError(
             "user is required, because the cluster authenticates clients "
-            f"(security={self._runtime.options.security!r}); pass one, as in {example}"
+            f"(security={default_protocol(self._runtime.options)[1]!r}); pass one, as in {example}"
         )
 
     def _password(self, user: str) -> str:
@@ -153,9 +154,11 @@ class Security(ClusterBase):
         return _DEFAULT_CLIENT
 
     def _requires_certificate(self) -> bool:
-        config = self._runtime.options.config
-        client_auth = config.get("listener.name.ssl.ssl.client.auth", config.get("ssl.client.auth", "required"))
-        return self._runtime.options.security == "SSL" and client_auth == "required"
+        given = self._runtime.options
+        listener, protocol = default_protocol(given)
+        default = given.config.get("ssl.client.auth", "required" if given.security else "none")
+        client_auth = given.config.get(f"listener.name.{listener.lower()}.ssl.client.auth", default)
+        return protocol == "SSL" and client_auth == "required"
 
     def token(self, user: str, lifetime: Duration = 3600.0) -> str:
         """Issues a token for ``OAUTHBEARER`` authentication.

@@ -46,7 +46,7 @@ class EngineCalls:
         target: object
         match path:
             case ["describe"]:
-                return lambda: (self._runtime.options, self._runtime.internal_password, self._runtime.steps.began_ns)
+                return lambda: (self._runtime.options, self._runtime.steps.began_ns)
             case ["first_response"]:
                 return self._first_response
             case ["engine", name]:

@@ -4,15 +4,21 @@ from __future__ import annotations
 
 from argparse import Namespace
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 import pytest
 
 from .._cluster import initial_topics, launch
-from .._cluster.settings import LISTENER_SETTINGS, setting_name
+from .._cluster.settings import LISTENER_SETTINGS, setting_name, without_fixed_ports
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True
+
+_INTERNAL_REPLICATION: Final = (
+    "offsets.topic.replication.factor",
+    "transaction.state.log.replication.factor",
+    "share.coordinator.state.topic.replication.factor",
+)
 
 
 def read_list_option(config: pytest.Config, arguments: Namespace, name: str) -> list[str]:
@@ -31,6 +37,16 @@ def _read_schema_registry(config: pytest.Config, arguments: Namespace) -> bool |
     return launch.parse_schema_registry("chronik_schema_registry", str(text))
 
 
+def _read_session_port(config: pytest.Config, arguments: Namespace) -> int | None:
+    listen = arguments.chronik_listen or config.getini("chronik_listen") or "off"
+    return None if listen == "off" else int(launch.parse_listen("chronik_listen", listen)["ports"][0])
+
+
+def _is_for_single_broker(name: str, value: str, nodes: object) -> bool:
+    """Whether a container's variable only lets one broker start. With more nodes, coordinators could not fail over."""
+    return nodes != 1 and value == "1" and name != setting_name(name) and setting_name(name) in _INTERNAL_REPLICATION
+
+
 def with_defaults(
     config: pytest.Config, arguments: Namespace, options: dict[str, Any], *, is_session: bool = False
 ) -> dict[str, Any]:
@@ -45,10 +61,16 @@ def with_defaults(
     # A value of another type is left for Cluster to reject.
     if settings and isinstance(given, Mapping):
         excluded = {setting_name(str(name)) for name in given}
-        if not is_session:
-            # Listeners have fixed ports, which only one cluster can use.
+        if not is_session and excluded.intersection(LISTENER_SETTINGS):
             excluded.update(LISTENER_SETTINGS)
-        inherited = {name: value for name, value in settings.items() if setting_name(name) not in excluded}
+        elif not is_session:
+            port = _read_session_port(config, arguments)
+            settings = without_fixed_ports(settings, port, options.get("security"))
+        inherited = {
+            name: value
+            for name, value in settings.items()
+            if setting_name(name) not in excluded and not _is_for_single_broker(name, value, options.get("nodes"))
+        }
         merged["config"] = {**inherited, **given}
     if topics:
         own = {topic.name: topic._asdict() for topic in initial_topics.validate(options.get("topics"))}

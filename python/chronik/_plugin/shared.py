@@ -36,7 +36,7 @@ class _SharedEngine(RemoteEngine):
 
     def __init__(self, url: str) -> None:
         super().__init__(url)
-        fields, self.internal_password, self._session_began_ns = self.call("describe")
+        fields, self._session_began_ns = self.call("describe")
         self.options = Options(*fields)
         self._began_ns: int = self._session_began_ns
 
@@ -59,7 +59,6 @@ class _SharedRuntime(Runtime):
 
     def __init__(self, engine: _SharedEngine) -> None:
         super().__init__(engine.options)
-        self.internal_password = engine.internal_password
         self._remote = cast("_chronik.Cluster", engine)
 
     def start(self, snapshot: _chronik.Snapshot | None, owner: object) -> tuple[_chronik.Cluster, list[str]]:

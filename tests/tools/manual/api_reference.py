@@ -49,6 +49,8 @@ def render_page(page: Page) -> Iterator[str]:
             yield from (f"## `{name}`", signature(value.__name__, value), docstring_to_markdown(value))
         elif inspect.isclass(value):
             yield from (f"## `{name}`", *render_class(value, page))
+        elif type(value).__module__ == page.module:
+            yield from (f"## `{name}`", docstring_to_markdown(type(value)))
         else:
             aliases.append(f"- `{name}`: {describe_alias(value)}")
     if aliases:

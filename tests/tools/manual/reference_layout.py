@@ -57,7 +57,7 @@ PAGES = [
         "chronik.testcontainers",
         "These classes [replace those of testcontainers-python](../../testing/migrating.md#from-testcontainers).",
         "chronik.testcontainers",
-        "KafkaContainer RedpandaContainer",
+        "KafkaContainer RedpandaContainer kafka_config",
     ),
     Page(
         "errors.md",
