@@ -24,7 +24,8 @@ from urllib.parse import urlsplit
 
 from ._cluster import options
 from ._cluster.container_files import ContainerFiles
-from ._cluster.settings import LISTENER_SETTINGS, PROTOCOL_MAP, fits_security_option, listener_protocol, setting_name
+from ._cluster.listeners import LISTENER_SETTINGS, PROTOCOL_MAP, fits_security_option, listener_protocol
+from ._cluster.variables import setting_name
 from ._kafka.protocol.security import PROTOCOLS
 from .cluster import Cluster
 from .errors import AddressError, ChronikWarning, ClusterStateError, InvalidValueError, NotFoundError

@@ -8,6 +8,7 @@
 - ``control``: the base class for rebalances, evictions, compaction, quotas and time;
 - ``initial_topics``: the ``topics=`` option;
 - ``settings``: ``KAFKA_*`` variables, and settings such as ``node.id`` that correspond to an option;
+- ``variables`` and ``listeners``: the names of those variables, and the listeners of a container;
 - ``container_files``: the files that the settings of a ``KafkaContainer`` name;
 - ``launch``: the options that the pytest plugin and ``chronik run`` share;
 - ``topic_admin``: the base class for topics and leadership;

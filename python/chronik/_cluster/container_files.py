@@ -10,7 +10,7 @@ from typing import Final
 
 from ..errors import SystemRefusedError
 from .options import ConfigValue
-from .settings import setting_name
+from .variables import setting_name
 
 # pytest shows the arguments of frames that are not hidden, and settings may contain passwords.
 __tracebackhide__ = True

@@ -11,8 +11,8 @@ from ..errors import InvalidTypeError, InvalidValueError
 from ..node import Node
 from . import options
 from .lasting_faults import quota_kind
+from .listeners import default_protocol
 from .mixin import ClusterBase
-from .settings import default_protocol
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack

@@ -12,9 +12,9 @@ from ..acl import Acl, validate_acls
 from ..errors import InvalidValueError
 from . import auth, options
 from .lasting_faults import CERTIFICATE
+from .listeners import default_protocol
 from .mixin import ClusterBase
 from .option_types import ClientCertificate, ClientLibrary, SaslMechanism, ServerCertificate
-from .settings import default_protocol
 
 TOKEN_SECONDS_MAX = 10 * 365 * 86_400.0
 _DEFAULT_CLIENT = "confluent-kafka"

@@ -19,9 +19,9 @@ from weakref import WeakKeyDictionary
 from .._cluster import initial_topics, launch
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
+from .._cluster.listeners import LISTENER_SETTINGS
 from .._cluster.members import describe_members, groups_with_members
 from .._cluster.records import Records, connect_function
-from .._cluster.settings import LISTENER_SETTINGS
 from .._kafka.connection.groups import Group
 from .._waiting.blocking import wait_for
 from ..cluster import Cluster
