@@ -37,6 +37,7 @@ nav:
   - Testing:
       - testing/migrating.md
       - testing/pytest.md
+      - testing/false-passes.md
       - testing/records.md
       - testing/schemas.md
       - testing/client-faults.md

@@ -105,6 +105,7 @@ def test_nested_outages_end_independently(cluster):
             connect(cluster.bootstrap_servers, "shop")
 
 
+@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_a_reset_ends_an_outage(cluster):
     with cluster.unreachable("shop") as outage:
         cluster.reset()
@@ -127,6 +128,7 @@ def test_a_misspelt_client_id_is_an_error(cluster):
     assert cluster.disconnect("billing") == 0
 
 
+@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_the_timeline_shows_the_outage_and_the_failed_attempt(cluster):
     with cluster.unreachable("shop"), pytest.raises(chronik.AddressError):
         connect(cluster.bootstrap_servers, "shop")
@@ -154,6 +156,7 @@ def test_the_timeline_shows_the_outage_and_the_failed_attempt(cluster):
         (lambda cluster: cluster.disconnect(), False),
     ],
 )
+@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_the_next_test_gets_a_cluster_without_faults(fault, is_reused):
     pool, options = Pool(), {"nodes": 1}
     first = pool.acquire(options)

@@ -32,6 +32,7 @@ def shared(url):
 
 
 @pytest.mark.chronik(topics=["orders"])
+@pytest.mark.filterwarnings("ignore:possible false pass")
 def test_faults_take_effect_and_do_not_apply_to_the_clusters_own_methods(chronik_cluster, shared):
     leader = shared.leader("orders")
     leader.kill()
