@@ -705,7 +705,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         # If the ends are unknown, it stays empty. The scopes then show too many records instead of hiding new ones.
         current = Checkpoint()
         with contextlib.suppress(ChronikError), contextlib.closing(self._connect(WAIT_RESPONSE_SECONDS)) as brokers:
-            brokers.retry(lambda: current.take(brokers))
+            current = brokers.retry(lambda: Checkpoint.take(brokers))
         for checkpoint in self._scopes.open:
             checkpoint.rewind(current)
 

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     import pluggy
 
     from ._plugin.external import ExternalCluster
-    from ._plugin.other_clusters import StrayClients
+    from ._plugin.false_passes import FalsePassCheck
     from ._plugin.pool import Pool
     from ._plugin.report import ClusterWatch
     from ._plugin.timelines import Timelines
@@ -55,7 +55,7 @@ _LISTEN_CLUSTERS: WeakKeyDictionary[pytest.Config, Cluster | ExternalCluster] = 
 _TIMELINES: WeakKeyDictionary[pytest.Config, Timelines] = WeakKeyDictionary()
 # The report's lines about the groups that had lag when the scope of `chronik_scoped_cluster` began.
 _INITIAL_LAG: WeakKeyDictionary[pytest.Item, list[str]] = WeakKeyDictionary()
-_STRAY_CLIENTS: WeakKeyDictionary[pytest.Item, StrayClients] = WeakKeyDictionary()
+_CHECKS: WeakKeyDictionary[pytest.Item, FalsePassCheck] = WeakKeyDictionary()
 # The fixtures that are being set up and will outlive their test, the innermost last.
 _SHARED_FIXTURES: list[str] = []
 # The ini name, flag, metavar and help of the options that take a list.
@@ -362,14 +362,11 @@ def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
         _TIMELINES[item.config].begin(item)
     if watch is not None and item.config in _LISTEN_CLUSTERS:
         _track_timeline(item.config, watch.cluster)
-    _watch_other_clusters(item)
+    _begin_false_pass_check(item)
     yield
-    if watch is None:
-        # A fixture may have started the session cluster.
-        _watch_other_clusters(item)
-    if item in _STRAY_CLIENTS:
-        # The test may have received the cluster of an earlier one.
-        _STRAY_CLIENTS[item].unwatch(_own_clusters(item))
+    _begin_false_pass_check(item)
+    if item in _CHECKS:
+        _CHECKS[item].begin_call(_clusters_of(item))
     watch = _SESSION_WATCHES.get(item.config)
     if uses_session and watch is not None:
         watch.begin(allowed, begun_ms)
@@ -383,15 +380,15 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     pytest's own implementation runs the test; this one comes after it, and only if the test raised nothing.
     """
     _fail_on_errors(_WATCHES.get(item, []))
-    if texts := _describe_false_passes(item):
-        _warn(item, *texts)
+    if item in _CHECKS:
+        _warn(item, *_CHECKS[item].warnings(_clusters_of(item)))
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_teardown(item: pytest.Item) -> None:
     """Stops watching other clusters."""
-    if item in _STRAY_CLIENTS:
-        _STRAY_CLIENTS.pop(item).close()
+    if item in _CHECKS:
+        _CHECKS.pop(item).close()
 
 
 @pytest.hookimpl(hookwrapper=True)
@@ -404,8 +401,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Resul
     if outcome.excinfo is not None:
         return
     report = outcome.get_result()
-    if report.failed and item in _STRAY_CLIENTS:
-        report.sections += _stray_client_sections(item)
+    if report.failed and item in _CHECKS:
+        report.sections += _CHECKS[item].sections(_clusters_of(item))
     if report.failed and (lag := _INITIAL_LAG.get(item)):
         report.sections.append(("chronik scope", "\n".join(lag)))
     if watches or item.config in _TIMELINES:
@@ -452,74 +449,22 @@ def _is_shared_by_workers(config: pytest.Config) -> bool:
     return is_elsewhere and getattr(config, "workerinput", {}).get("workercount", 1) > 1
 
 
-def _watch_other_clusters(item: pytest.Item) -> None:
-    """Starts to watch the running clusters that the application could use in place of the test's cluster."""
-    pool, session = _POOLS.get(item.config), _SESSION_WATCHES.get(item.config)
-    fixtures = getattr(item, "fixturenames", ())
-    has_marker = item.get_closest_marker("chronik") is not None
-    has_own_cluster = has_marker or "chronik_cluster" in fixtures or "chronik_cluster_factory" in fixtures
-    if (pool is None and session is None) or not (has_own_cluster or _uses_session_cluster(item)):
+def _begin_false_pass_check(item: pytest.Item) -> None:
+    """Starts to observe a test that uses a cluster, or adds the session cluster once a fixture has started it."""
+    has_fixture = any(name.startswith("chronik_") for name in getattr(item, "fixturenames", ()))
+    if not (has_fixture or item.get_closest_marker("chronik") or _uses_session_cluster(item)):
         return
-    from ._plugin.other_clusters import StrayClients, session_cluster
+    from ._plugin.false_passes import FalsePassCheck
 
-    strays = _STRAY_CLIENTS.setdefault(item, StrayClients())
-    has_variables = any("env" in marker.kwargs for marker in item.iter_markers("chronik"))
-    for other in [] if pool is None else pool.other_clusters(has_variables=has_variables):
-        strays.watch(other)
-    is_expected = _names_session_cluster(item) or _is_shared_by_workers(item.config)
-    if session is not None and has_own_cluster and not is_expected:
-        strays.watch(session_cluster(session.cluster))
+    config = item.config
+    if item not in _CHECKS:
+        _CHECKS[item] = FalsePassCheck(item, _POOLS.get(config), is_session_shared=_is_shared_by_workers(config))
+    if config in _SESSION_WATCHES:
+        _CHECKS[item].watch_session(_SESSION_WATCHES[config].cluster)
 
 
-def _names_session_cluster(item: pytest.Item) -> bool:
-    """Whether the test itself takes the session cluster as an argument, so that it can check that cluster too."""
-    import inspect
-
-    function = getattr(item, "function", None)
-    arguments = () if function is None else inspect.signature(function).parameters
-    return "chronik_session_cluster" in arguments or "chronik_scoped_cluster" in arguments
-
-
-def _find_stray_clients(item: pytest.Item) -> dict[Cluster, str]:
-    """Returns a warning for each cluster that the application has used in place of the test's cluster."""
-    strays = _STRAY_CLIENTS.get(item)
-    if strays is None:
-        return {}
-    # A test that has a cluster of its own checks that one, even if a fixture also uses the session cluster.
-    return strays.find(_own_clusters(item) or [watch.cluster for watch in _WATCHES.get(item, [])])
-
-
-def _own_clusters(item: pytest.Item) -> list[Cluster]:
-    return [watch.cluster for watch in _WATCHES.get(item, []) if watch is not _SESSION_WATCHES.get(item.config)]
-
-
-def _describe_false_passes(item: pytest.Item) -> list[str]:
-    """Returns the warnings for a test that has passed."""
-    if item not in _WATCHES:
-        return []
-    from ._cluster.base import runtime_of
-    from ._plugin.other_clusters import UNUSED_CLUSTER_WARNING, has_had_clients
-
-    texts = list(_find_stray_clients(item).values())
-    own = _own_clusters(item)
-    # The writes to a shared cluster may be those of any worker.
-    is_directed = _names_session_cluster(item) or _marker_keywords(item).get("env") is not None
-    if own and _is_shared_by_workers(item.config) and not is_directed and not has_had_clients(own):
-        texts.append(UNUSED_CLUSTER_WARNING)
-    checks = [check for watch in _WATCHES[item] for check in list(runtime_of(watch.cluster).fault_checks)]
-    return texts + [text for check in checks if (text := check())]
-
-
-def _stray_client_sections(item: pytest.Item) -> list[tuple[str, str]]:
-    """Returns the report sections that show what the application has done in other clusters."""
-    from ._plugin.data_report import DataReport
-    from ._plugin.report import section
-
-    def lines() -> list[str]:
-        found = _find_stray_clients(item).items()
-        return [line for cluster, text in found for line in (text, *DataReport(cluster).topics())]
-
-    return section("chronik clients of other clusters", lines)
+def _clusters_of(item: pytest.Item) -> list[Cluster]:
+    return [watch.cluster for watch in _WATCHES.get(item, [])]
 
 
 def _warn(item: pytest.Item, *texts: str) -> None:
@@ -597,6 +542,9 @@ def _marker_keywords(item: pytest.Item) -> dict[str, Any]:
 
 def _read_marker(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
     """Returns the cluster options of the markers, and the errors that they and the configuration allow."""
+    marker = item.get_closest_marker("chronik")
+    if marker is not None and marker.args:
+        raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik takes keywords only, such as nodes=5")
     options = _marker_keywords(item)
     options.pop("env", None)
     return options, _pop_allowed_errors(options, item.config, item.nodeid)

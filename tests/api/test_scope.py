@@ -110,6 +110,20 @@ def test_a_node_works_again_after_the_scope(chronik_cluster, fault):
         assert connection.metadata().brokers
 
 
+def test_the_next_scope_works_after_one_that_stopped_every_node(chronik_cluster):
+    chronik_cluster.produce("orders", "a")
+    with chronik_cluster.scope() as scoped:
+        first, second, third = scoped.nodes
+        first.wipe()
+        second.crash()
+        third.freeze()
+        third.kill()
+    with chronik_cluster.scope() as scoped:
+        scoped.produce("orders", "b")
+        assert texts(scoped.records("orders")) == ["b"]
+        assert all(node.has_vote for node in scoped.nodes)
+
+
 def test_faults_from_outside_the_scope_remain(chronik_cluster):
     chronik_cluster.delay(1, 2, 1)
     outer = chronik_cluster.intercept(api="Produce")

@@ -6,6 +6,7 @@ import contextlib
 import functools
 import os
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import AbstractContextManager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeVar
 
@@ -70,8 +71,7 @@ class Records:
 
         def _registry(self) -> Registry | None: ...
 
-    @contextlib.contextmanager
-    def scope(self) -> Iterator[Self]:
+    def scope(self) -> AbstractContextManager[Self]:
         """Returns a context manager for a view of the cluster, for one test of an application that keeps running.
 
         The view has the methods of the cluster. Its :meth:`records` and :meth:`wait_for_records`, and pytest's failure
@@ -94,11 +94,7 @@ class Records:
                 scoped.leader("orders").kill()
                 assert scoped.records("orders") == []
         """
-        checkpoint = Checkpoint()
-        with self._open_client() as brokers:
-            brokers.retry(lambda: checkpoint.take(brokers))
-        with open_scope(self, checkpoint, self._scopes, ScopedFaults(self, self._lasting_faults())) as view:
-            yield view
+        return open_scope(self, self._take_checkpoint, self._scopes, ScopedFaults(self, self._lasting_faults()))
 
     def as_async(self) -> AsyncCluster:
         """Returns the same cluster or scope with coroutines as methods, which do not block an event loop.
@@ -445,6 +441,10 @@ class Records:
     @functools.cached_property
     def _scopes(self) -> Scopes:
         return Scopes()
+
+    def _take_checkpoint(self) -> Checkpoint:
+        with self._open_client() as brokers:
+            return brokers.retry(lambda: Checkpoint.take(brokers))
 
     def _lasting_faults(self) -> LastingFaults:
         """Returns the faults without a handle that this process knows of."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import inspect
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -60,6 +60,9 @@ class _View:
     def __setattr__(self, name: str, value: object) -> None:
         setattr(self._target, name, value)
 
+    def __delattr__(self, name: str) -> None:
+        delattr(self._target, name)
+
     def __dir__(self) -> list[str]:
         return dir(self._target)
 
@@ -100,9 +103,11 @@ class Scopes:
 
 
 @contextmanager
-def open_scope(cluster: Any, checkpoint: Checkpoint, scopes: Scopes, faults: ScopedFaults) -> Iterator[Any]:
-    """Yields a view of the cluster that begins at the checkpoint, and ends its faults afterwards."""
-    pid = os.getpid()
+def open_scope(
+    cluster: Any, take_checkpoint: Callable[[], Checkpoint], scopes: Scopes, faults: ScopedFaults
+) -> Iterator[Any]:
+    """Yields a view of the cluster that begins now, and ends its faults afterwards."""
+    pid, checkpoint = os.getpid(), take_checkpoint()
     scopes.failed = None
     scopes.open.append(checkpoint)
     error = None

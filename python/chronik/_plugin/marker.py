@@ -28,8 +28,6 @@ def combine_markers(item: pytest.Item) -> Markers:
     options: dict[str, Any] = {}
     inherit = None
     for marker in markers:
-        if marker.args:
-            raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik takes keywords only, such as nodes=5")
         inherit = marker.kwargs.get("inherit", inherit)
         if "inherit" in marker.kwargs and not isinstance(inherit, bool):
             raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik(inherit={inherit!r}) must be True or False")
@@ -49,15 +47,19 @@ def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool) -> li
     ``has_session_cluster`` is whether the marker's ``topics`` and ``env`` go to the session cluster.
     """
     options, dropped = combine_markers(item)
+    fixtures = getattr(item, "fixturenames", ())
+    # `env` alone also starts `chronik_cluster`.
+    is_used = "chronik_cluster" in fixtures or (options["env"] is not None and not has_session_cluster)
+    if not (is_used or has_session_cluster or "chronik_cluster_factory" in fixtures):
+        # The project may have a marker of its own with this name.
+        return []
     texts = []
     if dropped:
         texts.append(
             f"the test's chronik marker drops {', '.join(dropped)} of an outer marker; add inherit=True to keep the "
             "outer options, or inherit=False to drop them"
         )
-    fixtures = getattr(item, "fixturenames", ())
-    # `env` alone also starts `chronik_cluster`. A module's marker is not meant for its tests without a cluster.
-    is_used = "chronik_cluster" in fixtures or (options["env"] is not None and not has_session_cluster)
+    # A module's marker is not meant for its tests that request no cluster, or start their own.
     has_own_marker = any(marker.name == "chronik" for marker in item.own_markers)
     ignored = options.keys() - {"env", "allow_errors", *(["topics"] if has_session_cluster else [])}
     if ignored and not is_used and ("chronik_session_cluster" in fixtures or has_own_marker):

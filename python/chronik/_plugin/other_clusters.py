@@ -14,21 +14,12 @@ from typing import Final, NamedTuple
 from .._cluster import summaries
 from .._cluster.base import runtime_of
 from .._cluster.internal_client import WAIT_RESPONSE_SECONDS
-from .._cluster.members import groups_with_members
 from .._kafka.connection.groups import Group
 from ..cluster import Cluster
 from ..errors import ChronikError
 from ..interception import Interception
 
 NAMES_SHOWN_MAX: Final = 5
-_SESSION_REMEDY: Final = (
-    "check the application with chronik_scoped_cluster, or give it this test's cluster with the marker's env=; a test "
-    "that uses both clusters on purpose takes chronik_session_cluster as an argument"
-)
-UNUSED_CLUSTER_WARNING: Final = (
-    "no client connected to this test's cluster, so the application may be using the session cluster of chronik_listen "
-    f"or chronik_env; {_SESSION_REMEDY}"
-)
 
 
 class OtherCluster(NamedTuple):
@@ -45,11 +36,6 @@ class OtherCluster(NamedTuple):
     name: str
     remedy: str
     groups: Callable[[], Iterable[Group]]
-
-
-def session_cluster(cluster: Cluster) -> OtherCluster:
-    """Describes the session cluster for a test that has a cluster of its own."""
-    return OtherCluster(cluster, "the session cluster", _SESSION_REMEDY, lambda: groups_with_members(cluster))
 
 
 class StrayClients:

@@ -31,11 +31,16 @@ class TopicCheckpoint:
 
 
 class Checkpoint:
-    """Where the later records of each topic begin. A new checkpoint excludes nothing."""
+    """Where the later records of each topic begin."""
 
-    def __init__(self) -> None:
-        """Call :meth:`take` to move it to the current ends."""
-        self._topics: dict[str, TopicCheckpoint] = {}
+    def __init__(self, topics: dict[str, TopicCheckpoint] | None = None) -> None:
+        """Without ``topics``, it excludes nothing."""
+        self._topics = topics or {}
+
+    @classmethod
+    def take(cls, brokers: Brokers) -> Checkpoint:
+        """Returns the checkpoint at the current ends. Makes a single attempt."""
+        return cls(_read_ends(brokers))
 
     def of_topic(self, name: str, topic_id: str) -> TopicCheckpoint:
         """Returns the checkpoint of a topic. That of a topic which was created or recreated later excludes nothing."""
@@ -45,10 +50,6 @@ class Checkpoint:
     def offsets(self) -> Offsets:
         """Returns the last stable offset of each partition."""
         return {(name, number): at for name, topic in self._topics.items() for number, at in topic.starts.items()}
-
-    def take(self, brokers: Brokers) -> None:
-        """Moves the checkpoint to the current ends. Makes a single attempt."""
-        self._topics = _read_ends(brokers)
 
     def rewind(self, current: Checkpoint) -> None:
         """Moves back to ``current`` in partitions that were truncated, because their offsets will be used again."""
