@@ -69,7 +69,8 @@ variables! {
 
 /// Variables of the `chronik` command-line client. They may be set in the same shell, so the server does not
 /// warn about them.
-pub const CLIENT_VARIABLES: &[&str] = &["CHRONIK_BOOTSTRAP_SERVER", "CHRONIK_COMMAND_CONFIG"];
+pub const CLIENT_VARIABLES: &[&str] =
+    &["CHRONIK_BOOTSTRAP_SERVER", "CHRONIK_COMMAND_CONFIG", "CHRONIK_CONTROL_URL"];
 
 /// Returns the supported variable with this name.
 pub fn find_variable(name: &str) -> Option<&'static Variable> {
