@@ -10,6 +10,7 @@ from kafka import KafkaProducer
 
 import chronik
 from chronik._cluster.base import runtime_of
+from chronik._cluster.members import client_requests
 from chronik._cluster.timeline import events_of
 from chronik._control.engine import EngineCalls
 from chronik._control.server import ControlServer
@@ -86,7 +87,7 @@ def test_a_workers_timeline_begins_with_its_test_and_leaves_the_others_complete(
     with Connection(new_leader.bootstrap_servers) as connection:
         connection.metadata()
     assert "Produce" in {event["api"] for event in events(chronik_cluster, "request")}
-    assert {event["api"] for event in events(shared, "request")} & {"Produce", "Metadata"} == {"Metadata"}
+    assert {event["api"] for event in client_requests(shared)} & {"Produce", "Metadata"} == {"Metadata"}
     assert [event["node"] for event in events(shared, "node") if event["state"] != "running"] == [old_leader.id]
     assert {event["node"] for event in events(shared, "leader") if event["topic"] == "orders"} == {new_leader.id}
 

@@ -106,7 +106,8 @@ def _events_since(lines: str, start_us: int) -> str:
             for name in ("at_us", "end_us"):
                 if timed.get(name) is not None:
                     timed[name] = max(0, timed[name] - start_us)
-    return "".join(json.dumps(event) + "\n" for event in kept)
+    # Compact, like the engine's lines, in which readers search for a kind before they parse them.
+    return "".join(json.dumps(event, separators=(",", ":")) + "\n" for event in kept)
 
 
 def _state_after(events: list[Event]) -> list[Event]:
