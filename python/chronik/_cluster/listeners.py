@@ -72,7 +72,8 @@ def without_fixed_ports(given: Mapping[str, str], port: int | None, security: ob
         return kept
     selected, others = _select_listener(config, spellings, port)
     if selected is not None and selected.protocol != "PLAINTEXT" and security in (None, selected.protocol):
-        host = selected.host if selected.host in _LOCAL_HOSTS else ""
+        # Only certificates need the host. Without one, the listener becomes an option, and the cluster can be reused.
+        host = "localhost" if selected.protocol.endswith("SSL") else ""
         return kept | {"KAFKA_ADVERTISED_LISTENERS": f"{selected.name}://{host}:0"}
     unused = {listener.name for listener in filter(None, (selected, *others))} - {security or "PLAINTEXT"}
     dropped = {PROTOCOL_MAP, *(name for listener in unused for name in _settings_of_listener(config, listener))}
