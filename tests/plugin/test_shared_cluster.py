@@ -46,8 +46,9 @@ def test_faults_take_effect_and_do_not_apply_to_the_clusters_own_methods(chronik
             assert shared.records("orders") == []
         sent.get(timeout=60)
     assert (rejected.is_active, rejected.requests[0].client_id) == (False, "shop")
-    with shared.unreachable():
+    with shared.unreachable() as outage:
         assert shared.wait_for_records("orders", where=lambda record: record.value == b"\xff")
+        assert outage.count == 0
     assert shared.stats()["records_appended"] == chronik_cluster.stats()["records_appended"]
 
 

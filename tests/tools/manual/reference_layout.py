@@ -99,11 +99,11 @@ TASKS = {
         "Disconnect": "close abort",
     },
     "KafkaContainer": {
-        "Configure": "with_env with_envs with_env_file with_bind_ports with_name",
+        "Configure": "with_env with_envs with_env_file with_bind_ports with_name with_volume_mapping "
+        "with_copy_into_container",
         "Run": "start stop status cluster get_bootstrap_server get_container_host_ip get_exposed_port get_logs",
-        "Ignored": "with_kraft with_kwargs with_exposed_ports waiting_for maybe_emulate_amd64 reload",
-        "Not supported": "with_network with_network_aliases with_volume_mapping with_command with_cluster_id exec "
-        "get_wrapped_container",
+        "Ignored": "with_kraft with_kwargs with_exposed_ports with_tmpfs_mount waiting_for maybe_emulate_amd64 reload",
+        "Not supported": "with_network with_network_aliases with_command with_cluster_id exec get_wrapped_container",
     },
 }
 
