@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from ._cluster.serialization import Data, Headers
     from ._common.durations import Duration
     from .acl import Acl
-    from .aio import AsyncCluster, AsyncInterception, AsyncNode
+    from .aio import AsyncCluster, AsyncFault, AsyncInterception, AsyncNode
     from .cluster import Cluster
     from .cluster_options import ClusterOptions, OpenOptions
     from .errors import (
@@ -54,6 +54,7 @@ if TYPE_CHECKING:
         SystemRefusedError,
         TopicExistsError,
     )
+    from .fault import Fault
     from .fixture_types import ClusterFactory
     from .interception import InterceptedRequest, Interception
     from .node import LogLine, Node
@@ -66,6 +67,7 @@ __all__ = [
     "AddressError",
     "ApiName",
     "AsyncCluster",
+    "AsyncFault",
     "AsyncInterception",
     "AsyncNode",
     "ChronikError",
@@ -82,6 +84,7 @@ __all__ = [
     "Durability",
     "Duration",
     "ErrorName",
+    "Fault",
     "ForkError",
     "Headers",
     "HistoryError",
@@ -118,6 +121,7 @@ _MODULES = {
     "AclOperation": "_cluster.option_types",
     "ApiName": "_cluster.kafka_names",
     "AsyncCluster": "aio",
+    "AsyncFault": "aio",
     "AsyncInterception": "aio",
     "AsyncNode": "aio",
     "ClientCertificate": "_cluster.option_types",
@@ -129,6 +133,7 @@ _MODULES = {
     "Durability": "_cluster.option_types",
     "Duration": "_common.durations",
     "ErrorName": "_cluster.kafka_names",
+    "Fault": "fault",
     "Headers": "_cluster.serialization",
     "InterceptedRequest": "interception",
     "Interception": "interception",

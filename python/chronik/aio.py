@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Generator, Iterable
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ._cluster.async_records import AsyncRecords
 from ._cluster.group_waits import GroupWait, create_commit_wait, create_members_wait
@@ -21,6 +21,7 @@ from ._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread, run_to
 from ._waiting.blocking import poll_intervals
 from .cluster import Cluster
 from .cluster_options import ClusterOptions, OpenOptions
+from .fault import Fault
 from .interception import InterceptedRequest, Interception, waiting_for
 from .node import Node
 
@@ -30,6 +31,43 @@ if TYPE_CHECKING:
     from ._cluster.kafka_names import ApiName, ErrorName
     from .testing.cluster_recording import ClusterRecording
     from .verdict import Verdict
+
+_Handle = TypeVar("_Handle", Fault, Interception)
+
+
+class AsyncFault:
+    """A disk or link fault; see :class:`chronik.Fault`: ``async with await node.stall_disk(): ...``."""
+
+    def __init__(self, fault: Fault) -> None:
+        """Created by the cluster."""
+        self._fault = fault
+
+    @property
+    def is_active(self) -> bool:
+        """As :attr:`chronik.Fault.is_active`."""
+        return self._fault.is_active
+
+    async def remove(self) -> None:
+        """As :meth:`chronik.Fault.remove`. It runs to completion even if the caller is cancelled."""
+        await run_to_completion(self._fault.remove)
+
+    async def __aenter__(self) -> AsyncFault:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        await self.remove()
+
+    def __repr__(self) -> str:
+        return repr(self._fault)
+
+
+async def _inject(inject: Callable[[], _Handle]) -> _Handle:
+    """Injects a fault. It ends again if the caller is cancelled, because that caller never gets the handle."""
+    handles: list[_Handle] = []
+    await run_to_completion(lambda: handles.append(inject()), undo=lambda: handles[0].remove())
+    return handles[0]
 
 
 class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
@@ -99,6 +137,14 @@ class AsyncNode(AsyncWrapper[Node], SuggestsAttributes):
     thaw = as_coroutine(Node.thaw)
     stats = as_coroutine(Node.stats)
     logs = as_coroutine(Node.logs)
+
+    async def slow_disk(self, seconds: Duration) -> AsyncFault:
+        """As :meth:`chronik.Node.slow_disk`."""
+        return AsyncFault(await _inject(lambda: self._blocking.slow_disk(seconds)))
+
+    async def stall_disk(self) -> AsyncFault:
+        """As :meth:`chronik.Node.stall_disk`."""
+        return AsyncFault(await _inject(self._blocking.stall_disk))
 
     def __eq__(self, other: object) -> bool:
         return self._blocking == other._blocking if isinstance(other, AsyncNode) else NotImplemented
@@ -386,14 +432,7 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
 
     async def unreachable(self, client_id: str | None = None) -> AsyncInterception:
         """As :meth:`chronik.Cluster.unreachable`: ``async with await cluster.unreachable(): ...``."""
-        interceptions: list[Interception] = []
-
-        def undo() -> None:
-            # End the outage here, because a cancelled caller never gets the handle with which to end it.
-            interceptions[0].remove()
-
-        await run_to_completion(lambda: interceptions.append(self._blocking.unreachable(client_id)), undo=undo)
-        return AsyncInterception(interceptions[0])
+        return AsyncInterception(await _inject(lambda: self._blocking.unreachable(client_id)))
 
     disconnect = as_coroutine(Cluster.disconnect)
 
@@ -431,6 +470,11 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
     async def drop(self, a: AsyncNode | int, b: AsyncNode | int, ratio: float) -> None:
         """As :meth:`chronik.Cluster.drop`."""
         await on_thread(self._blocking.drop, _unwrap_node(a), _unwrap_node(b), ratio)
+
+    async def limit_bandwidth(self, a: AsyncNode | int, b: AsyncNode | int, bytes_per_second: int) -> AsyncFault:
+        """As :meth:`chronik.Cluster.limit_bandwidth`."""
+        first, second = _unwrap_node(a), _unwrap_node(b)
+        return AsyncFault(await _inject(lambda: self._blocking.limit_bandwidth(first, second, bytes_per_second)))
 
     recover = as_coroutine(Cluster.recover)
     heal = as_coroutine(Cluster.heal)

@@ -26,6 +26,7 @@ from ._cluster.records import Records
 from ._cluster.runtime import Runtime
 from ._cluster.scope import Scopes
 from ._cluster.security import Security
+from ._cluster.slow_parts import Disk
 from ._cluster.topic_admin import TopicAdmin
 from ._cluster.unknown_names import suggests_options
 from ._common import hooks
@@ -452,9 +453,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
     def reset(self) -> None:
         """Returns the cluster to its state right after the start, and ends all faults between clients and brokers.
 
-        This includes the users, the ACLs and the certificate that the nodes present. Link faults stay active, the
-        counters of :meth:`stats` keep their values, and the broker clock does not go back. As with :meth:`restore`, a
-        :class:`ChronikWarning` reports running consumers.
+        This includes the users, the ACLs and the certificate that the nodes present. Every :class:`Fault` ends. Other
+        link faults stay active, the counters of :meth:`stats` keep their values, and the broker clock does not go back.
+        As with :meth:`restore`, a :class:`ChronikWarning` reports running consumers.
 
         Raises:
             ClusterStateError: The cluster has a ``data_dir``, or nodes were added or removed after the start.
@@ -464,6 +465,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """
         self._warn_of_running_consumers("reset()")
         with self._runtime.inject_fault("reset") as engine:
+            self._runtime.slow_parts.end(engine, lambda _: True)
             engine.reset()
         self._runtime.steps.end_spans()
         self._runtime.lasting_faults.discard(lambda kind: kind != LINKS)
@@ -473,7 +475,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         initial_topics.create(self._initial_topics, self.create_topic)
 
     def heal(self) -> None:
-        """Ends all faults of nodes and links: thaws frozen nodes, restores the links and restarts stopped nodes.
+        """Ends all faults of nodes, disks and links. Frozen nodes are thawed, and stopped nodes are restarted.
 
         Use :meth:`recover` to restore only the links. Faults between clients and brokers, such as interceptions, stay
         active.
@@ -483,8 +485,12 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.isolate(2)
             cluster.heal()
         """
-        nodes = self.nodes
+        nodes, engine = self.nodes, self._runtime.running_engine()
+        self._runtime.slow_parts.end(engine, lambda _: True)
         for node in nodes:
+            if self._runtime.is_shared:
+                # Another process may have injected the fault.
+                Disk(node.id).apply(engine)
             if node.is_running:
                 node.thaw()
         self.recover()

@@ -9,12 +9,17 @@ from ._cluster import options
 from ._cluster.base import RuntimeHandle
 from ._cluster.option_types import Unsynced
 from ._cluster.runtime import Runtime, require_schema_registry
+from ._cluster.slow_parts import Disk
+from ._common.durations import Duration, duration
 from .errors import ChronikWarning
+from .fault import Fault
 
 if TYPE_CHECKING:
     from ._chronik import NodeInfo
 
 UNSYNCED = get_args(Unsynced)
+SYNC_DELAY_SECONDS_MIN = 0.001
+SYNC_DELAY_SECONDS_MAX = 600.0
 
 
 class LogLine(NamedTuple):
@@ -229,6 +234,45 @@ class Node(RuntimeHandle):
         """
         with self._runtime.inject_fault(f"thaw of node {self._id}", self._id) as engine:
             engine.thaw(self._id)
+
+    def slow_disk(self, seconds: Duration) -> Fault:
+        """Makes every sync of the node's disk take longer. The fault outlasts a restart of the node.
+
+        A write is acknowledged when a majority has synced it, so slow down two of three nodes to slow down producers.
+
+        Args:
+            seconds: The additional time, from 1 ms to 10 minutes, in seconds or as a ``timedelta``.
+
+        Returns:
+            The handle that ends the fault.
+
+        Raises:
+            InvalidValueError: The time is out of range, or writes do not wait for syncs (``durability="os"``).
+
+        Example:
+            with cluster.node(1).slow_disk(0.3), cluster.node(2).slow_disk(0.3):
+                cluster.produce("orders", "takes 300 ms")
+        """
+        checked = duration("seconds", seconds, SYNC_DELAY_SECONDS_MIN, SYNC_DELAY_SECONDS_MAX)
+        description = f"slow disk of node {self._id}, {checked:.10g} s per sync"
+        return Fault(self._runtime, self._runtime.slow_down(Disk(self._id), round(checked * 1e6), description))
+
+    def stall_disk(self) -> Fault:
+        """Keeps all syncs of the node's disk from returning. The fault outlasts a restart of the node.
+
+        After ``chronik.disk.stall.timeout.ms``, 3 seconds by default, the node hands over its leaderships.
+
+        Returns:
+            The handle that ends the fault. The pending syncs then complete.
+
+        Raises:
+            InvalidValueError: Writes do not wait for syncs (``durability="os"``).
+
+        Example:
+            with cluster.leader("orders").stall_disk():
+                cluster.produce("orders", "acknowledged by the next leader")
+        """
+        return Fault(self._runtime, self._runtime.slow_down(Disk(self._id), None, f"stalled disk of node {self._id}"))
 
     def stats(self) -> dict[str, int]:
         """Reads the node's counters, which a restart does not reset. These are the most useful in tests:

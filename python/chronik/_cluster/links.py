@@ -5,15 +5,18 @@ from __future__ import annotations
 from datetime import timedelta
 
 from .._common.durations import milliseconds
+from ..fault import Fault
 from ..node import Node
 from . import options
 from .mixin import ClusterBase
+from .slow_parts import Link
 
 DELAY_MS_MAX = 600_000
+BYTES_PER_SECOND_MAX = 10**12
 
 
 class LinkFaults(ClusterBase):
-    """Network partitions, latency and message loss between nodes."""
+    """Network partitions, latency, message loss and bandwidth limits between nodes."""
 
     def cut(self, a: Node | int, b: Node | int, one_way: bool = False) -> None:
         """Blocks the traffic between two nodes until :meth:`recover`. Clients can still reach both nodes.
@@ -94,8 +97,34 @@ class LinkFaults(ClusterBase):
             lambda engine: engine.drop_ratio(first, second, checked), description, first, second, lasts=checked > 0
         )
 
+    def limit_bandwidth(self, a: Node | int, b: Node | int, bytes_per_second: int) -> Fault:
+        """Limits the replication traffic between two nodes, in each direction.
+
+        Heartbeats and votes overtake records, so a full link slows producers down without causing elections. To limit
+        the traffic of clients, use :meth:`set_quota`.
+
+        Args:
+            a: A node or its ID.
+            b: Another node or its ID.
+            bytes_per_second: The bandwidth of each direction.
+
+        Returns:
+            The handle that ends the fault. :meth:`recover` ends it too.
+
+        Raises:
+            InvalidValueError: A node is unknown, ``a`` and ``b`` are the same node, or the bandwidth is not positive.
+
+        Example:
+            with cluster.limit_bandwidth(1, 2, 100_000):
+                cluster.produce("orders", b"x" * 50_000)
+        """
+        checked = options.integer("bytes_per_second", bytes_per_second, 1, BYTES_PER_SECOND_MAX)
+        link = Link(*sorted((self._node_id("a", a), self._node_id("b", b))))
+        description = f"limit of {checked:,} bytes/s between nodes {link.lower} and {link.higher}"
+        return Fault(self._runtime, self._runtime.slow_down(link, checked, description))
+
     def recover(self) -> None:
-        """Restores all links between nodes, which ends every cut, isolation, delay and message loss.
+        """Restores all links between nodes, which ends every cut, isolation, delay, message loss and bandwidth limit.
 
         Stopped and frozen nodes stay as they are. :meth:`heal` brings them back too.
 
@@ -103,5 +132,5 @@ class LinkFaults(ClusterBase):
             cluster.isolate(1)
             cluster.recover()
         """
-        with self._runtime.inject_fault("recovery of all links", heals=True) as engine:
-            engine.recover()
+        self._runtime.slow_parts.end(self._runtime.running_engine(), lambda slowdown: isinstance(slowdown.part, Link))
+        self._runtime.restore_links()

@@ -20,6 +20,7 @@ from . import auth, internal_client, lifetime, logs, settings
 from .kafka_version import SETTING as KAFKA_VERSION
 from .lasting_faults import LINKS, LastingFaults
 from .options import Options
+from .slow_parts import Disk, Link, Slowdown, SlowParts
 from .steps import StepLog
 
 if TYPE_CHECKING:
@@ -58,6 +59,7 @@ class Runtime:
             never fired.
         steps: The marks and faults of the current timeline.
         lasting_faults: The faults without a handle that are in effect.
+        slow_parts: The slow disks and limited links that are in effect.
         interception_seeds: One line for the failure report per interception with a probability.
         fault_listeners: Called with the description of each fault, to add it to the histories that are being recorded.
         history_logs: The events of the most recent histories, which the timeline shows.
@@ -83,6 +85,7 @@ class Runtime:
         self._earlier_logs: dict[int, tuple[int, str]] = {}
         self.steps = StepLog()
         self.lasting_faults = LastingFaults()
+        self.slow_parts = SlowParts()
         self.interception_seeds: deque[str] = deque(maxlen=SEEDS_MAX)
         self.fault_listeners: set[Callable[[str], None]] = set()
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
@@ -130,6 +133,7 @@ class Runtime:
         self._is_node_list_current = True
         self.steps = StepLog()  # a restarted cluster inherits no link faults
         self.lasting_faults = LastingFaults()
+        self.slow_parts = SlowParts()
         return engine, ignored
 
     def stop(self) -> None:
@@ -251,9 +255,7 @@ class Runtime:
         faults.
         """
         engine = self.running_engine()
-        self.had_faults = True
-        for listener in list(self.fault_listeners):
-            listener(description)
+        self._announce_fault(description)
         with self.steps.fault(description, nodes, lasts=lasts, heals=heals):
             yield engine
         if heals:
@@ -270,6 +272,24 @@ class Runtime:
 
         repeat()
         self.lasting_faults.add(LINKS, repeat)
+
+    def restore_links(self) -> None:
+        """Ends the link faults that have no handle."""
+        with self.inject_fault("recovery of all links", heals=True) as engine:
+            engine.recover()
+        self.slow_parts.limit_links_again(engine)
+
+    def slow_down(self, part: Disk | Link, setting: int | None, description: str) -> Slowdown:
+        """Injects a fault into a disk or a link, and records it like :meth:`inject_fault`, but with its duration."""
+        engine = self.running_engine()
+        slowdown = self.slow_parts.begin(engine, part, setting, lambda: self.steps.begin_span(description))
+        self._announce_fault(description)
+        return slowdown
+
+    def _announce_fault(self, description: str) -> None:
+        self.had_faults = True
+        for listener in list(self.fault_listeners):
+            listener(description)
 
     def begin_timeline(self) -> None:
         """Starts a new timeline, keeping only the current node states, leaders and link faults."""

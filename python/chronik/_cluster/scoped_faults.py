@@ -1,8 +1,7 @@
 """Records the faults that are injected through a scope, and ends them.
 
 A call that returns a context manager, as ``intercept`` does, needs nothing here. Any other call with a lasting effect
-needs a row in ``_NODE_REPAIRS`` or a case in ``_endings``. Only public methods end the faults, so the cluster may run
-in another process.
+needs a row in ``_NODE_REPAIRS`` or a case in ``_endings``.
 """
 
 from __future__ import annotations
@@ -13,6 +12,7 @@ from contextlib import AbstractContextManager, ExitStack
 from typing import Any, Final
 
 from ..node import Node
+from .base import runtime_of
 from .lasting_faults import CERTIFICATE, LINKS, LastingFault, LastingFaults, quota_kind
 
 __tracebackhide__ = True
@@ -49,7 +49,7 @@ _NOT_FAULTS: Final = ("history", "start")
 def _endings(cluster: Any, method: str, keywords: Mapping[str, Any]) -> dict[Hashable, Callable[[], object]]:
     """Returns the kinds of fault that a call of the cluster has injected, each with the call that ends it."""
     if method in ("cut", "isolate", "delay", "drop"):
-        return {LINKS: cluster.recover}
+        return {LINKS: runtime_of(cluster).restore_links}
     if method == "use_certificate":
         return {CERTIFICATE: functools.partial(cluster.use_certificate, "valid")}
     if method == "set_quota":

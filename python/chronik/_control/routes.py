@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from .._cluster import timeline
 from ..cluster import Cluster
+from ..fault import Fault
 from ..interception import Interception
 from ..node import Node
 
@@ -102,6 +103,7 @@ ROUTES: Final = {
         Route(Cluster, "isolate"),
         Route(Cluster, "delay"),
         Route(Cluster, "drop"),
+        Route(Cluster, "limit_bandwidth", HANDLE),
         Route(Cluster, "recover"),
         Route(Cluster, "power_cut"),
         Route(Cluster, "heal"),
@@ -135,6 +137,8 @@ ROUTES: Final = {
         Route(Node, "restart"),
         Route(Node, "freeze"),
         Route(Node, "thaw"),
+        Route(Node, "slow_disk", HANDLE),
+        Route(Node, "stall_disk", HANDLE),
         Route(Node, "wipe"),
         Route(Node, "readmit"),
         Route(Node, "is_running", "boolean"),
@@ -153,6 +157,7 @@ ROUTES: Final = {
         Route(Interception, "is_active", "boolean"),
         Route(Interception, "seed", "number or null"),
     ),
+    "A disk or link fault": (Route(Fault, "is_active", "boolean"),),
 }
 """The routes, by the heading under which the reference lists them."""
 

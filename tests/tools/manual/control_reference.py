@@ -12,8 +12,8 @@ from chronik._control.routes import ROUTES, Route
 from tests.support.paths import DOCS
 
 PATH = DOCS / "reference" / "control-api.md"
-PREFIXES = {chronik.Cluster: "", chronik.Node: "/nodes/ID", chronik.Interception: "/handles/ID"}
-PAGES = {chronik.Cluster: "cluster", chronik.Node: "node", chronik.Interception: "cluster"}
+PREFIXES = {chronik.Cluster: "", chronik.Node: "/nodes/ID", chronik.Interception: "/handles/ID", chronik.Fault: "/handles/ID"}
+PAGES = {chronik.Cluster: "cluster", chronik.Node: "node", chronik.Interception: "cluster", chronik.Fault: "node"}
 
 INTRODUCTION = f"""# Control API
 
@@ -60,7 +60,7 @@ A failed call has the body `{{"error": {{"type": ..., "message": ...}}}}`. The t
 
 A method whose result is a handle returns a number, the `ID` in `/handles/ID/METHOD`. `/handles/ID/remove` does what
 the end of a `with` block does in Python: it ends a fault, or frees a snapshot.
-The {limits.ENDED_HANDLES_MAX:,} most recently ended interceptions can still be read.
+The {limits.ENDED_HANDLES_MAX:,} most recently ended faults can still be read.
 `/restore` takes the handle of a snapshot.
 
 The handle of a scope has all methods of the cluster, as in `/handles/ID/records` and `/handles/ID/nodes/2/kill`. It

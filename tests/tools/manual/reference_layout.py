@@ -33,7 +33,7 @@ PAGES = [
         "Node",
         "The guide is [Node and network faults](../../testing/node-faults.md).",
         "chronik",
-        "Node AsyncNode LogLine Unsynced",
+        "Node AsyncNode Fault AsyncFault LogLine Unsynced",
     ),
     Page(
         "records.md",
@@ -79,7 +79,7 @@ TASKS = {
         "Inspect and control groups": "committed lag rebalance evict",
         "Inject client faults": "intercept unreachable disconnect set_quota",
         "Find a node": "nodes node leader followers controller coordinator",
-        "Inject node and network faults": "cut isolate delay drop power_cut recover heal history",
+        "Inject node and network faults": "cut isolate delay drop limit_bandwidth power_cut recover heal history",
         "Change leaders and members": "transfer_leader add_node remove_node cancel_removal",
         "Advance time and compact": "advance compact",
         "Isolate a test": "scope",
@@ -89,7 +89,7 @@ TASKS = {
     },
     "Node": {
         "Connect": "id rack host port bootstrap_servers pinned_bootstrap_servers schema_registry_url",
-        "Inject faults": "stop kill crash restart freeze thaw wipe readmit",
+        "Inject faults": "stop kill crash restart freeze thaw slow_disk stall_disk wipe readmit",
         "Observe": "is_running has_vote stats logs",
     },
     "Connection": {
