@@ -56,6 +56,7 @@ nav:
       - operating/security.md
       - operating/schema-registry.md
       - operating/monitoring.md
+      - operating/slow-parts.md
       - operating/scaling.md
       - operating/restart-and-upgrade.md
       - operating/backup.md

@@ -174,6 +174,18 @@ tests:
         eval_time: 60m
         exp_samples: [{ labels: "{}", value: 1 }]
 
+  - name: ChronikDiskStalled
+    interval: 1m
+    input_series:
+      - series: chronik_disk_stalled{job="chronik"}
+        values: 0x57 1 0x10
+    alert_rule_test:
+      - { eval_time: 29m, alertname: ChronikDiskStalled, exp_alerts: [] }
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="ChronikDiskStalled", alertstate="firing"})
+        eval_time: 60m
+        exp_samples: [{ labels: "{}", value: 1 }]
+
   - name: ChronikDiskFaults
     interval: 1m
     input_series:

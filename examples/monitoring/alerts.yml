@@ -106,6 +106,14 @@ groups:
           summary: "Node {{ $labels.node_id }} is rejecting writes because its disk is full."
           description: Add space or delete topics.
 
+      - alert: ChronikDiskStalled
+        # A stall can begin and end between two evaluations.
+        expr: max_over_time(chronik_disk_stalled[5m]) == 1
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of node {{ $labels.node_id }} has stalled."
+          description: Check the volume and the kernel log. The node gives up its leaderships until the disk responds again.
+
       - alert: ChronikDiskFaults
         expr: increase(chronik_disk_sync_failures_total[15m]) + increase(chronik_disk_damaged_reads_total[15m]) > 0
         labels: { severity: critical }
