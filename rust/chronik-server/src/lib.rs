@@ -43,7 +43,7 @@ use std::ffi::OsString;
 use std::io::BufWriter;
 
 use chronik_log::LogError;
-use chronik_node::config_catalogue;
+use chronik_node::{Profile, config_catalogue};
 
 use cli::Action;
 use dump::{DumpError, DumpOutcome};
@@ -101,6 +101,9 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> i32 {
     }
     if invocation.action == Action::Start || invocation.check {
         security::check_security_settings(&settings, &mut findings);
+        if let Err(error) = Profile::SERVER.with_config(&settings.broker_config()) {
+            findings.error("", error.to_string());
+        }
         if !findings.errors.is_empty() {
             output::write_stderr_line(settings::format_errors(&findings).trim_end());
             return config_error_code;

@@ -1,7 +1,5 @@
 //! Runs the security checks at startup and for `--check`, and summarizes how each port is protected.
 
-use std::collections::BTreeMap;
-
 use chronik_node::address::HostPort;
 use chronik_node::{PortSecurity, SecuritySummary, kafka_listeners, review_security};
 
@@ -12,7 +10,7 @@ use crate::table::align_columns;
 /// Records findings for security settings that would leave a protection disabled or that have no effect.
 /// Reads no files.
 pub(crate) fn check_security_settings(settings: &Settings, findings: &mut Findings) {
-    match review_security(&broker_config(settings), settings.raft.is_some()) {
+    match review_security(&settings.broker_config(), settings.raft.is_some()) {
         Ok(warnings) => warnings.into_iter().for_each(|text| findings.warn("", text)),
         Err(errors) => errors.into_iter().for_each(|text| findings.error("", text)),
     }
@@ -20,7 +18,7 @@ pub(crate) fn check_security_settings(settings: &Settings, findings: &mut Findin
 
 /// Loads the keys, certificates and users, and returns a table of what protects each port.
 pub(crate) fn load_and_summarize(settings: &Settings, findings: &mut Findings) -> Result<String, String> {
-    let config = broker_config(settings);
+    let config = settings.broker_config();
     let SecuritySummary { listeners, raft, warnings } = chronik_node::load_and_summarize_security(&config)?;
     warnings.into_iter().for_each(|text| findings.warn("", text));
     let mut rows =
@@ -51,12 +49,4 @@ pub(crate) fn load_and_summarize(settings: &Settings, findings: &mut Findings) -
         add_row("raft", &address.value, &raft);
     }
     Ok(align_columns(&rows))
-}
-
-fn broker_config(settings: &Settings) -> BTreeMap<String, String> {
-    settings
-        .kafka_config
-        .iter()
-        .map(|(name, sourced)| (name.clone(), sourced.value.trim().to_owned()))
-        .collect()
 }

@@ -60,7 +60,7 @@ impl Profile {
 
     /// Overrides the timers that the broker configuration sets. The configuration catalogue has already validated each
     /// value by itself. The election timeout is rounded up to whole ticks, and the heartbeat interval down.
-    pub(crate) fn with_config(self, config: &BTreeMap<String, String>) -> Result<Profile, ProfileError> {
+    pub fn with_config(self, config: &BTreeMap<String, String>) -> Result<Profile, ProfileError> {
         let setting =
             |key: &str, default: u64| config.get(key).and_then(|text| text.parse().ok()).unwrap_or(default);
         let election_ms =

@@ -117,6 +117,14 @@ const KAFKA_RACK: &str = "broker.rack";
 const LOG: Setting = Setting { flag: Some("--log"), variable: Some(env::RUST_LOG), key: Some("log") };
 
 impl Settings {
+    /// Returns the Kafka settings without their sources, as a node takes them.
+    pub(crate) fn broker_config(&self) -> BTreeMap<String, String> {
+        self.kafka_config
+            .iter()
+            .map(|(name, sourced)| (name.clone(), sourced.value.trim().to_owned()))
+            .collect()
+    }
+
     /// Resolves the inputs. Returns settings if and only if the findings contain no errors.
     pub fn resolve(inputs: &ConfigInputs<'_>) -> (Option<Settings>, Findings) {
         let mut findings = Findings::default();
