@@ -219,6 +219,10 @@ pub const DISK_READERS_MAX: usize = 8;
 pub const RETURNED_CACHE_BYTES_MIN: usize = 4 << 20;
 /// The maximum number of threads that sync the logs of one sync job in parallel.
 pub const SYNC_THREADS_MAX: usize = 16;
+/// The same limit while the disk is slow. Each further round of syncs then delays all writes and elections of the shard.
+pub const SLOW_DISK_SYNC_THREADS_MAX: usize = 64;
+/// The duration of a sync job from which the disk counts as slow for the next job.
+pub const SLOW_SYNC_JOB_TIME: Duration = Duration::from_millis(100);
 /// The maximum time between two checkpoints of a journal. A journal that is unused for a whole interval is removed.
 pub const JOURNAL_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of sync jobs queued for a node's disk thread.

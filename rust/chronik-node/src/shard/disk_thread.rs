@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use chronik_replica::{LogSync, LogSyncResult, SyncJob, SyncReport};
 use chronik_wire::types::NodeId;
@@ -51,10 +51,12 @@ impl DiskThread {
         let thread_report_sender = report_sender.clone();
         let work = move || {
             let mut pool = SyncPool::new(LogSync::run);
+            let mut job_time = Duration::ZERO;
             for job in queue {
                 let started_at = Instant::now();
-                let report = run_sync_job(job, &mut pool);
-                counters.sync_timings.add(started_at.elapsed().as_micros() as u64);
+                let report = run_sync_job(job, &mut pool, job_time);
+                job_time = started_at.elapsed();
+                counters.sync_timings.add(job_time.as_micros() as u64);
                 counters.disk_syncs.add(1);
                 thread_report_sender.send(report);
             }
@@ -79,15 +81,32 @@ impl DiskThread {
 
 /// Syncs the logs of a job. All writes are submitted before any is awaited, so that the device works on them
 /// together.
-fn run_sync_job(job: SyncJob, pool: &mut SyncPool<LogSync, LogSyncResult>) -> SyncReport {
+fn run_sync_job(
+    job: SyncJob,
+    pool: &mut SyncPool<LogSync, LogSyncResult>,
+    previous_job_time: Duration,
+) -> SyncReport {
     let id = job.id();
-    let logs = job.into_log_syncs();
+    let mut logs = job.into_log_syncs();
     if logs.len() > 1 {
         logs.iter().for_each(LogSync::start_writeback);
     }
     let separate_syncs = logs.iter().filter(|log| !log.is_journaled()).count();
-    let threads = (separate_syncs / LOGS_PER_THREAD).min(limits::SYNC_THREADS_MAX);
+    let threads = count_threads(separate_syncs, separate_syncs < logs.len(), previous_job_time);
+    if threads > 1 {
+        // Journaled logs all wait for the same commit, so they must not occupy the threads first.
+        logs.sort_unstable_by_key(LogSync::is_journaled);
+    }
     SyncReport::new(id, pool.run(logs, threads))
+}
+
+/// Returns the number of threads for a job. On a slow disk, each sync gets its own, as does the journal's commit.
+fn count_threads(separate_syncs: usize, commits_journal: bool, previous_job_time: Duration) -> usize {
+    if previous_job_time < limits::SLOW_SYNC_JOB_TIME {
+        (separate_syncs / LOGS_PER_THREAD).min(limits::SYNC_THREADS_MAX)
+    } else {
+        (separate_syncs + usize::from(commits_journal)).min(limits::SLOW_DISK_SYNC_THREADS_MAX)
+    }
 }
 
 impl Drop for DiskThread {
@@ -98,5 +117,17 @@ impl Drop for DiskThread {
             // be ignored.
             let _ = thread.join();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn syncs_of_a_slow_disk_do_not_wait_for_each_other() {
+        assert_eq!(count_threads(3, true, Duration::from_millis(1)), 1);
+        assert_eq!(count_threads(3, true, limits::SLOW_SYNC_JOB_TIME), 4);
+        assert_eq!(count_threads(5_000, false, Duration::MAX), limits::SLOW_DISK_SYNC_THREADS_MAX);
     }
 }
