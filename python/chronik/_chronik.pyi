@@ -210,6 +210,9 @@ class Interception:
     def requests(self) -> list[InterceptedRequest]:
         """Returns the most recently intercepted requests, oldest first."""
 
+    def used_up_after_us(self) -> int | None:
+        """Returns how many microseconds the interception lasted if it has intercepted ``times`` requests."""
+
     def is_active(self) -> bool:
         """Returns True until the interception is removed or has intercepted `times` requests."""
 

@@ -47,6 +47,7 @@ pub use state::config::BrokerConfig;
 pub use state::connection::{CloseReason, Connection, RequestClass};
 pub use state::counters::BrokerCounters;
 pub use state::hosts::{HostReply, HostTask, Hosts, ShardGone, ShardSender};
+pub use state::interception::delay::Delays;
 pub use state::interception::registry::{InterceptedRequest, Interception, Interceptions};
 pub use state::interception::rule::{Chance, InterceptionAction, InterceptionError, InterceptionRule};
 pub use state::interception::schema_registry::RegistryFaults;

@@ -222,6 +222,9 @@ pub const BALANCE_PARTITIONS_PER_COMMAND_MAX: usize = 500;
 pub const BALANCE_FREE_BYTES_MIN: u64 = chronik_metadata::limits::RECEIVER_FREE_BYTES_MIN;
 /// Minimum interval at which a node recomputes its shares of the other nodes' follower throttles.
 pub const THROTTLE_SHARE_INTERVAL_MS: u64 = 100;
+/// Maximum pairs of producer and partition per node for which the retry of a rejected batch is awaited (see
+/// `state/rejected_batches`). Further ones are not tracked.
+pub const REJECTED_BATCHES_MAX: usize = 4_096;
 /// Maximum interception rules that are active at the same time.
 pub const INTERCEPTIONS_MAX: usize = 1_024;
 /// Maximum delay of an interception rule.

@@ -1,11 +1,15 @@
 //! Tests of interception rules, which count, delay or reject requests, or fail their responses. A request of
 //! any API can be rejected, and a rejected request has no effect.
 
+use std::ops::Range;
+use std::task::{Context, Waker};
+
 use crate::harness::client::{fetch_request, produce_request, record_values, single_record};
 use crate::harness::each_request;
 use crate::harness::{Options, TestCluster, new_connection};
 use chronik_broker::InterceptionAction::{DropResponse, FailAfterServing, Reject};
-use chronik_broker::{CloseReason, Interception, InterceptionRule};
+use chronik_broker::{CloseReason, Connection, Interception, InterceptionRule};
+use chronik_replica::limits::EXPECTED_RETRY_TIMEOUT_MS;
 use chronik_wire::api::{ApiKey, Request};
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::messages::*;
@@ -139,6 +143,137 @@ fn produces_behind_a_delayed_one_do_not_overtake_it() {
     assert!(cluster.now_ms() >= began_ms + 2_000, "{} ms", cluster.now_ms() - began_ms);
     assert_eq!(delayed.intercepted_count(), 1);
     assert_eq!(stored_values(&mut cluster, "orders"), ["first", "second"]);
+}
+
+/// Sends idempotent batches on one connection without waiting for responses, and returns their error codes. Each
+/// value is its batch's sequence number.
+fn pipeline(
+    cluster: &mut TestCluster,
+    connection: &Connection,
+    node: NodeId,
+    (topic, producer): (&str, i64),
+    sequences: Range<i32>,
+) -> Vec<ErrorCode> {
+    let pending = sequences.map(|sequence| {
+        let batch = single_record(&sequence.to_string()).producer(producer, 0, sequence);
+        cluster.start_request_on(connection, node, 9, &produce_request(topic, 0, batch, -1, 1_000))
+    });
+    let responses = cluster.run_all(pending.collect()).into_iter();
+    responses
+        .map(|response| {
+            response.expect("open").expect("a response").responses[0].partition_responses[0].error_code
+        })
+        .collect()
+}
+
+fn reject_once(code: ErrorCode) -> InterceptionRule {
+    InterceptionRule { action: Reject(code), times: Some(1), ..rule_for_api(ApiKey::Produce) }
+}
+
+#[test]
+fn batches_in_flight_do_not_overtake_the_retry_after_any_retriable_error() {
+    let (mut cluster, options) = cluster_with_two_topics();
+    let leader = leader(&cluster, "orders");
+    let follower = *cluster.nodes.keys().find(|node| **node != leader).expect("a follower");
+    // The pinned address of a follower forwards to the leader.
+    let routes = [
+        (leader, false, ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER),
+        (follower, true, ErrorCode::NOT_LEADER_OR_FOLLOWER),
+    ];
+    let mut producer = 0;
+    for (node, pinned, later_error) in routes {
+        for code in ErrorCode::ALL.iter().copied().filter(|code| code.is_retriable()) {
+            producer += 1;
+            add_interception(&options, reject_once(code));
+            let connection = new_connection(pinned);
+            let first_attempt = pipeline(&mut cluster, &connection, node, ("orders", producer), 0..3);
+            assert_eq!(first_attempt, [code, later_error, later_error]);
+            let retry = pipeline(&mut cluster, &connection, node, ("orders", producer), 0..3);
+            assert_eq!(retry, [ErrorCode::NONE; 3], "{code}");
+        }
+    }
+    assert_eq!(cluster.fetch(leader, "orders", 0, 0).high_watermark, 3 * producer);
+}
+
+#[test]
+fn transactional_batch_does_not_overtake_the_retry() {
+    let mut options = Options::default();
+    options.config.insert("transaction.partition.verification.enable".to_owned(), "false".to_owned());
+    let mut cluster = TestCluster::start(1, &options);
+    cluster.create_topic("orders", 1, &[]);
+    add_interception(&options, reject_once(ErrorCode::CONCURRENT_TRANSACTIONS));
+    let offsets = [0, 1, 0, 1].map(|sequence| {
+        let batch = single_record("v").producer(1, 0, sequence).transactional();
+        let mut request = produce_request("orders", 0, batch, -1, 1_000);
+        request.transactional_id = Some("payments".to_owned());
+        cluster.call(NODE, 9, &request).responses[0].partition_responses[0].base_offset
+    });
+    assert_eq!(offsets, [-1, -1, 0, 1]);
+}
+
+#[test]
+fn no_retry_is_awaited_after_a_permanent_error() {
+    let (mut cluster, options) = cluster_with_two_topics();
+    let leader = leader(&cluster, "orders");
+    add_interception(&options, reject_once(ErrorCode::INVALID_RECORD));
+    let codes = pipeline(&mut cluster, &new_connection(false), leader, ("orders", 1), 0..2);
+    assert_eq!(codes, [ErrorCode::INVALID_RECORD, ErrorCode::NONE]);
+}
+
+#[test]
+fn retry_is_awaited_throughout_long_delays_of_the_batches_in_flight() {
+    let (mut cluster, options) = cluster_with_two_topics();
+    let leader = leader(&cluster, "orders");
+    add_interception(&options, reject_once(ErrorCode::NOT_ENOUGH_REPLICAS));
+    let delay_ms = EXPECTED_RETRY_TIMEOUT_MS + 1;
+    add_interception(&options, InterceptionRule { delay_ms, skip: 1, ..rule_for_api(ApiKey::Produce) });
+    let codes = pipeline(&mut cluster, &new_connection(false), leader, ("orders", 1), 0..3);
+    assert_eq!(codes[1..], [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER; 2]);
+}
+
+#[test]
+fn batch_does_not_overtake_one_that_was_rejected_before_its_topic_existed() {
+    let mut cluster = TestCluster::start(1, &Options::default());
+    let connection = new_connection(false);
+    let send =
+        |cluster: &mut TestCluster, sequences| pipeline(cluster, &connection, NODE, ("new", 1), sequences);
+    assert_eq!(send(&mut cluster, 0..1), [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
+    cluster.create_topic("new", 1, &[]);
+    assert_eq!(send(&mut cluster, 1..2), [ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER]);
+    assert_eq!(send(&mut cluster, 0..2), [ErrorCode::NONE; 2]);
+    assert_eq!(stored_values(&mut cluster, "new"), ["0", "1"]);
+}
+
+#[test]
+fn produce_that_is_not_delayed_stays_behind_two_that_are() {
+    let (mut cluster, options) = cluster_with_two_topics();
+    let leader = leader(&cluster, "orders");
+    add_interception(
+        &options,
+        InterceptionRule { delay_ms: 50, times: Some(2), ..rule_for_api(ApiKey::Produce) },
+    );
+    let codes = pipeline(&mut cluster, &new_connection(false), leader, ("orders", 1), 0..4);
+    assert_eq!(codes, [ErrorCode::NONE; 4]);
+    assert_eq!(stored_values(&mut cluster, "orders"), ["0", "1", "2", "3"]);
+}
+
+#[test]
+fn removing_a_used_up_rule_releases_the_request_that_it_delays() {
+    let (mut cluster, options) = cluster_with_two_topics();
+    let leader = leader(&cluster, "orders");
+    let rule = InterceptionRule { delay_ms: 600_000, times: Some(1), ..rule_for_api(ApiKey::Produce) };
+    let slow = add_interception(&options, rule);
+    let request = produce_request("orders", 0, single_record("held"), -1, 1_000);
+    let mut held = Box::pin(cluster.start_request(leader, false, 9, &request));
+    assert!(held.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    assert_eq!(slow.intercepted_count(), 1);
+    // Adding a rule discards those that are finished, which this one is not.
+    add_interception(&options, rule_for_api(ApiKey::Fetch));
+    let began_ms = cluster.now_ms();
+    options.interceptions.clear();
+    cluster.run(held).expect("open").expect("a response");
+    assert!(cluster.now_ms() < began_ms + 1_000);
+    assert_eq!(stored_values(&mut cluster, "orders"), ["held"]);
 }
 
 #[test]

@@ -105,7 +105,12 @@ impl Interception {
         self.0.is_active()
     }
 
-    /// Removes the interception. Idempotent.
+    /// Returns how many microseconds the interception lasted if it has intercepted `times` requests, or else `None`.
+    fn used_up_after_us(&self) -> Option<u64> {
+        self.0.used_up_after_us()
+    }
+
+    /// Removes the interception, and releases the requests that it is delaying. Idempotent.
     fn remove(&self) {
         self.0.remove();
     }

@@ -32,7 +32,7 @@ pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), Clos
 /// injects their errors and calls [`finish_interception`].
 ///
 /// The request's timeout starts after the delay. Later requests of the connection wait too, as they would
-/// with a slow broker.
+/// with a slow broker: only Produce requests overlap, and their handler holds the connection's produce lock.
 pub(crate) async fn intercept(
     context: &mut Context,
     api: ApiKey,
@@ -44,12 +44,13 @@ pub(crate) async fn intercept(
     let node = &context.broker.node;
     let faults =
         node.config.interceptions.apply_rules(&build_envelope(context, api), &subject(&node.image()));
-    if faults.delay_ms > 0 {
+    if faults.delays.total_ms() > 0 {
         context.add_trace_step("is delayed by the test");
         let runtime = Rc::clone(&context.broker.runtime);
-        context.connection.mute_until(runtime.now_ms() + faults.delay_ms);
-        context.connection.wait_until_unmuted(&*runtime).await;
+        // Boxed, so that this rare case does not enlarge the future of every request.
+        Box::pin(faults.delays.wait(|delay_ms| runtime.sleep_until(runtime.now_ms() + delay_ms))).await;
         context.arrived_ms = runtime.now_ms();
+        context.connection.end_delay(context.arrived_ms);
     }
     if faults.has_rejection() {
         context.add_trace_step("is rejected by the test");
@@ -115,6 +116,7 @@ fn build_envelope(context: &Context, api: ApiKey) -> Envelope<'_> {
         client_id: context.client_id.as_deref(),
         node: context.broker.node.config.node,
         wall_ms: context.broker.runtime.wall_ms(),
+        now_us: context.broker.runtime.now_us(),
     }
 }
 

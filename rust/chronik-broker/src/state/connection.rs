@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use chronik_security::SaslSettings;
 use chronik_wire::api::ApiKey;
-use tokio::sync::{Mutex, MutexGuard};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use crate::state::authentication::state::AuthenticationState;
 use crate::state::internal_rpc::message::ForwardedClient;
@@ -42,11 +42,13 @@ pub struct Connection {
     pub(crate) share_sessions: Arc<ConnectionShareSessions>,
 }
 
-/// Delays a connection's requests, for quota throttling or for an interception (a rule by which a test delays
-/// or fails requests).
+/// The delays of a connection's requests.
 #[derive(Debug, Default)]
 struct MuteState {
+    /// The end of quota throttling.
     until_ms: AtomicU64,
+    /// When an interception (a rule by which a test delays or fails requests) last released a request.
+    delay_ended_ms: AtomicU64,
     /// Held by the first waiting request. The lock is fair, so requests resume in arrival order.
     wait_order: Mutex<()>,
 }
@@ -105,8 +107,7 @@ impl Connection {
         Connection { is_forwarded: true, ..connection }
     }
 
-    /// Delays this connection's requests until `until_ms`, because the client exceeded a quota or an
-    /// interception delays it.
+    /// Delays this connection's requests until `until_ms`, because the client exceeded a quota.
     pub(crate) fn mute_until(&self, until_ms: u64) {
         self.mute.until_ms.fetch_max(until_ms, Ordering::Relaxed);
     }
@@ -127,8 +128,19 @@ impl Connection {
 
     /// Waits until every earlier Produce request on this connection has appended. Does not yield if they all
     /// have.
-    pub(crate) async fn lock_produce_order(&self) -> MutexGuard<'_, ()> {
-        self.produce_order.lock().await
+    pub(crate) async fn lock_produce_order(&self) -> OwnedMutexGuard<()> {
+        Arc::clone(&self.produce_order).lock_owned().await
+    }
+
+    /// Records that an interception has released a request of this connection.
+    pub(crate) fn end_delay(&self, now_ms: u64) {
+        self.mute.delay_ended_ms.store(now_ms, Ordering::Relaxed);
+    }
+
+    /// Returns the time of the last [`Connection::end_delay`], or 0. The timeouts of the Produce requests that
+    /// waited behind a delayed one start then.
+    pub(crate) fn delay_ended_ms(&self) -> u64 {
+        self.mute.delay_ended_ms.load(Ordering::Relaxed)
     }
 }
 

@@ -19,6 +19,7 @@ pub(crate) mod metadata;
 pub(crate) mod node_state;
 pub(crate) mod producer_id_base;
 pub(crate) mod quotas;
+pub(crate) mod rejected_batches;
 pub(crate) mod release;
 pub(crate) mod runtime;
 pub(crate) mod schemas;

@@ -26,6 +26,7 @@ use crate::state::internal_rpc::node_rpc::NodeRpc;
 use crate::state::local_replicas::LocalReplicas;
 use crate::state::metadata::MetadataState;
 use crate::state::quotas::ClientQuotas;
+use crate::state::rejected_batches::RejectedBatches;
 use crate::state::release::Release;
 use crate::state::schemas::node::NodeSchemas;
 use crate::state::scrub_status::SharedScrubStatus;
@@ -70,6 +71,7 @@ pub struct NodeState {
     pub(crate) credentials: CredentialStore,
     pub(crate) backup_pause: BackupPause,
     pub(crate) quotas: ClientQuotas,
+    pub(crate) rejected_batches: Arc<RejectedBatches>,
     pub(crate) replication_throttle: Arc<ReplicationThrottle>,
     /// The statuses by which reads are confirmed, and the watches on partitions.
     pub(crate) statuses: Arc<StatusBoard>,
@@ -107,6 +109,7 @@ impl NodeState {
             credentials: CredentialStore::new(Arc::clone(&config), Arc::clone(&metadata)),
             backup_pause: BackupPause::default(),
             quotas: ClientQuotas::default(),
+            rejected_batches: Arc::default(),
             replication_throttle: Arc::default(),
             statuses: StatusBoard::with_peer_timeout(config.incarnation, config.peer_timeout_ms),
             release: Release::from_config(&config.broker_config),

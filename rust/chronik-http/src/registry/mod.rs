@@ -89,12 +89,14 @@ impl<'a> Exchange<'a> {
 
     async fn serve_with_faults(&self, client: &ForwardedClient, body: &[u8]) -> Option<RegistryResponse> {
         let config = &self.node.state().config;
-        let RegistryFaults { delay_ms, is_rejected, error_code, closes_connection } = config
+        let RegistryFaults { delays, is_rejected, error_code, closes_connection } = config
             .interceptions
-            .intercept_registry_request(config.node, self.node.wall_ms(), &|| topic_of(self.request));
-        if delay_ms > 0 {
+            .intercept_registry_request(config.node, self.node.wall_ms(), self.node.now_us(), &|| {
+                topic_of(self.request)
+            });
+        if delays.total_ms() > 0 {
             self.observer.add_step("is delayed by the test");
-            sleep(Duration::from_millis(delay_ms)).await;
+            delays.wait(|delay_ms| sleep(Duration::from_millis(delay_ms))).await;
         }
         let served = if is_rejected {
             self.observer.add_step("is rejected by the test");

@@ -93,7 +93,7 @@ impl Cluster {
     fn add_rule(&self, rule: InterceptionRule) -> Result<Interception, ClusterError> {
         self.context
             .interceptions
-            .add_rule(rule)
+            .add_rule(InterceptionRule { added_us: self.context.clock.now_us(), ..rule })
             .map_err(|error| ClusterError::InvalidOption(error.to_string()))
     }
 }
@@ -124,6 +124,7 @@ impl InterceptionSpec {
             times: self.times,
             delay_ms: self.delay_ms,
             action: self.to_action(api)?,
+            ..InterceptionRule::default()
         })
     }
 

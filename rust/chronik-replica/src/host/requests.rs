@@ -14,7 +14,7 @@ use crate::config::TopicSettings;
 use crate::error::{AppendError, ReadError, ReplicaError};
 use crate::gate::{GateDeadline, GateError, GateErrorKind, GatePass, GateWait, Ticket};
 use crate::members::TargetMember;
-use crate::producers::VerificationGuard;
+use crate::producers::{ProducerBatch, SequenceRange, VerificationGuard};
 use crate::replica::{
     AbortedTransaction, Acks, AppendCondition, AppendReceiver, AppendRequest, Cleanup, EndMarker, EpochEnd,
     ProducerState, ReadView, Replica, TimestampedOffset,
@@ -40,6 +40,14 @@ impl Host {
                 &mut shared.queues,
             )
         })
+    }
+
+    /// Reports that the caller has rejected the producer's batch with the first sequence number `sequence`, and that
+    /// the client will retry it. If the replica does not know the producer, it rejects later batches until then.
+    pub fn expect_retry(&mut self, key: PartitionKey, producer: i64, epoch: i16, sequence: i32) {
+        let sequences = Some(SequenceRange { first: sequence, last: sequence });
+        let batch = ProducerBatch { producer, epoch, sequences, transactional: false };
+        self.replicas.with_replica(key, |replica, shared| replica.expect_retry(&batch, &shared.env));
     }
 
     /// Checks whether a client's transactional batch must first be verified with its transaction coordinator

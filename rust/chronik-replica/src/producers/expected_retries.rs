@@ -4,7 +4,8 @@
 //! may be in a deleted topic or in deleted records. That is unsafe when its first batch is rejected with a
 //! retriable error. Suppose that the batch with sequence 4 is rejected while the one with sequence 5 is
 //! already in flight: 5 would be accepted as the first batch, and the retry of 4 would then be out of order.
-//! The replica therefore remembers the rejected batch, and rejects later ones until the retry arrives.
+//! The replica therefore remembers the rejected batch, and rejects later ones until the retry arrives. The
+//! broker reports the batches that it rejects itself through `Host::expect_retry`.
 //!
 //! This state is not replicated. If it is lost, the retry can fail with an out-of-order sequence error.
 

@@ -73,7 +73,7 @@ use crate::fence::Rebuild;
 use crate::gate::{GateDeadline, GateError, GatePass, Ticket};
 use crate::ids::{MemberId, epoch_of};
 use crate::members::Membership;
-use crate::producers::VerificationGuard;
+use crate::producers::{ProducerBatch, VerificationGuard};
 use crate::shared::{Environment, Shared, WorkQueues};
 use crate::snapshot::ReplicatedState;
 use raft_member::RaftMember;
@@ -252,6 +252,11 @@ impl Replica {
     ) -> AppendReceiver {
         let is_stalled = self.readies.is_stalled();
         self.appends.enqueue(request, is_stalled, &self.state.producers, &mut self.member, env, queues)
+    }
+
+    /// Expects the retry of a batch that was rejected before it reached this replica.
+    pub(crate) fn expect_retry(&mut self, batch: &ProducerBatch, env: &Environment) {
+        self.appends.expect_retry(batch, &self.state.producers, env.now_ms);
     }
 
     /// Returns a guard if the producer's transaction must be verified with its coordinator before a batch is

@@ -5,11 +5,14 @@
 //! 1. It validates the single batch of each partition (length, magic, CRC and counts) and its records.
 //! 2. It submits all batches to their replicas before it first suspends, so that the Produce requests of one
 //!    connection can be pipelined and stay in order. If a topic is not yet known on this node, later requests
-//!    of the connection wait until this one has submitted its batches. They also wait while a batch is validated
-//!    against the Schema Registry (see `produce/schema_validator`).
+//!    of the connection wait until this one has submitted its batches. They also wait while a test delays it, and
+//!    while a batch is validated against the Schema Registry (see `produce/schema_validator`).
 //! 3. The first batch of a transaction in a partition is appended only after the transaction coordinator has
 //!    confirmed that the partition belongs to the transaction (KIP-890; see `produce/verification`).
 //! 4. It waits for the acknowledgements that `acks` requires, and responds.
+//!
+//! A batch that is rejected here with a retriable error is remembered, so that its producer's later batches
+//! cannot be appended before the retry (see `state/rejected_batches`).
 //!
 //! Partitions fail independently. With `acks=0` there is no response, and a failure closes the connection. On
 //! the pinned address, a batch for a partition with another leader is forwarded to that leader.
@@ -47,6 +50,7 @@ use chronik_wire::messages::produce::{
     PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceResponse,
 };
 use chronik_wire::types::Offset;
+use smallvec::SmallVec;
 
 use super::{Context, HandlerResult};
 use crate::api::admin::throttling::{charge_and_throttle, find_quota};
@@ -65,6 +69,7 @@ use crate::state::counters::{add, increment};
 use crate::state::interception::faults::Faults;
 use crate::state::interception::subject::{Subject, topic_name};
 use crate::state::quotas::QuotaType;
+use crate::state::rejected_batches::BatchPosition;
 
 const BY_ID_FROM: i16 = 13;
 const LEADER_HINT_FROM: i16 = 10;
@@ -84,6 +89,8 @@ struct PreparedBatch {
     target: ResolvedPartition,
     batch: BytesMut,
     header: BatchHeader,
+    /// `None` unless the producer is idempotent.
+    position: Option<BatchPosition>,
     append_time_ms: i64,
 }
 
@@ -97,6 +104,15 @@ struct DeferredBatch {
 
 pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> HandlerResult<ProduceResponse> {
     let version = context.version;
+    // The requests of one connection hold this lock one at a time until they have submitted their batches. A request
+    // that is delayed by a test, or waits for metadata, the Schema Registry or the transaction coordinator, is
+    // therefore not overtaken by a later one.
+    let order_guard = if is_injected(Mutant::ProducesOvertake) {
+        None
+    } else {
+        Some(context.connection.lock_produce_order().await)
+    };
+    context.arrived_ms = context.arrived_ms.max(context.connection.delay_ended_ms());
     let faults = intercept(&mut context, ApiKey::Produce, &|image| {
         Subject::from_request(image, &request, &RequestedTopics::NoTopics)
     })
@@ -125,6 +141,7 @@ pub(crate) async fn handle(mut context: Context, request: ProduceRequest) -> Han
         return Err(CloseReason::CannotRespond("too many partitions in Produce request"));
     }
     let pending = start_appends(&context, &partitions, &mut records, &options).await;
+    drop(order_guard);
     match pending.iter().find(|batch_state| !matches!(batch_state, PendingBatch::Rejected(_))) {
         Some(PendingBatch::Forwarded(..)) => context.add_trace_step("is forwarded to the leader"),
         Some(_) if acks == Acks::All => context.add_trace_step("waits for a majority of the replicas"),
@@ -179,25 +196,21 @@ fn flatten_partitions(
 
 /// Submits every batch to its replica. Batches of known topics are submitted before the first suspension, and
 /// the others after the metadata read gate.
-///
-/// The requests of one connection run this function one at a time, so a request that waits for metadata, the
-/// Schema Registry or the transaction coordinator is not overtaken by a later one.
 async fn start_appends(
     context: &Context,
     partitions: &[(TopicNameOrId, i32)],
     records: &mut [Option<Bytes>],
     options: &AppendOptions,
 ) -> Vec<PendingBatch> {
-    let order_guard = if is_injected(Mutant::ProducesOvertake) {
-        None
-    } else {
-        Some(context.connection.lock_produce_order().await)
-    };
+    let positions: SmallVec<[Option<BatchPosition>; 4]> = (partitions.iter().zip(&*records))
+        .map(|((topic, partition), batch)| BatchPosition::read(topic, *partition, batch.as_deref()?))
+        .collect();
     let mut deferred = Vec::new();
     let started =
         context.broker.lookup.resolve_partitions(options.deadline_ms, partitions, |index, image, target| {
             let records = records.get_mut(index).and_then(Option::take);
-            start_append(context, image, target, records, options, |prepared, settings| {
+            let position = positions.get(index).copied().flatten();
+            start_append(context, image, target, records, position, options, |prepared, settings| {
                 deferred.push(DeferredBatch { index, prepared, settings });
             })
         });
@@ -216,7 +229,12 @@ async fn start_appends(
         Box::pin(transactional::verify_and_append(transaction, context, &mut pending, acks, deadline_ms))
             .await;
     }
-    drop(order_guard);
+    for (batch_state, position) in pending.iter().zip(positions) {
+        if let (PendingBatch::Rejected(rejection), Some(position)) = (batch_state, position) {
+            let now_ms = context.broker.runtime.now_ms();
+            context.broker.node.rejected_batches.remember(position, rejection.code, now_ms);
+        }
+    }
     pending
 }
 
@@ -227,6 +245,7 @@ fn start_append(
     image: &Arc<MetaImage>,
     target: ResolvedPartition,
     records: Option<Bytes>,
+    position: Option<BatchPosition>,
     options: &AppendOptions,
     defer: impl FnOnce(PreparedBatch, SchemaValidation),
 ) -> PendingBatch {
@@ -262,6 +281,12 @@ fn start_append(
     });
     if let (true, Some(leader)) = (context.connection.pinned, leader.filter(|leader| *leader != config.node))
     {
+        let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.delays.total_ms());
+        let rejected = &context.broker.node.rejected_batches;
+        if position.and_then(|position| rejected.find_awaited_retry(position, now_ms, delay_ms)).is_some() {
+            // Only the leader knows whether the retry has arrived by another route, so the error must be retriable.
+            return PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into());
+        }
         let forwarded = BatchToForward {
             key,
             topic: Arc::clone(&target.topic.name),
@@ -269,14 +294,13 @@ fn start_append(
             batch: batch.freeze(),
             acks: options.acks,
         };
-        let now_ms = context.broker.runtime.now_ms();
         return match forwarded.send(&context.broker.peers, leader, now_ms, options.deadline_ms) {
             Some(forwarded) => PendingBatch::Forwarded(target, forwarded),
             None => PendingBatch::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER.into()),
         };
     }
     let append_time_ms = if settings.timestamp_type == TimestampType::LogAppendTime { wall_ms } else { -1 };
-    let prepared = PreparedBatch { target, batch, header, append_time_ms };
+    let prepared = PreparedBatch { target, batch, header, position, append_time_ms };
     let Some(validation) = settings.schema_validation else { return submit(context, prepared, options) };
     defer(prepared, validation);
     PendingBatch::Rejected(ErrorCode::REQUEST_TIMED_OUT.into())
@@ -295,7 +319,7 @@ async fn validate_schemas_and_submit(
         if context.connection.is_forwarded { Some(validator.lock_forwarded_order().await) } else { None };
     let mut validation = validator.begin_request(options.deadline_ms);
     for DeferredBatch { index, prepared, settings } in deferred {
-        let PreparedBatch { target, batch, header, append_time_ms } = prepared;
+        let PreparedBatch { target, batch, header, position, append_time_ms } = prepared;
         let batch = batch.freeze();
         let outcome = match BatchView::parse(batch.clone()) {
             Ok(view) => validation.validate(&target.topic.name, settings, &view).await,
@@ -305,7 +329,7 @@ async fn validate_schemas_and_submit(
         *batch_state = outcome.map_or_else(PendingBatch::Rejected, |()| {
             submit(
                 context,
-                PreparedBatch { target, batch: into_mutable(batch), header, append_time_ms },
+                PreparedBatch { target, batch: into_mutable(batch), header, position, append_time_ms },
                 options,
             )
         });
@@ -314,7 +338,7 @@ async fn validate_schemas_and_submit(
 
 /// Submits a batch to the local replica.
 fn submit(context: &Context, prepared: PreparedBatch, options: &AppendOptions) -> PendingBatch {
-    let PreparedBatch { target, batch, header, append_time_ms } = prepared;
+    let PreparedBatch { target, batch, header, position, append_time_ms } = prepared;
     let (key, transactional) = (target.key, header.attributes.is_transactional());
     let (acks, deadline_ms) = (options.acks, options.deadline_ms);
     let needs_verification = options
@@ -322,7 +346,17 @@ fn submit(context: &Context, prepared: PreparedBatch, options: &AppendOptions) -
         .as_ref()
         .is_some_and(|transaction| transaction.adds_partitions || context.broker.transactions.is_enabled());
     let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
+    let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.delays.total_ms());
+    let ordering = position.map(|position| (position, Arc::clone(&context.broker.node.rejected_batches)));
     let reply = context.broker.hosts.run_on_host(key, move |host| {
+        // This runs on the replica's shard, so that the replica cannot be opened between the check and the append.
+        if let Some((position, rejected)) = ordering {
+            if host.replica(key).is_none() {
+                rejected.remember(position, ErrorCode::NOT_LEADER_OR_FOLLOWER, now_ms);
+            } else if let Some(retry) = rejected.find_awaited_retry(position, now_ms, delay_ms) {
+                host.expect_retry(key, header.producer_id, retry.epoch, retry.sequence);
+            }
+        }
         if transactional && needs_verification {
             start_transactional_append(host, key, batch, &header, acks, deadline_ms)
         } else {

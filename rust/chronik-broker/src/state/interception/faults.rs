@@ -1,14 +1,16 @@
 //! The combined effect of all rules on one request.
 
+use std::sync::Arc;
+
 use chronik_wire::error_code::ErrorCode;
 
+use super::delay::{Delays, Removal};
 use super::rule::{InterceptionAction, InterceptionRule};
 
 /// The faults to inject into one request. The default is none.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub(crate) struct Faults {
-    /// The sum of the rules' delays.
-    pub(crate) delay_ms: u64,
+    pub(crate) delays: Delays,
     /// The errors to inject, in the order in which their rules were added.
     errors: Vec<InjectedError>,
     /// Whether the connection is closed instead of sending a response.
@@ -19,7 +21,7 @@ pub(crate) struct Faults {
     pub(super) registry_error_after_serving: Option<u32>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 struct InjectedError {
     code: ErrorCode,
     /// Whether the request is served before it fails.
@@ -29,8 +31,8 @@ struct InjectedError {
 }
 
 impl Faults {
-    pub(super) fn add_from_rule(&mut self, rule: &InterceptionRule) {
-        self.delay_ms = self.delay_ms.saturating_add(rule.delay_ms);
+    pub(super) fn add_from_rule(&mut self, rule: &InterceptionRule, removal: &Arc<Removal>) {
+        self.delays.add(rule.delay_ms, removal);
         let (code, is_after_serving) = match rule.action {
             InterceptionAction::Serve => return,
             InterceptionAction::DropResponse | InterceptionAction::Close => {

@@ -10,6 +10,7 @@
 //! Only requests of clients are intercepted. A request that one node forwards to another is intercepted once, at the
 //! node that received it from the client.
 
+pub(crate) mod delay;
 pub(crate) mod faults;
 pub(crate) mod registry;
 pub(crate) mod rule;

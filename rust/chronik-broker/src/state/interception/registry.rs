@@ -8,6 +8,7 @@ use chronik_wire::types::NodeId;
 use indexmap::IndexSet;
 use parking_lot::Mutex;
 
+use super::delay::Removal;
 use super::faults::Faults;
 use super::rule::{Envelope, InterceptionAction, InterceptionError, InterceptionRule};
 use super::subject::Subject;
@@ -38,13 +39,20 @@ struct ActiveRule {
     /// The number of requests that passed the filters, including those that `skip` or `chance` exempted.
     candidates: AtomicU64,
     count: AtomicU64,
-    removed: AtomicBool,
+    /// When the delay of the most recently intercepted request ends, on the clock of the timeline.
+    last_effect_us: AtomicU64,
+    removal: Arc<Removal>,
     requests: Mutex<VecDeque<InterceptedRequest>>,
 }
 
 impl ActiveRule {
     fn is_exhausted(&self) -> bool {
-        self.rule.times.is_some_and(|times| self.count.load(Ordering::Relaxed) >= times)
+        self.rule.times.is_some_and(|times| self.count.load(Ordering::Acquire) >= times)
+    }
+
+    /// Whether the rule has no more effect, because it is exhausted and no request that it delayed is in progress.
+    fn is_finished(&self) -> bool {
+        self.is_exhausted() && Arc::strong_count(&self.removal) == 1
     }
 
     /// Decides whether to intercept a request, and records it if so.
@@ -69,7 +77,8 @@ impl ActiveRule {
             node: envelope.node,
             wall_ms: envelope.wall_ms,
         });
-        self.count.fetch_add(1, Ordering::Relaxed);
+        self.last_effect_us.store(envelope.now_us + self.rule.delay_ms * 1_000, Ordering::Relaxed);
+        self.count.fetch_add(1, Ordering::Release);
         true
     }
 }
@@ -101,12 +110,21 @@ impl Interception {
     /// Whether the rule still applies: it has not been removed and has intercepted fewer than `times`
     /// requests.
     pub fn is_active(&self) -> bool {
-        !self.active.removed.load(Ordering::Relaxed) && !self.active.is_exhausted()
+        !self.active.removal.is_removed() && !self.active.is_exhausted()
     }
 
-    /// Removes the rule; idempotent. Requests that it has already intercepted keep their faults.
+    /// Returns the microseconds from the addition of the rule to the end of its last request's delay, or `None`
+    /// if it has intercepted fewer than `times` requests.
+    pub fn used_up_after_us(&self) -> Option<u64> {
+        let ActiveRule { rule, last_effect_us, .. } = &*self.active;
+        self.active
+            .is_exhausted()
+            .then(|| last_effect_us.load(Ordering::Relaxed).saturating_sub(rule.added_us))
+    }
+
+    /// Removes the rule; idempotent. Requests that it is delaying continue immediately, and keep their other faults.
     pub fn remove(&self) {
-        self.active.removed.store(true, Ordering::Relaxed);
+        self.active.removal.remove();
         self.registry.drop_removed_rules();
     }
 }
@@ -129,7 +147,7 @@ impl Interceptions {
     pub fn add_rule(self: &Arc<Self>, rule: InterceptionRule) -> Result<Interception, InterceptionError> {
         rule.validate()?;
         let mut rules = self.rules.lock();
-        rules.retain(|active| !active.is_exhausted());
+        rules.retain(|active| !active.is_finished());
         if rules.len() >= limits::INTERCEPTIONS_MAX {
             return Err(InterceptionError::TooManyRules);
         }
@@ -137,7 +155,8 @@ impl Interceptions {
             rule,
             candidates: AtomicU64::new(0),
             count: AtomicU64::new(0),
-            removed: AtomicBool::new(false),
+            last_effect_us: AtomicU64::new(0),
+            removal: Arc::default(),
             requests: Mutex::default(),
         });
         rules.push(Arc::clone(&active));
@@ -148,7 +167,7 @@ impl Interceptions {
     /// Removes every rule and forgets the client ids.
     pub fn clear(&self) {
         for active in self.rules.lock().iter() {
-            active.removed.store(true, Ordering::Relaxed);
+            active.removal.remove();
         }
         self.drop_removed_rules();
         self.client_ids.lock().clear();
@@ -200,7 +219,7 @@ impl Interceptions {
         // The lock is held throughout, so that two shards cannot both use the last of a rule's `times`.
         for active in self.rules.lock().iter() {
             if includes_action(active.rule.action) && active.try_intercept(envelope, subject) {
-                faults.add_from_rule(&active.rule);
+                faults.add_from_rule(&active.rule, &active.removal);
             }
         }
         faults
@@ -208,7 +227,7 @@ impl Interceptions {
 
     fn drop_removed_rules(&self) {
         let mut rules = self.rules.lock();
-        rules.retain(|active| !active.removed.load(Ordering::Relaxed));
+        rules.retain(|active| !active.removal.is_removed());
         self.has_rules.store(!rules.is_empty(), Ordering::Release);
     }
 }
@@ -229,7 +248,14 @@ mod tests {
     }
 
     fn envelope(node: i32, api: ApiKey) -> Envelope<'static> {
-        Envelope { api: api.into(), version: 9, client_id: Some("app"), node: NodeId(node), wall_ms: 0 }
+        Envelope {
+            api: api.into(),
+            version: 9,
+            client_id: Some("app"),
+            node: NodeId(node),
+            wall_ms: 0,
+            now_us: 700,
+        }
     }
 
     /// Returns the faults of a request for partition 0 of each topic.
@@ -256,13 +282,13 @@ mod tests {
         for (node, api, topic) in
             [(1, ApiKey::Produce, "orders"), (2, ApiKey::Fetch, "orders"), (2, ApiKey::Produce, "other")]
         {
-            assert_eq!(faults_for_request(&rules, node, api, &[topic]), Faults::default());
+            assert!(!faults_for_request(&rules, node, api, &[topic]).has_errors());
         }
         assert_eq!((orders.intercepted_count(), orders.is_active()), (0, true));
         let faults = faults_for_request(&rules, 2, ApiKey::Produce, &["orders", "other"]);
         assert_eq!(faults.error_for("orders", Some(0)), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
         assert!(faults.rejects("orders", Some(0)) && !faults.rejects("other", Some(0)));
-        assert_eq!(faults_for_request(&rules, 2, ApiKey::Produce, &["orders"]), Faults::default());
+        assert!(!faults_for_request(&rules, 2, ApiKey::Produce, &["orders"]).has_errors());
         assert_eq!((orders.intercepted_count(), orders.is_active()), (1, false));
     }
 
@@ -279,7 +305,7 @@ mod tests {
         let second = add(Reject(ErrorCode::UNKNOWN_MEMBER_ID), 7);
         let faults = faults_for_request(&rules, 1, ApiKey::Heartbeat, &[]);
         assert_eq!(
-            (faults.delay_ms, faults.whole_request_error()),
+            (faults.delays.total_ms(), faults.whole_request_error()),
             (12, Some(ErrorCode::REBALANCE_IN_PROGRESS))
         );
         first.remove();
@@ -288,6 +314,18 @@ mod tests {
         rules.clear();
         assert!(rules.is_empty() && !second.is_active());
         assert_eq!(late.intercepted_count(), 2);
+    }
+
+    #[test]
+    fn rule_is_used_up_when_the_delay_of_its_last_request_ends() {
+        let rules = Arc::new(Interceptions::default());
+        let rule =
+            InterceptionRule { times: Some(2), delay_ms: 3, added_us: 200, ..rule_for_api(ApiKey::Fetch) };
+        let twice = rules.add_rule(rule).expect("valid");
+        faults_for_request(&rules, 1, ApiKey::Fetch, &[]);
+        assert_eq!(twice.used_up_after_us(), None);
+        faults_for_request(&rules, 1, ApiKey::Fetch, &[]);
+        assert_eq!(twice.used_up_after_us(), Some(3_500));
     }
 
     #[test]

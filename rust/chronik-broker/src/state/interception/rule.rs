@@ -34,10 +34,12 @@ pub struct InterceptionRule {
     pub chance: Option<Chance>,
     /// How many requests to intercept; `None` for all until the rule is removed.
     pub times: Option<u64>,
-    /// How long each request waits before the action, in milliseconds.
+    /// How long each request waits before the action, in milliseconds. Removing the rule ends the wait.
     pub delay_ms: u64,
     /// What happens to each request.
     pub action: InterceptionAction,
+    /// When the rule was added, in microseconds on the clock of the timeline.
+    pub added_us: u64,
 }
 
 /// What happens to an intercepted request.
@@ -117,6 +119,8 @@ pub(crate) struct Envelope<'a> {
     pub(crate) node: NodeId,
     /// The broker clock, in milliseconds since the Unix epoch.
     pub(crate) wall_ms: i64,
+    /// The clock of the timeline, in microseconds.
+    pub(crate) now_us: u64,
 }
 
 impl InterceptionRule {

@@ -2,6 +2,7 @@
 
 use chronik_wire::types::NodeId;
 
+use super::delay::Delays;
 use super::registry::Interceptions;
 use super::rule::Envelope;
 use super::subject::Subject;
@@ -11,10 +12,10 @@ use crate::state::client_api::ClientApi;
 const API_VERSION: i16 = 1;
 
 /// The faults to inject into one request to the Schema Registry. The default is none.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub struct RegistryFaults {
-    /// How long the request waits first, in milliseconds.
-    pub delay_ms: u64,
+    /// How long the request waits first.
+    pub delays: Delays,
     /// Whether the request must not be served.
     pub is_rejected: bool,
     /// The error code that replaces the response.
@@ -30,13 +31,20 @@ impl Interceptions {
         &self,
         node: NodeId,
         wall_ms: i64,
+        now_us: u64,
         topic: &dyn Fn() -> Option<String>,
     ) -> RegistryFaults {
         if self.is_empty() {
             return RegistryFaults::default();
         }
-        let envelope =
-            Envelope { api: ClientApi::SchemaRegistry, version: API_VERSION, client_id: None, node, wall_ms };
+        let envelope = Envelope {
+            api: ClientApi::SchemaRegistry,
+            version: API_VERSION,
+            client_id: None,
+            node,
+            wall_ms,
+            now_us,
+        };
         if self.should_close(&envelope) {
             return RegistryFaults {
                 is_rejected: true,
@@ -46,7 +54,7 @@ impl Interceptions {
         }
         let faults = self.apply_rules(&envelope, &Subject::for_topic(topic()));
         RegistryFaults {
-            delay_ms: faults.delay_ms,
+            delays: faults.delays,
             is_rejected: faults.registry_rejection.is_some(),
             error_code: faults.registry_rejection.or(faults.registry_error_after_serving),
             closes_connection: faults.closes_connection,

@@ -28,7 +28,7 @@ use crate::error::AppendError;
 use crate::ids::node_of;
 use crate::limits;
 use crate::producers::{
-    AppliedProducers, ExpectedRetries, PendingProducers, VerificationGuard, Verifications,
+    AppliedProducers, ExpectedRetries, PendingProducers, ProducerBatch, VerificationGuard, Verifications,
 };
 use crate::shared::{Environment, WorkQueues};
 
@@ -235,13 +235,18 @@ impl Appends {
         if is_full { Err(AppendError::Overloaded(member.key())) } else { Ok(()) }
     }
 
-    /// Remembers a rejected batch of a producer that is unknown to this partition, so that the producer's
-    /// later batches cannot overtake its retry.
     fn remember_rejected_batch(&mut self, batch: &[u8], applied: &AppliedProducers, now_ms: u64) {
         if let Some(ProducerEffect::Records(records)) = batch::parse_fields(batch).map(|fields| fields.effect)
-            && self.is_unknown_producer(records.producer, applied)
         {
-            self.expected_retries.on_rejected(&records, now_ms);
+            self.expect_retry(&records, applied, now_ms);
+        }
+    }
+
+    /// Remembers a rejected batch of a producer that is unknown to this partition, so that the producer's
+    /// later batches cannot overtake its retry.
+    pub(super) fn expect_retry(&mut self, batch: &ProducerBatch, applied: &AppliedProducers, now_ms: u64) {
+        if self.is_unknown_producer(batch.producer, applied) {
+            self.expected_retries.on_rejected(batch, now_ms);
         }
     }
 
