@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import collections
 import itertools
-from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from .errors import ClusterStateError, DecodeError, InvalidValueError
 
 _SHOWN_BYTES_MAX = 60
+# The first byte of data that starts with a schema's id or guid.
+_MAGIC_BYTES = (b"\x00", b"\x01")
 
 
 class _RecordBase:
@@ -78,7 +79,7 @@ class Record(_RecordBase):
             The parsed value, or None for a tombstone.
 
         Raises:
-            InvalidValueError: The value is not valid JSON.
+            InvalidValueError: The value is not valid JSON. Use :meth:`decode` for a value with a schema.
 
         Example:
             assert [order.json()["id"] for order in cluster.records("orders")] == [1]
@@ -112,7 +113,7 @@ class Record(_RecordBase):
             assert [order.decode() for order in cluster.records("orders")] == [{"id": 1}]
         """
         part, data = ("key", self.key) if key else ("value", self.value)
-        decode = getattr(self, "_decode", None)
+        decode = decode_function_of(self)
         if decode is None:
             raise ClusterStateError(
                 "this record was not returned by a cluster with a Schema Registry; create the cluster with "
@@ -141,14 +142,36 @@ class Record(_RecordBase):
     def _decode_error(self, format: str, error: ValueError) -> InvalidValueError:
         value = self.value or b""
         shown = f"{value[:_SHOWN_BYTES_MAX]!r}{'...' if len(value) > _SHOWN_BYTES_MAX else ''}"
+        remedy = "use Record.value for the raw bytes"
+        if may_have_schema(self, "value"):
+            remedy = f"it seems to have a schema id, so use Record.decode(), or {remedy}"
         return InvalidValueError(
             f"the value {shown} at offset {self.offset} of {self.topic}/{self.partition} is not valid {format} "
-            f"({error}); use Record.value for the raw bytes"
+            f"({error}); {remedy}"
         )
 
 
-DecodeFunction = Callable[[Record, str, bytes], Any]
-"""Decodes the bytes of a record's ``"key"`` or ``"value"``."""
+class DecodeFunction(Protocol):
+    """Decodes the bytes of a record's ``"key"`` or ``"value"``."""
+
+    def __call__(self, record: Record, part: str, data: bytes, *, retry: bool = True) -> Any:
+        """Without ``retry``, it fails as soon as the Schema Registry is unavailable."""
+
+
+def schema_id_header(record: Record, part: str) -> bytes | None:
+    """Returns the header that holds the schema id of ``part``, which is ``"key"`` or ``"value"``."""
+    return record.header(f"__{part}_schema_id")
+
+
+def may_have_schema(record: Record, part: str) -> bool:
+    """Whether ``part`` has a schema id in a header, or begins like one in a prefix."""
+    data: bytes | None = getattr(record, part)
+    return data is not None and (data.startswith(_MAGIC_BYTES) or bool(schema_id_header(record, part)))
+
+
+def decode_function_of(record: Record) -> DecodeFunction | None:
+    """Returns the function that ``enable_decoding`` has given the record."""
+    return getattr(record, "_decode", None)
 
 
 def enable_decoding(records: list[Record], decode: DecodeFunction | None) -> list[Record]:

@@ -159,7 +159,7 @@ def test_invalid_arguments_are_named_and_nothing_is_written(chronik_cluster):
     cluster = chronik_cluster
     calls: list[tuple[Callable[[], object], str]] = [
         (lambda: cluster.produce("t", {1, 2}), r"cannot serialize value=\{1, 2\} \(set\)"),
-        (lambda: cluster.produce("t", {"at": datetime.now()}), "datetime is not JSON serializable; serialize it"),
+        (lambda: cluster.produce("t", {"at": {1}}), "set is not JSON serializable; serialize it"),
         (lambda: cluster.produce("t", [float("nan")]), "cannot serialize value="),
         (lambda: cluster.produce("t", "\ud800"), "cannot serialize value="),
         (lambda: cluster.produce("t", key=object()), "cannot serialize key="),

@@ -202,11 +202,22 @@ def _add_produce_options(command: Parser) -> None:
   json     each element of a JSON array, or each indented JSON value, is a value
   csv      each row becomes a JSON object whose keys are the column names
   records  the output of `chronik consume --json`: key, value, headers, timestamp
-  raw      each file is one value, byte for byte"""
+  raw      each file is one value, byte for byte
+
+dumps of other tools, with keys, headers, timestamps and tombstones:
+  kcat              the output of `kcat -C -J`
+  rpk               the output of `rpk topic consume`
+  kafbat            messages saved or exported in Kafbat UI
+  console-consumer  the output of kafka-console-consumer.sh"""
     add = command.add_argument
     add("topic", metavar="TOPIC")
     add("files", nargs="*", default=[], metavar="FILE", help="input files; - or no file means standard input")
-    add("--format", choices=FORMATS, help="input format (default: detected from the file name and first line)")
+    add(
+        "--format",
+        choices=FORMATS,
+        metavar="FORMAT",
+        help="input format (default: detected from the file name and first line)",
+    )
     key = command.add_mutually_exclusive_group().add_argument
     key("-k", "--key", type=os.fsencode, help="key for all records")
     key(
@@ -249,7 +260,12 @@ def _add_produce_options(command: Parser) -> None:
     add("--skip-lines", type=int_in_range(0), default=0, metavar="N", help="skip the first N lines of each file")
     add("--keep-empty", action="store_true", help="write empty lines as records")
     add("--delimiter", type=parsing.parse_delimiter, help="CSV delimiter (default: detected from the header row)")
-    add("--columns", type=parsing.parse_columns, metavar="NAME,...", help="column names for CSV without a header row")
+    add(
+        "--columns",
+        type=parsing.parse_columns,
+        metavar="NAME,...",
+        help="column names for CSV without a header row, or for console-consumer",
+    )
     add("-q", "--quiet", action="store_true", help="do not print progress, notices or the summary")
 
 

@@ -6,12 +6,9 @@ import dataclasses
 import json
 from typing import NamedTuple
 
-from .._schemas.decoding import Decoder, schema_id_header
+from .._schemas.decoding import Decoder
 from ..errors import ChronikError
-from ..record import Record
-
-# The first byte of data that starts with a schema's id or guid.
-_MAGIC_BYTES = (b"\x00", b"\x01")
+from ..record import Record, may_have_schema
 
 
 class DecodedRecord(NamedTuple):
@@ -44,7 +41,7 @@ def decode_record(decoder: Decoder, record: Record, *, requires_schema: bool) ->
     for part, data in (("key", record.key), ("value", record.value)):
         if data is None:
             continue
-        if data.startswith(_MAGIC_BYTES) or schema_id_header(record, part) or (requires_schema and part == "value"):
+        if may_have_schema(record, part) or (requires_schema and part == "value"):
             try:
                 decoded.texts[part] = decoder.decode_as_json(record, part, data)
             except ChronikError as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import stat
 import sys
@@ -13,7 +14,7 @@ from .. import _chronik
 from .._common.suggestions import did_you_mean
 from .._formats import limits
 from .._formats.lines import LineError
-from .._formats.records import InputOptions, looks_like_header, read_records
+from .._formats.records import InputOptions, RecordReader, looks_like_header
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.producer import NewRecord, Producer
 from .._platform import system
@@ -21,6 +22,7 @@ from ..errors import ChronikError
 from .terminal import Progress, format_count, print_notice, print_result
 
 _STANDARD_INPUT = "-"
+_Warn = Callable[[str], None]
 
 
 class _InputError(ChronikError):
@@ -32,7 +34,9 @@ def produce(brokers: Brokers, options: Namespace) -> None:
     paths = options.files or [_STANDARD_INPUT]
     # Connect first, so that a wrong address is reported before a large file is read.
     brokers.metadata([])
-    total = _validate_files(paths, options)
+    # A file is read twice, but each warning is printed once.
+    warn = functools.cache(print_notice)
+    total = _validate_files(paths, options, warn)
     is_new = _is_topic_missing(brokers, options.topic)
     producer = Producer(brokers, options.topic, options.compression)
     if is_new and not options.quiet:
@@ -43,7 +47,7 @@ def produce(brokers: Brokers, options: Namespace) -> None:
         print_notice(f"Type one record per line. Press {system.END_OF_INPUT_KEYS} to finish.")
     try:
         with Progress("writing", "record", total, enabled=not (is_interactive or options.quiet)) as progress:
-            _write_inputs(producer, paths, options, progress)
+            _write_inputs(producer, paths, options, progress, warn)
     except BaseException:
         uncertain = sum(producer.uncertain.values())
         more = f"; {uncertain:,} more may have been written" if uncertain else ""
@@ -59,7 +63,7 @@ def _is_topic_missing(brokers: Brokers, topic: str) -> bool:
     return _chronik.error_name(found["error_code"]) == "UNKNOWN_TOPIC_OR_PARTITION"
 
 
-def _validate_files(paths: list[str], options: Namespace) -> int | None:
+def _validate_files(paths: list[str], options: Namespace, warn: _Warn) -> int | None:
     """Validates all regular files before anything is written, so that an invalid file is not partially written.
 
     Returns the total number of records, or None if an input is a pipe or a terminal, which cannot be read twice.
@@ -74,14 +78,14 @@ def _validate_files(paths: list[str], options: Namespace) -> int | None:
                 continue
             with _open_input(path) as descriptor:
                 start = os.lseek(descriptor, 0, os.SEEK_CUR)
-                for _ in read_records(_read_chunks(descriptor, lambda: None), path, _input_options(options)):
+                for _ in _read_records(_read_chunks(descriptor, lambda: None), path, options, warn):
                     count += 1
                     progress.show(count)
                 os.lseek(descriptor, start, os.SEEK_SET)
     return count if is_count_known else None
 
 
-def _write_inputs(producer: Producer, paths: list[str], options: Namespace, progress: Progress) -> None:
+def _write_inputs(producer: Producer, paths: list[str], options: Namespace, progress: Progress, warn: _Warn) -> None:
     def flush() -> None:
         producer.flush()
         progress.show(producer.written)
@@ -89,7 +93,7 @@ def _write_inputs(producer: Producer, paths: list[str], options: Namespace, prog
     try:
         for path in paths:
             with _open_input(path) as descriptor:
-                for record in read_records(_read_chunks(descriptor, flush), path, _input_options(options)):
+                for record in _read_records(_read_chunks(descriptor, flush), path, options, warn):
                     _warn_if_header_row(record, options)
                     producer.send(record)
                     progress.show(producer.written)
@@ -100,8 +104,13 @@ def _write_inputs(producer: Producer, paths: list[str], options: Namespace, prog
     flush()
 
 
-def _input_options(options: Namespace) -> InputOptions:
-    return InputOptions(**{name: value for name, value in vars(options).items() if name in InputOptions._fields})
+def _read_records(chunks: Iterator[bytes], path: str, options: Namespace, warn: _Warn) -> RecordReader:
+    given = InputOptions(**{name: value for name, value in vars(options).items() if name in InputOptions._fields})
+    return RecordReader(chunks, path, given, lambda text: warn(f"{_name_of(path)}: {text}"))
+
+
+def _name_of(path: str) -> str:
+    return "standard input" if path == _STANDARD_INPUT else path
 
 
 def _warn_if_header_row(record: NewRecord, options: Namespace) -> None:
@@ -111,7 +120,7 @@ def _warn_if_header_row(record: NewRecord, options: Namespace) -> None:
 
 @contextlib.contextmanager
 def _translate_input_errors(path: str) -> Iterator[None]:
-    name = "standard input" if path == _STANDARD_INPUT else path
+    name = _name_of(path)
     try:
         yield
     except LineError as error:

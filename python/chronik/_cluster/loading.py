@@ -1,35 +1,83 @@
-"""Reads the input file of ``Cluster.load``."""
+"""Reads the input file of ``Cluster.load``, and encodes its records with their schemas."""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
+from .._common.false_passes import warn_of_false_pass
 from .._formats import limits
 from .._formats.lines import LineError
-from .._formats.records import FORMATS, InputOptionError, InputOptions, read_records
+from .._formats.records import FORMATS, InputOptionError, InputOptions, RecordReader
 from .._kafka.client.producer import NewRecord
-from ..errors import InvalidTypeError, InvalidValueError, SystemRefusedError
+from .._schemas.registry import Registry
+from .._schemas.texts import FileText, TextColumn
+from ..errors import ClusterStateError, InvalidTypeError, InvalidValueError, SystemRefusedError
+from ..schema import SchemaLike
 from . import options
 
 _SKIP_LINES_MAX: Final = 1 << 31
 # The errors of `_formats` refer to the flags of `chronik produce`. These patterns find the flags, so that they can be
 # replaced with the keyword arguments of `load`.
 _FLAG_NAMES: Final = "|".join(name.replace("_", "-") for name in InputOptions._fields)
-_FLAG: Final = re.compile(rf"--format ({'|'.join(FORMATS)})\b|--({_FLAG_NAMES})(?![\w-])")
+_FLAG: Final = re.compile(rf"--format ({'|'.join(FORMATS)})\b|--columns ([\w,]*value)\b|--({_FLAG_NAMES})(?![\w-])")
 
 
-def read_file(path: str | os.PathLike[str], file_options: InputOptions) -> list[NewRecord]:
-    """Returns all records of a file, so that an error in it is raised before anything is written."""
+def read_file(
+    path: str | os.PathLike[str],
+    file_options: InputOptions,
+    topic: str,
+    registry: Registry | None,
+    schemas: Mapping[str, SchemaLike | None],
+) -> list[NewRecord]:
+    """Returns all records of a file, so that an error in it is raised before anything is written.
+
+    ``schemas`` has the schemas of the ``"key"`` and the ``"value"``. They are registered if the whole file is valid.
+    """
+    given = {part: schema for part, schema in schemas.items() if schema is not None}
+    if given and registry is None:
+        raise ClusterStateError("a schema needs a Schema Registry; create the cluster with schema_registry=True")
+    records, format = _parse_file(path, file_options._replace(decoded_parts=tuple(given)))
+    if not given or registry is None:
+        return records
+    columns = {}
+    for part, schema in given.items():
+        is_row = format == "csv" and part == "value"
+        texts = [
+            None if (data := getattr(record, part)) is None else FileText(record.number, data, is_row)
+            for record in records
+        ]
+        argument = f"cannot load {os.fsdecode(path).replace('{', '{{').replace('}', '}}')}: line {{}}: the {part}"
+        columns[part] = TextColumn(registry, schema, f"{topic}-{part}", argument, texts)
+    framed = {part: column.framed() for part, column in columns.items()}
+    # Such a header names a schema of the cluster that was dumped, and would take precedence over the new prefix.
+    stale_headers = {f"__{part}_schema_id" for part in given}
+    return [
+        record._replace(
+            key=framed["key"][index] if "key" in framed else record.key,
+            value=framed["value"][index] if "value" in framed else record.value,
+            headers=[header for header in record.headers if header[0] not in stale_headers],
+        )
+        for index, record in enumerate(records)
+    ]
+
+
+def _parse_file(path: str | os.PathLike[str], file_options: InputOptions) -> tuple[list[NewRecord], str | None]:
+    """Returns the records and the format of a file."""
     if not isinstance(path, str | os.PathLike):
         raise InvalidTypeError(f"path={path!r} is not a path; expected a str or a pathlib.Path")
     name = os.fsdecode(path)
     _validate_options(file_options)
+
+    def warn(text: str) -> None:
+        warn_of_false_pass(f"loading {name}: {_FLAG.sub(_flag_to_keyword, text)}")
+
     try:
         with open(name, "rb") as file:
-            return list(read_records(iter(lambda: file.read(limits.READ_BYTES), b""), name, file_options))
+            reader = RecordReader(iter(lambda: file.read(limits.READ_BYTES), b""), name, file_options, warn)
+            return list(reader), reader.format
     except (LineError, InputOptionError) as error:
         raise InvalidValueError(f"cannot load {name}: {_FLAG.sub(_flag_to_keyword, str(error))}") from None
     except OSError as error:
@@ -38,7 +86,10 @@ def read_file(path: str | os.PathLike[str], file_options: InputOptions) -> list[
 
 
 def _flag_to_keyword(flag: re.Match[str]) -> str:
-    return f'format="{flag[1]}"' if flag[1] else f"{flag[2].replace('-', '_')}="
+    format, columns, name = flag.groups()
+    if columns:
+        return f"columns={columns.split(',')}"
+    return f'format="{format}"' if format else f"{name.replace('-', '_')}="
 
 
 def _validate_options(file_options: InputOptions) -> None:

@@ -128,8 +128,9 @@ class Records:
 
         Args:
             topic: The topic. If it does not exist and the cluster auto-creates topics, it is created.
-            value: ``bytes`` are written as they are, a ``str`` as UTF-8, ``None`` as null (a tombstone), and a
-                ``dict``, a ``list`` or a number as JSON.
+            value: ``bytes`` are written as they are, a ``str`` as UTF-8, ``None`` as null (a tombstone), a
+                ``UUID``, a ``datetime`` or a ``Decimal`` as text, and a ``dict``, a ``list``, a number, a dataclass or
+                a pydantic model as JSON.
             key: Serialized like ``value``. It selects the partition as in Kafka's Java client. Records without a key
                 go to the partitions in turn.
             headers: A mapping, or ``(name, value)`` pairs. The values are serialized like ``value``.
@@ -209,7 +210,8 @@ class Records:
         topic: str,
         path: str | os.PathLike[str],
         *,
-        format: Literal["lines", "jsonl", "json", "csv", "records", "raw"] | None = None,
+        format: Literal["lines", "jsonl", "json", "csv", "records", "raw", "kcat", "rpk", "kafbat", "console-consumer"]
+        | None = None,
         key_field: str | None = None,
         key_separator: str | None = None,
         timestamp_field: str | None = None,
@@ -219,30 +221,38 @@ class Records:
         skip_lines: int = 0,
         keep_empty: bool = False,
         keep_partitions: bool = False,
+        schema: SchemaLike | None = None,
+        key_schema: SchemaLike | None = None,
     ) -> int:
         """Writes the records in a file, as ``chronik produce`` does, and returns after all are committed.
 
         Args:
             topic: The topic. If it does not exist and the cluster auto-creates topics, it is created.
-            path: A file of JSON Lines, a JSON array, CSV with a header row, lines of text, or the output of
-                ``chronik consume --json``. Each CSV row becomes a JSON object.
+            path: A file of JSON Lines, a JSON array, CSV with a header row, lines of text, the output of
+                ``chronik consume --json``, or an export of the web UI. Each CSV row becomes a JSON object.
             format: The format, if the file's name and first line do not show it. ``"raw"`` makes the whole file one
-                record.
+                record. The dumps of other tools need ``"kcat"``, ``"rpk"``, ``"kafbat"`` or ``"console-consumer"``; a
+                file that looks like one causes a :class:`ChronikWarning` otherwise.
             key_field: The JSON field or CSV column that holds the key, such as ``"customer.id"``.
             key_separator: The text between the key and the value in each line of a text file.
             timestamp_field: The JSON field or CSV column that holds the timestamp.
             encoding: The encoding of a file without a byte order mark. The default is UTF-8.
             delimiter: The CSV delimiter. By default it is detected from the header row.
-            columns: The column names for a CSV file without a header row.
+            columns: The column names for a CSV file without a header row. For ``"console-consumer"``, those of
+                ``"headers"``, ``"key"`` and ``"value"`` that the lines have.
             skip_lines: How many lines to skip at the start.
             keep_empty: Whether empty lines of a text file become records.
-            keep_partitions: Whether records from ``chronik consume --json`` keep their partitions.
+            keep_partitions: Whether the records of a dump keep their partitions.
+            schema: The schema to encode the values with, as in :meth:`produce`. The file holds them as JSON or text.
+                CSV cells are converted to the types of the schema's fields.
+            key_schema: Like ``schema``, for the keys.
 
         Returns:
             The number of records written.
 
         Raises:
-            InvalidValueError: The file is malformed, or an option does not apply to its format. Nothing is written.
+            InvalidValueError: The file is malformed or does not match the schema, or an option does not apply to its
+                format. Nothing is written.
             SystemRefusedError: The file cannot be read. This is an ``OSError``.
             NotFoundError: The topic does not exist and is not auto-created, or ``keep_partitions`` is set and a
                 record's partition does not exist.
@@ -268,7 +278,7 @@ class Records:
             keep_partitions=keep_partitions,
             now_ms=self._broker_time_ms(),
         )
-        records = read_file(path, file_options)
+        records = read_file(path, file_options, topic, self._registry(), {"key": key_schema, "value": schema})
         with self._writer(topic) as writer:
             return writer.write_all(records)
 

@@ -5,37 +5,77 @@ from __future__ import annotations
 import json
 import reprlib
 from collections.abc import Iterable, Mapping
-from datetime import datetime
-from typing import Any, Final, TypeAlias
+from datetime import date, datetime, time
+from enum import Enum
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NewType, Protocol, TypeAlias
 
+from .._common import objects
 from .._common.timestamps import epoch_seconds
 from .._kafka.client.producer import Header
 from ..errors import InvalidTypeError, InvalidValueError
 from . import options
 
-Data: TypeAlias = bytes | bytearray | memoryview | str | int | float | dict[Any, Any] | list[Any] | None
+if TYPE_CHECKING:
+    from decimal import Decimal
+    from uuid import UUID
+else:
+    # Only their names are needed here, and importing the modules would slow down every start.
+    Decimal, UUID = NewType("Decimal", object), NewType("UUID", object)
+
+
+class Dataclass(Protocol):
+    """An instance of any dataclass."""
+
+    __dataclass_fields__: ClassVar[dict[str, Any]]
+
+
+class PydanticModel(Protocol):
+    """An instance of a model of pydantic 1 or 2."""
+
+    def dict(self) -> Any:
+        """Returns the fields."""
+
+
+_Plain: TypeAlias = bytes | bytearray | memoryview | str | int | float | dict[Any, Any] | list[Any] | None
+Data: TypeAlias = _Plain | UUID | datetime | date | time | Decimal | Enum | Dataclass | PydanticModel
 """A key, a value or the value of a header."""
 Headers: TypeAlias = Mapping[str, Data] | Iterable[tuple[str, Data]]
 
-_EXPECTED: Final = "expected bytes, str, None, or a dict, list or number to write as JSON"
+_EXPECTED: Final = (
+    "expected bytes, str, None, a UUID, a datetime, or a dict, list, number, dataclass or pydantic model to write as "
+    "JSON"
+)
+_JSON_TYPES: Final = (str, dict, list, int, float)
 _TIMESTAMP_MS_MAX: Final = (1 << 63) - 1
 _to_json: Final = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 
 
 def to_bytes(argument: str, data: object) -> bytes | None:
-    """Returns bytes and None unchanged, text as UTF-8, and dicts, lists and numbers as JSON."""
+    """Returns bytes and None unchanged, text as UTF-8, and anything else as JSON.
+
+    A UUID, a date and any other object whose JSON is a string is written as that text, without quotes.
+    """
     if data is None or type(data) is bytes:
         return data
     if isinstance(data, bytes | bytearray | memoryview):
         return bytes(data)
-    if not isinstance(data, str | dict | list | int | float):
-        raise InvalidTypeError(f"cannot serialize {argument}={reprlib.repr(data)} ({type(data).__name__}); {_EXPECTED}")
     try:
-        return (data if isinstance(data, str) else _to_json(data)).encode()
+        plain = data if isinstance(data, (*_JSON_TYPES, tuple)) else objects.for_json(data)
+        if isinstance(plain, _JSON_TYPES):
+            return _to_text(plain).encode()
     except (TypeError, ValueError, RecursionError) as error:
         kind = InvalidTypeError if isinstance(error, TypeError) else InvalidValueError
         remedy = "serialize it yourself and pass bytes"
         raise kind(f"cannot serialize {argument}={reprlib.repr(data)}: {error}; {remedy}") from None
+    raise InvalidTypeError(f"cannot serialize {argument}={reprlib.repr(data)} ({type(data).__name__}); {_EXPECTED}")
+
+
+def _to_text(data: object) -> str:
+    try:
+        return data if isinstance(data, str) else _to_json(data)
+    except TypeError:
+        # Converting only now keeps plain dicts, the usual case, fast.
+        return _to_json(objects.for_json(data))
 
 
 def all_to_bytes(argument: str, items: list[Any]) -> list[bytes | None]:

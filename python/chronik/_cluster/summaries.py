@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Sequence
+import itertools
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from .._kafka.client import coordinator
 from .._kafka.client.brokers import Brokers
 from .._kafka.client.offsets import try_list_offsets
 from .._kafka.protocol.messages import EARLIEST, LATEST
-from ..errors import ChronikError
-from ..record import Record
+from ..errors import ChronikError, DecodeError, InvalidValueError, NotFoundError
+from ..record import Record, decode_function_of, may_have_schema
 
 RECORDS_SHOWN_MAX: Final = 5
 _HEADERS_SHOWN_MAX: Final = 4
 _FIELD_BYTES_SHOWN_MAX: Final = 200
+_DECODED_CHARACTERS_SHOWN_MAX: Final = 400
 
 
 def format_count(count: int, noun: str) -> str:
@@ -29,9 +31,14 @@ def printable(text: str) -> str:
 
 
 def format_last_records(records: Sequence[Record]) -> list[str]:
-    """Returns a line for each of the newest records, oldest first."""
+    """Returns a line for each of the newest records, oldest first.
+
+    Keys and values with a schema are shown as ``Record.decode`` returns them.
+    """
     newest = sorted(records, key=lambda record: (record.timestamp_ms, record.offset, record.partition))
-    return [_format_record(record) for record in newest[-RECORDS_SHOWN_MAX:]]
+    shown = newest[-RECORDS_SHOWN_MAX:]
+    decoded = _decode_parts(shown)
+    return [_format_record(record, decoded) for record in shown]
 
 
 def offset_ranges(brokers: Brokers, partitions: Iterable[tuple[str, int]]) -> dict[str, dict[int, range]]:
@@ -55,11 +62,33 @@ def group_names(brokers: Brokers) -> list[str]:
     return sorted(names)
 
 
-def _format_record(record: Record) -> str:
+def _decode_parts(records: Sequence[Record]) -> dict[tuple[Record, str], str]:
+    """Returns the decoded text of each ``"key"`` and ``"value"`` that has a known schema."""
+    texts = {}
+    for record, part in itertools.product(records, ("key", "value")):
+        decode = decode_function_of(record)
+        if decode is None or not may_have_schema(record, part):
+            continue
+        try:
+            text = repr(decode(record, part, getattr(record, part), retry=False))
+        except (DecodeError, InvalidValueError, NotFoundError):
+            continue
+        except KeyboardInterrupt:
+            raise
+        except BaseException:
+            # The registry is unavailable, so further requests would only delay the message. For an external cluster
+            # without one, this is `pytest.skip`, which must not replace the failure that is being described.
+            break
+        rest = f"... ({len(getattr(record, part)):,} bytes)" if len(text) > _DECODED_CHARACTERS_SHOWN_MAX else ""
+        texts[record, part] = text[:_DECODED_CHARACTERS_SHOWN_MAX] + rest
+    return texts
+
+
+def _format_record(record: Record, decoded: Mapping[tuple[Record, str], str]) -> str:
     parts = [f"partition {record.partition} offset {record.offset}:"]
     if record.key is not None:
-        parts.append(f"key={_format_field(record.key)}")
-    parts.append(f"value={_format_field(record.value)}")
+        parts.append(f"key={decoded.get((record, 'key')) or _format_field(record.key)}")
+    parts.append(f"value={decoded.get((record, 'value')) or _format_field(record.value)}")
     if record.headers:
         shown = [
             f"{_format_field(name.encode())}: {_format_field(value)}"

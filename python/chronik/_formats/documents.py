@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import re
 from collections.abc import Iterator
@@ -31,6 +32,26 @@ def read_documents(lines: Iterator[Line]) -> Iterator[Line]:
         raise LineError(first_line + error.lineno - 1, f"this is not JSON ({cause}); {_REMEDY}") from None
     except RecursionError:
         raise LineError(line_number, f"this is not JSON (nested too deeply); {_REMEDY}") from None
+
+
+def stream_documents(lines: Iterator[Line]) -> Iterator[Line]:
+    """Like ``read_documents``, but yields a top-level object as soon as it is complete, for pipes and large files."""
+    for first in lines:
+        text = first[1].rstrip()
+        if text.startswith("{") and text.endswith("}"):
+            yield first
+        elif text.startswith("{"):
+            yield from read_documents(itertools.chain([first], _through_closing_brace(lines)))
+        elif text:
+            yield from read_documents(itertools.chain([first], lines))
+
+
+def _through_closing_brace(lines: Iterator[Line]) -> Iterator[Line]:
+    """Yields the lines up to a brace that is not indented, which ends an indented object."""
+    for line in lines:
+        yield line
+        if line[1].rstrip() == "}":
+            return
 
 
 def _join_lines(lines: Iterator[Line]) -> tuple[int, str]:

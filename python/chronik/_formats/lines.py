@@ -40,12 +40,13 @@ class LineError(ChronikError):
 
 
 def read_lines(
-    chunks: Iterable[bytes], encoding: str | None = None, remedy: str = "save it as UTF-8"
+    chunks: Iterable[bytes], encoding: str | None = None, remedy: str = "save it as UTF-8", *, is_binary: bool = False
 ) -> Iterator[Line]:
     """Yields each line with its number as soon as the line is complete.
 
     The encoding is detected from a byte-order mark or from the NUL bytes of UTF-16. If neither is present, ``encoding``
     applies, or else UTF-8. ``remedy`` is appended to the message of a decoding error.
+    With ``is_binary``, NUL is allowed, and bytes that cannot be decoded become lone surrogates (PEP 383).
     """
     chunks, head = iter(chunks), b""
     while len(head) < _SIGNATURE_BYTES and not (head.isascii() and head.endswith(b"\n")):
@@ -58,11 +59,13 @@ def read_lines(
     encoding = next((name for start, name in _ENCODINGS if re.match(start, head)), encoding or "utf-8")
     try:
         for line_number, line in _split_lines(
-            codecs.iterdecode(itertools.chain([head], chunks), encoding, "chronik-mark")
+            codecs.iterdecode(
+                itertools.chain([head], chunks), encoding, "surrogateescape" if is_binary else "chronik-mark"
+            )
         ):
-            if _UNDECODED in line:
+            if not is_binary and _UNDECODED in line:
                 raise LineError(line_number, f"the line is not valid {encoding.upper()}; {remedy}")
-            if "\0" in line:
+            if not is_binary and "\0" in line:
                 raise LineError(line_number, f"the line contains a NUL character; remove it, or {remedy}")
             # Files that were concatenated with `cat` have byte-order marks in the middle.
             yield line_number, line.lstrip("\ufeff")

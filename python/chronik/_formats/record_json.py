@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+from collections.abc import Container
 from typing import Any
 
 from .._kafka.client.producer import Header, NewRecord
@@ -13,7 +14,7 @@ from .times import parse_timestamp
 
 # A JSON object that has all of these fields is recognized as output of `consume --json`.
 SIGNATURE_FIELDS = {"topic", "partition", "offset", "timestamp", "headers", "served_by"}
-# The fields that `consume` derives with a Schema Registry. They are ignored, because the bytes are present too.
+# The fields that `consume` derives with a Schema Registry. They are read only to be encoded again.
 _DERIVED_FIELDS = {"key_decoded", "key_error", "value_decoded", "value_error"}
 _FIELDS = SIGNATURE_FIELDS | {"key", "key_base64", "value", "value_base64"}
 
@@ -41,8 +42,11 @@ def _encode_field(name: str, data: bytes | None) -> FieldDict:
         return {f"{name}_base64": base64.b64encode(data).decode()}
 
 
-def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool) -> NewRecord:
-    """Builds a record from its JSON fields and ``defaults``. Raises ValueError if the fields are invalid."""
+def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool, decoded_parts: Container[str]) -> NewRecord:
+    """Builds a record from its JSON fields and ``defaults``. Raises ValueError if the fields are invalid.
+
+    For ``decoded_parts``, which are ``"key"`` or ``"value"``, the decoded JSON takes precedence over the bytes.
+    """
     # A missing value is an error and not null, because a null value would delete the key from a compacted topic.
     if not isinstance(fields, dict) or not fields.keys() & {"value", "value_base64"}:
         raise ValueError('expected an object with a "value"; use --format jsonl to write each line unchanged')
@@ -54,9 +58,14 @@ def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool) -> NewR
     partition = fields.get("partition") if keep_partition else defaults.partition
     if keep_partition and type(partition) is not int:
         raise ValueError('"partition" is not a number; set it, or omit --keep-partitions')
-    key = _decode_field(fields, "key") if defaults.key is None else defaults.key
+    key, value = (
+        json.dumps(fields[f"{part}_decoded"]).encode()
+        if part in decoded_parts and f"{part}_decoded" in fields
+        else _decode_field(fields, part)
+        for part in ("key", "value")
+    )
     headers = _parse_headers(fields.get("headers") or []) + defaults.headers
-    return NewRecord(defaults.number, time, key, _decode_field(fields, "value"), headers, partition)
+    return NewRecord(defaults.number, time, key if defaults.key is None else defaults.key, value, headers, partition)
 
 
 def _parse_headers(headers: Any) -> list[Header]:

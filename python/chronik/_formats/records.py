@@ -13,25 +13,28 @@ from typing import Any, NamedTuple
 
 from .._kafka.client.producer import Header, NewRecord
 from ..errors import ChronikError
-from . import limits
-from .documents import read_documents
+from . import dumps, limits
+from .console_consumer import is_console_output, read_console_output
+from .documents import read_documents, stream_documents
 from .lines import Line, LineError, read_lines
 from .record_json import SIGNATURE_FIELDS, as_bytes, from_json
 from .tables import read_rows
 from .times import parse_timestamp
 
-FORMATS = ("lines", "jsonl", "json", "csv", "records", "raw")
+FORMATS = ("lines", "jsonl", "json", "csv", "records", "raw", *dumps.TOOLS, "console-consumer")
 _FORMAT_BY_SUFFIX = {".csv": "csv", ".tsv": "csv", ".json": "json", ".jsonl": "jsonl", ".ndjson": "jsonl"}
 # The formats to which each option applies.
 _FORMATS_BY_OPTION = {
-    "key_separator": ("lines",),
+    "key_separator": ("lines", "console-consumer"),
     "keep_empty": ("lines",),
     "key_field": ("jsonl", "json", "csv"),
     "timestamp_field": ("jsonl", "json", "csv"),
     "delimiter": ("csv",),
-    "columns": ("csv",),
-    "keep_partitions": ("records",),
+    "columns": ("csv", "console-consumer"),
+    "keep_partitions": ("records", *dumps.TOOLS, "console-consumer"),
 }
+# Without a format, each of these options selects the first one to which it applies.
+_SELECTING_OPTIONS = ("key_separator", "keep_empty", "delimiter", "columns", "keep_partitions")
 _ENCODING_REMEDY = "use --encoding, such as windows-1252, or --format raw for binary data"
 _HEADER_ROW = re.compile(r'"?[^\W\d][\w ]*"?([,;\t]"?[^\W\d][\w ]*"?)+\s*')
 
@@ -55,53 +58,110 @@ class InputOptions(NamedTuple):
     keep_partitions: bool = False
     # Not an option: the timestamp of records that have none. The default is the time at which each is read.
     now_ms: int | None = None
+    # Not an option: "key" or "value" if the caller encodes that part with a schema.
+    decoded_parts: tuple[str, ...] = ()
 
 
 class InputOptionError(ChronikError):
     """An option does not apply to the format of the file."""
 
 
-def read_records(chunks: Iterable[bytes], path: str, options: InputOptions) -> Iterator[NewRecord]:
+class RecordReader:
     """Yields the records of one file, each as soon as it is complete. Raises LineError at the first invalid one."""
-    if options.format == "raw":
-        _check_options("raw", options)
-        yield _new_record(1, _read_all(chunks), options)
-        return
-    lines: Iterator[Line] = read_lines(chunks, options.encoding, _ENCODING_REMEDY)
-    lines = itertools.islice(lines, options.skip_lines, None)
-    first = next((line for line in lines if options.keep_empty or line[1].strip()), None)
-    if first is None:
-        return
-    format = options.format or _detect_format(path, first[1], options)
-    if format == "json" and options.format is None and _is_json(first[1]):
-        # More values after a complete first line make the file JSON Lines, even if each of them is an array.
-        second = next((line for line in lines if line[1].strip()), None)
-        if second is not None:
-            format, lines = "jsonl", itertools.chain([second], lines)
-    _check_options(format, options)
-    lines = itertools.chain([first], lines)
-    if format == "json":
-        lines = read_documents(lines)
-    items: Iterable[tuple[int, Any]]
-    if format == "csv":
-        items = read_rows(lines, options.delimiter, options.columns)
-    else:
-        items = (
-            (line_number, text.rstrip("\r\n")) for line_number, text in lines if options.keep_empty or text.strip()
+
+    def __init__(self, chunks: Iterable[bytes], path: str, options: InputOptions, warn: Callable[[str], None]) -> None:
+        """``warn`` is called if the file is probably not read as intended."""
+        self._chunks, self._path, self._options, self._warn = chunks, path, options, warn
+        self.format = options.format
+        """The given format, or the detected one after the first record."""
+
+    def __iter__(self) -> Iterator[NewRecord]:
+        options = self._options
+        if options.format == "raw":
+            _check_options("raw", options)
+            yield _new_record(1, _read_all(self._chunks), options)
+            return
+        is_binary = options.format in ("kcat", "console-consumer")
+        lines: Iterator[Line] = read_lines(self._chunks, options.encoding, _ENCODING_REMEDY, is_binary=is_binary)
+        lines = itertools.islice(lines, options.skip_lines, None)
+        first = next((line for line in lines if options.keep_empty or line[1].strip()), None)
+        if first is None:
+            return
+        if options.format is None and is_console_output(first[1]):
+            self._warn_of_dump("Kafka's console consumer", "console-consumer")
+        format = options.format or _detect_format(self._path, first[1], options)
+        if format == "json" and options.format is None and _is_json(first[1]):
+            # More values after a complete first line make the file JSON Lines, even if each of them is an array.
+            second = next((line for line in lines if line[1].strip()), None)
+            if second is not None:
+                format, lines = "jsonl", itertools.chain([second], lines)
+        _check_options(format, options)
+        self.format = format
+        yield from self._convert(format, self._split(format, first, lines))
+
+    def _split(self, format: str, first: Line, others: Iterator[Line]) -> Iterable[tuple[int, Any]]:
+        """Returns the input of each record, with its line number."""
+        options, lines = self._options, itertools.chain([first], others)
+        if format == "csv":
+            return read_rows(lines, options.delimiter, options.columns)
+        if format == "console-consumer":
+            return read_console_output(lines, options.key_separator or "\t", options.columns, self._warn)
+        if format == "kafbat" and not first[1].lstrip().startswith(("{", "[")):
+            return dumps.in_offset_order(_map_items(dumps.from_kafbat_row, read_rows(lines, None, None)))
+        if format in dumps.TOOLS:
+            # kcat prints its notices with this prefix to standard error, which `2>&1` mixes with the records.
+            objects = _map_items(_parse_json, stream_documents(line for line in lines if not line[1].startswith("% ")))
+            return dumps.in_offset_order(objects) if format == "kafbat" else objects
+        texts = read_documents(lines) if format == "json" else lines
+        return ((number, text.rstrip("\r\n")) for number, text in texts if options.keep_empty or text.strip())
+
+    def _convert(self, format: str, items: Iterable[tuple[int, Any]]) -> Iterator[NewRecord]:
+        converters: dict[str, Callable[[int, Any, InputOptions], NewRecord]] = {
+            "lines": _record_from_line,
+            "jsonl": _record_from_json_value,
+            "json": _record_from_json_value,
+            "csv": _record_from_row,
+            "records": _record_from_json_text,
+            "console-consumer": _record_from_fields,
+        }
+        convert, tool = converters.get(format, _record_from_dump), dumps.TOOLS.get(format)
+        may_be_dump = self._options.format is None and format in ("jsonl", "json", "csv")
+        may_be_lossy = tool is not None and tool.is_lossy
+        for line_number, item in items:
+            try:
+                if may_be_dump and (found := dumps.recognize(item if format == "csv" else _parse_json(item))):
+                    self._warn_of_dump(dumps.TOOLS[found].name, found)
+                may_be_dump = False
+                record = convert(line_number, item, self._options)
+            except ValueError as error:
+                raise LineError(line_number, str(error)) from None
+            if tool and may_be_lossy and _has_replacement_character(record):
+                may_be_lossy = False
+                self._warn(
+                    f"line {line_number} contains U+FFFD, which {tool.name} writes in place of bytes that are not "
+                    "UTF-8; dump binary records with `chronik consume --json` or `kcat -J`"
+                )
+            yield record
+
+    def _warn_of_dump(self, tool: str, format: str) -> None:
+        self._warn(
+            f"the input looks like a dump of {tool}, but is read as plain values, without its keys, headers and "
+            f"tombstones; use --format {format}, or name another format to keep this behaviour"
         )
-    converters: dict[str, Callable[[int, Any, InputOptions], NewRecord]] = {
-        "lines": _record_from_line,
-        "jsonl": _record_from_json_value,
-        "json": _record_from_json_value,
-        "csv": _record_from_row,
-        "records": _record_from_json_fields,
-    }
+
+
+def _map_items(convert: Callable[[Any], Any], items: Iterable[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:
     for line_number, item in items:
         try:
-            record = converters[format](line_number, item, options)
+            converted = convert(item)
         except ValueError as error:
             raise LineError(line_number, str(error)) from None
-        yield record
+        yield line_number, converted
+
+
+def _has_replacement_character(record: NewRecord) -> bool:
+    parts = (record.key, record.value, *(value for _, value in record.headers))
+    return any(part and "\ufffd".encode() in part for part in parts)
 
 
 def looks_like_header(record: NewRecord) -> bool:
@@ -110,9 +170,9 @@ def looks_like_header(record: NewRecord) -> bool:
 
 
 def _detect_format(path: str, first: str, options: InputOptions) -> str:
-    for option, formats in _FORMATS_BY_OPTION.items():
-        if len(formats) == 1 and getattr(options, option):
-            return formats[0]
+    for option in _SELECTING_OPTIONS:
+        if getattr(options, option):
+            return _FORMATS_BY_OPTION[option][0]
     with contextlib.suppress(ValueError):
         if isinstance(fields := _parse_json(first), dict):
             return "records" if fields.keys() >= SIGNATURE_FIELDS else "jsonl"
@@ -182,10 +242,31 @@ def _record_from_row(line_number: int, row: Any, options: InputOptions) -> NewRe
     return record
 
 
-def _record_from_json_fields(line_number: int, text: str, options: InputOptions) -> NewRecord:
-    record = from_json(
-        _parse_json(text), _new_record(line_number, None, options), keep_partition=options.keep_partitions
-    )
+def _record_from_json_text(line_number: int, text: str, options: InputOptions) -> NewRecord:
+    fields = _parse_json(text)
+    try:
+        return _record_from_fields(line_number, fields, options)
+    except ValueError:
+        _reject_other_dump(fields, "records")
+        raise
+
+
+def _record_from_dump(line_number: int, fields: Any, options: InputOptions) -> NewRecord:
+    format = options.format or ""
+    if not isinstance(fields, dict):
+        raise ValueError(f"expected a JSON object for each record, as {dumps.TOOLS[format].name} writes it")
+    _reject_other_dump(fields, format)
+    return _record_from_fields(line_number, dumps.TOOLS[format].read(fields), options)
+
+
+def _reject_other_dump(fields: Any, format: str) -> None:
+    if (found := dumps.recognize(fields)) and found != format:
+        raise ValueError(f"this looks like a dump of {dumps.TOOLS[found].name}; use --format {found}")
+
+
+def _record_from_fields(line_number: int, fields: Any, options: InputOptions) -> NewRecord:
+    defaults = _new_record(line_number, None, options)
+    record = from_json(fields, defaults, keep_partition=options.keep_partitions, decoded_parts=options.decoded_parts)
     return record if options.timestamp is None else record._replace(timestamp_ms=options.timestamp)
 
 

@@ -3,6 +3,7 @@
 - ``registry``: a client of the Schema Registry's REST API, over any transport;
 - ``sources``: the source of a schema, and the detection of its format;
 - ``encoding`` and ``decoding``: between Python values and framed bytes;
+- ``texts``: from the text of a file to framed bytes;
 - ``limits``: the bounds of this package.
 
 This package may import ``_common``, ``_kafka``, the modules ``errors``, ``record`` and ``schema``, and the

@@ -7,14 +7,9 @@ from typing import Any
 from .. import _chronik
 from .._common import clock
 from ..errors import ChronikError
-from ..record import Record
+from ..record import Record, schema_id_header
 from . import limits
 from .registry import Registry
-
-
-def schema_id_header(record: Record, part: str) -> bytes | None:
-    """Returns the header that holds the schema id of ``part``, which is ``"key"`` or ``"value"``."""
-    return record.header(f"__{part}_schema_id")
 
 
 class Decoder:
@@ -26,22 +21,23 @@ class Decoder:
         # By part and id: the schema, or an error and the time until which it is repeated.
         self._schemas: dict[tuple[str, str], _chronik.Schema | tuple[ChronikError, float]] = {}
 
-    def decode(self, record: Record, part: str, data: bytes) -> Any:
+    def decode(self, record: Record, part: str, data: bytes, *, retry: bool = True) -> Any:
         """Returns ``data``, which is the record's ``"key"`` or ``"value"``, as Python objects."""
         header = schema_id_header(record, part)
-        return self._schema(part, header, data).decode(header, data)
+        return self._schema(part, header, data, retry=retry).decode(header, data)
 
     def decode_as_json(self, record: Record, part: str, data: bytes) -> str:
         """Like ``decode``, but returns JSON text."""
         header = schema_id_header(record, part)
         return self._schema(part, header, data).decode_as_json(header, data)
 
-    def _schema(self, part: str, header: bytes | None, data: bytes) -> _chronik.Schema:
+    def _schema(self, part: str, header: bytes | None, data: bytes, *, retry: bool = True) -> _chronik.Schema:
         is_guid, id = _chronik.read_schema_id(header, data)
         known = self._schemas.get((part, id))
         if known is None or (isinstance(known, tuple) and clock.monotonic() >= known[1]):
+            registry = self._registry if retry else self._registry.without_retries()
             try:
-                known = self._registry.schema_of_record(id, f"{self._topic}-{part}", is_guid=is_guid)
+                known = registry.schema_of_record(id, f"{self._topic}-{part}", is_guid=is_guid)
             except ChronikError as error:
                 known = (error, clock.monotonic() + self._failure_seconds)
             if len(self._schemas) >= limits.DECODER_IDS_MAX:

@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterable
+from typing import Any, TypeAlias
 
+from .._common import objects
 from ..errors import InvalidTypeError, InvalidValueError, NotFoundError
 from ..schema import Schema, SchemaLike
 from .registry import Definition, Registry
 from .sources import read_definition, to_schema
+
+Encoded: TypeAlias = tuple[list[int], bytes] | None
+"""The Protobuf message indexes and the payload, or None for null."""
 
 
 class EncodedColumn:
@@ -24,17 +30,25 @@ class EncodedColumn:
         self._registry, self._subject = registry, schema.subject or default_subject
         self._id, self._definition = self._resolve(schema)
         self._parsed = registry.parse(self._definition, self._subject)
-        self._encoded: list[tuple[list[int], bytes] | None] = []
-        try:
-            for item in items:
-                self._encoded.append(None if item is None else self._parsed.encode(item, schema.message))
-        except (InvalidTypeError, InvalidValueError) as error:
-            raise type(error)(f"{argument.format(len(self._encoded))} does not match its schema: {error}") from None
+        self._argument, self._message = argument, schema.message
+        self._encoded = [None if item is None else self._encode(item, index) for index, item in enumerate(items)]
 
     def framed(self) -> list[bytes | None]:
         """Registers the schema if necessary, and returns each item with the schema's id. None stays None."""
         id = self._registry.register(self._subject, self._definition) if self._id is None else self._id
         return [None if item is None else self._parsed.prefix(id, item[0]) + item[1] for item in self._encoded]
+
+    def _encode(self, item: Any, index: int) -> Encoded:
+        try:
+            try:
+                return None if item is None else self._parsed.encode(item, self._message)
+            except InvalidTypeError:
+                # Converting only now keeps dicts, the usual case, fast. A value that contains itself stays rejected.
+                with contextlib.suppress(RecursionError):
+                    return self._parsed.encode(objects.for_schema(item), self._message)
+                raise
+        except (InvalidTypeError, InvalidValueError) as error:
+            raise type(error)(f"{self._argument.format(index)} does not match its schema: {error}") from None
 
     def _resolve(self, schema: Schema) -> tuple[int | None, Definition]:
         """Returns the id, if the schema is known to be registered, and the definition."""

@@ -33,6 +33,10 @@ class Registry:
         """``timeout`` is how many seconds a request is repeated while the responses have a 5xx status."""
         self._transport, self._timeout = transport, timeout
 
+    def without_retries(self) -> Registry:
+        """Returns a client of the same registry that sends each request once."""
+        return Registry(self._transport, 0)
+
     def request(self, method: str, *path: str | int, body: object = None, **query: str | bool) -> Any:
         """Returns the parsed response, or raises the registry's error. Empty and false parameters are omitted."""
         target = "".join(f"/{quote(str(segment), safe='', errors='replace')}" for segment in path)
@@ -49,6 +53,10 @@ class Registry:
                 message = f"{result['message'].rstrip('.')} (Schema Registry error {result['error_code']})"
             except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
                 message = f"the HTTP {status} response to {method} {target} is not a Schema Registry's; check the URL"
+            # Many of Confluent's messages, such as that for an incompatible schema, do not name the subject.
+            subject = str(path[1] if path[0] == "subjects" and path[1:] else query.get("subject", ""))
+            if subject and not any(f"{mark}{subject}{mark}" in message for mark in "'\""):
+                message = f"subject {subject!r}: {message}"
             if status < HTTPStatus.INTERNAL_SERVER_ERROR:
                 raise _ERRORS.get(status, ChronikError)(message)
             if clock.monotonic() >= deadline:

@@ -1,0 +1,248 @@
+"""``load`` and ``chronik produce`` read the dumps of other Kafka tools, and ``load`` encodes a file with a schema."""
+
+from __future__ import annotations
+
+import itertools
+import json
+import warnings
+from datetime import datetime, timezone
+
+import pytest
+
+import chronik
+from chronik._formats.records import InputOptions, RecordReader
+from tests.support.cli import run
+
+pytestmark = [
+    pytest.mark.chronik(nodes=1, schema_registry=True, config={"log.retention.ms": -1}),
+    pytest.mark.filterwarnings("error::chronik.ChronikWarning"),
+]
+
+AT = 1_772_366_400_123
+ORDER = '{"id": 1, "name": "Zoë"}'
+# The key, the value, the headers and the timestamp of the records in each dump.
+RECORDS = [
+    (b"alice", ORDER.encode(), (("trace", b"a"), ("tags", b"x,y")), AT),
+    (b"alice", None, (), AT + 1),
+    (None, b"-5", (), AT + 2),
+]
+KCAT_POSITION = {"topic": "orders", "partition": 1, "tstype": "create", "broker": 1}
+KCAT = [
+    KCAT_POSITION | {"offset": 0, "ts": AT, "headers": ["trace", "a", "tags", "x,y"], "key": "alice", "payload": ORDER},
+    KCAT_POSITION | {"offset": 1, "ts": AT + 1, "key": "alice", "payload": None},
+    KCAT_POSITION | {"offset": 2, "ts": AT + 2, "key": None, "payload": "-5"},
+]
+RPK_HEADERS = [{"key": "trace", "value": "a"}, {"key": "tags", "value": "x,y"}]
+RPK = [
+    {
+        "topic": "orders",
+        "key": "alice",
+        "value": ORDER,
+        "headers": RPK_HEADERS,
+        "timestamp": AT,
+        "partition": 1,
+        "offset": 0,
+    },
+    {"topic": "orders", "key": "alice", "timestamp": AT + 1, "partition": 1, "offset": 1},
+    {"topic": "orders", "value": "-5", "timestamp": AT + 2, "partition": 1, "offset": 2},
+]
+KAFBAT_HEADERS = {"trace": "a", "tags": "x,y"}
+KAFBAT = [
+    {
+        "Value": ORDER,
+        "Offset": 0,
+        "Key": "alice",
+        "Partition": 1,
+        "Headers": KAFBAT_HEADERS,
+        "Timestamp": "2026-03-01T12:00:00.123Z",
+    },
+    {
+        "Value": None,
+        "Offset": 1,
+        "Key": "alice",
+        "Partition": 1,
+        "Headers": {},
+        "Timestamp": "2026-03-01T12:00:00.124Z",
+    },
+    {"Value": "-5", "Offset": 2, "Partition": 1, "Headers": {}, "Timestamp": "2026-03-01T12:00:00.125Z"},
+]
+KAFBAT_CSV = '''Value,Offset,Key,Partition,Headers,Timestamp
+"'-5","2","","1","{}","2026-03-01T12:00:00.125Z"
+"","1","alice","1","{}","2026-03-01T12:00:00.124Z"
+"{""id"": 1, ""name"": ""Zoë""}","0","alice","1","{""trace"":""a"",""tags"":""x,y""}","2026-03-01T12:00:00.123Z"'''
+CONSOLE = f"""CreateTime:{AT}\tPartition:1\tOffset:0\ttrace:a,tags:x,y\talice\t{ORDER}
+CreateTime:{AT + 1}\tPartition:1\tOffset:1\tNO_HEADERS\talice\tnull
+CreateTime:{AT + 2}\tPartition:1\tOffset:2\tNO_HEADERS\tnull\t-5
+Processed a total of 3 messages
+"""
+
+
+def concatenated(objects: list[dict], separator: str = "\n", **options: object) -> str:
+    return separator.join(json.dumps(fields, **options) for fields in objects)
+
+
+DUMPS = {
+    "kcat.json": ("kcat", concatenated(KCAT)),
+    "kcat-array.json": ("kcat", json.dumps(KCAT, indent=2)),
+    "rpk.txt": ("rpk", concatenated(RPK, indent=2)),
+    "rpk-compact": ("rpk", concatenated(RPK)),
+    "kafbat-saved": ("kafbat", concatenated(KAFBAT, "", indent="\t")),
+    "kafbat-newest-first.json": ("kafbat", json.dumps(KAFBAT[::-1], indent="\t")),
+    "kafbat.csv": ("kafbat", KAFBAT_CSV),
+    "console.txt": ("console-consumer", CONSOLE),
+}
+
+
+@pytest.fixture
+def load(chronik_cluster, tmp_path):
+    """Returns a function that loads a file into a new topic, and returns the records."""
+    topics = (f"t{number}" for number in itertools.count())
+
+    def load_content(content, name="file", **options):
+        (tmp_path / name).write_bytes(content.encode() if isinstance(content, str) else content)
+        chronik_cluster.create_topic(topic := next(topics), 2 if options.get("keep_partitions") else 1)
+        chronik_cluster.load(topic, tmp_path / name, **options)
+        return chronik_cluster.records(topic)
+
+    return load_content
+
+
+def contents(records):
+    return [(record.key, record.value, record.headers, record.timestamp_ms) for record in records]
+
+
+@pytest.mark.parametrize("name", DUMPS)
+def test_a_dump_keeps_keys_headers_tombstones_and_timestamps(load, name):
+    format, text = DUMPS[name]
+    assert contents(load(text, name, format=format)) == RECORDS
+    # PowerShell redirects output like this.
+    kept = load(text.replace("\n", "\r\n").encode("utf-16"), name, format=format, keep_partitions=True)
+    assert (contents(kept), {record.partition for record in kept}) == (RECORDS, {1})
+
+
+@pytest.mark.parametrize("name", DUMPS)
+def test_a_dump_without_its_format_is_loaded_as_values_with_a_warning(load, name):
+    format, text = DUMPS[name]
+    with pytest.warns(chronik.ChronikWarning, match=f'looks like a dump of .*use format="{format}"') as warned:
+        assert {record.key for record in load(text, name)} == {None}
+    assert [warning.filename for warning in warned] == [__file__]
+    assert load(text, name, format="lines")
+
+
+def test_the_command_reads_dumps_and_warns_once(chronik_cluster, tmp_path):
+    run(chronik_cluster, "produce kept --format rpk", input=DUMPS["rpk.txt"][1].encode())
+    assert contents(chronik_cluster.records("kept")) == RECORDS
+    assert run(chronik_cluster, "produce plain", input=CONSOLE.encode()).errors.count("--format console-consumer") == 1
+
+
+def test_similar_json_causes_no_warning(load):
+    assert load('{"topic": "news", "key": "a", "value": 1, "timestamp": 2}')
+
+
+def test_kcat_keeps_binary_data_and_null_headers(load):
+    # The output of kcat 1.7.1, which escapes control characters and prints all other bytes as they are.
+    dump = (
+        b'{"topic":"t","partition":0,"offset":2,"tstype":"create","ts":1772366400125,"broker":1,'
+        b'"headers":["trace","a","trace",null],"key":"\xfe\\\\","payload":"\\u0000\xff\x80\\n\xc3\xa9\\"\x85\\r"}\n'
+        b"% Reached end of topic t [0] at offset 4: exiting\n"
+    )
+    value, headers = b'\x00\xff\x80\n\xc3\xa9"\x85\r', (("trace", b"a"), ("trace", None))
+    assert contents(load(dump, format="kcat")) == [(b"\xfe\\", value, headers, AT + 2)]
+
+
+def test_replaced_bytes_cause_a_warning(load):
+    with pytest.warns(chronik.ChronikWarning, match="line 1 contains U\\+FFFD, which rpk writes"):
+        load(json.dumps(RPK[0] | {"value": "\0\ufffd"}), format="rpk")
+
+
+def test_an_indented_record_is_read_before_the_input_ends():
+    def chunks():
+        yield json.dumps(RPK[0], indent=2).encode() + b"\n"
+        pytest.fail("the reader waited for more input")
+
+    assert next(iter(RecordReader(chunks(), "-", InputOptions(format="rpk"), warnings.warn))).key == b"alice"
+
+
+@pytest.mark.parametrize(
+    ("line", "options", "expected"),
+    [
+        ("v", {}, (None, b"v", ())),
+        ("k\tv\tw", {}, (b"k", b"v\tw", ())),
+        ("Offset:4\tDelivery:NOT_PRESENT\tEpoch:0\tNO_HEADERS\tv", {}, (None, b"v", ())),
+        ("NO_TIMESTAMP|a:null,b:1:2|k|v", {"key_separator": "|"}, (b"k", b"v", (("a", None), ("b", b"1:2")))),
+        ("user:1\tv", {"columns": ["key", "value"]}, (b"user:1", b"v", ())),
+        ("user:1\tv", {"columns": ["headers", "value"]}, (None, b"v", (("user", b"1"),))),
+        (b"\0\0\0\0\x01\xff", {}, (None, b"\0\0\0\0\x01\xff", ())),
+    ],
+)
+def test_layouts_of_the_console_consumer(load, line, options, expected):
+    assert contents(load(line, format="console-consumer", **options))[0][:3] == expected
+
+
+def test_an_ambiguous_console_column_causes_a_warning(load):
+    with pytest.warns(chronik.ChronikWarning, match=r"could be a header; use columns=\['key', 'value'\]"):
+        assert load("user:1\tv", format="console-consumer")[0].key == b"user:1"
+
+
+def test_invalid_dumps_are_rejected_with_the_line_and_a_remedy(load):
+    cases = [
+        (concatenated(KCAT), "rpk", 'line 1: this looks like a dump of kcat; use format="kcat"'),
+        (concatenated(RPK), "records", 'line 1: this looks like a dump of rpk; use format="rpk"'),
+        ('{"id": 1}', "kcat", 'expected an object with a "payload"'),
+        ('{"key": "a"}', "rpk", "expected the fields that `rpk topic consume` prints"),
+        ('{"Key": "a"}', "kafbat", "expected the fields that Kafbat UI saves"),
+        ("[1]", "kafbat", "expected a JSON object for each record"),
+        ("id\n1", "kafbat", "line 2: expected the fields"),
+        (concatenated([KCAT[0], KCAT[1] | {"payload_error": "bad magic"}]), "kcat", "line 2: .*bad magic"),
+        (json.dumps(KCAT[0] | {"headers": ["odd"]}), "kcat", '"headers" is invalid'),
+        (json.dumps(RPK[1] | {"value_size": 3}), "rpk", "without --meta-only"),
+        (concatenated(RPK, indent=2)[:-9], "rpk", "line 3.: this is not JSON"),
+        ("Offset:0\t{\n}", "console-consumer", "line 2: the line lacks columns.*line breaks"),
+        ("k\tv\nNO_HEADERS\tv", "console-consumer", "line 2: found NO_HEADERS in place of a key"),
+    ]
+    for text, format, message in cases:
+        with pytest.raises(chronik.InvalidValueError, match=message):
+            load(text, format=format)
+
+
+FIELDS = {"id": "long", "zip": "string", "paid": "boolean", "note": ["null", "string"]}
+AVRO = {"type": "record", "name": "Order", "fields": [{"name": name, "type": type} for name, type in FIELDS.items()]}
+JSON_SCHEMA = {
+    "type": "object",
+    "properties": {"id": {"type": "integer"}, "paid": {"type": "boolean"}, "note": {"type": ["null", "string"]}},
+}
+PROTOBUF = 'syntax = "proto3"; message Order { int64 id = 1; string zip = 2; bool paid = 3; string note = 4; }'
+TYPED = {"id": 7, "zip": "10115", "paid": True}
+
+
+@pytest.mark.parametrize("schema", [AVRO, JSON_SCHEMA, PROTOBUF], ids=["avro", "json", "protobuf"])
+@pytest.mark.parametrize("text", [json.dumps(TYPED), "id,zip,paid,note\n7,10115,TRUE,"], ids=["json", "csv"])
+def test_a_file_is_encoded_with_a_schema(load, schema, text):
+    (record,) = load(text, key_field="id", schema=schema, key_schema='"string"')
+    assert record.decode(key=True) == "7"
+    assert {name: value for name, value in record.decode().items() if value} == TYPED
+
+
+def test_a_dump_is_encoded_again_with_the_ids_of_this_cluster(load):
+    schema = {"type": "long", "logicalType": "timestamp-millis"}
+    position = {"topic": "t", "partition": 0, "offset": 0, "timestamp": AT, "served_by": 1}
+    stale = [{"name": "__value_schema_id", "value": "stale"}]
+    dump = [
+        position | {"key": "7", "value_base64": "AAAAAGMC", "value_decoded": "2026-03-01T00:00:00Z", "headers": stale},
+        position | {"key": "7", "value": None, "headers": []},
+    ]
+    records = load(concatenated(dump), schema=schema, key_schema='"int"')
+    assert [(record.decode(key=True), record.decode()) for record in records] == [
+        (7, datetime(2026, 3, 1, tzinfo=timezone.utc)),
+        (7, None),
+    ]
+
+
+def test_a_file_that_does_not_match_its_schema_registers_and_writes_nothing(chronik_cluster, load):
+    with pytest.raises(chronik.InvalidValueError, match=r"\{a\}: line 2: the value does not match its schema: .*id"):
+        load(concatenated([TYPED, TYPED | {"id": "x"}]), "{a}", key_field="zip", schema=AVRO, key_schema='"string"')
+    with pytest.raises(chronik.InvalidValueError, match="line 1: the value is binary"):
+        load(b"\0\0\0\0\x01\x02", format="raw", schema='"string"')
+    assert chronik_cluster.records("t0") == []
+    with pytest.raises(chronik.NotFoundError):
+        chronik_cluster.produce("t0", "a", schema="t0-key")
