@@ -28,6 +28,7 @@ from weakref import WeakKeyDictionary
 import pytest
 
 from ._common import clock, hooks
+from ._plugin.tracebacks import hide_own_frames
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -392,8 +393,12 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pluggy.Result[pytest.TestReport]]:
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, pluggy.Result[pytest.TestReport]]:
     """Adds records, offsets, timelines, cluster state and node logs to the report of a failed test."""
+    if call.excinfo is not None and not item.config.getoption("fulltrace", False):
+        hide_own_frames(call.excinfo)
     outcome = yield
     watches = _WATCHES.get(item, [])
     # If another plugin's hook has raised, do not call `get_result`. It would raise again, and pluggy warns about

@@ -123,3 +123,52 @@ def test_cluster_with_all_nodes_frozen_is_reported_as_unreadable(chronik_cluster
         node.freeze()
     report = DataReport(chronik_cluster)
     assert [line.partition(":")[0] for line in report.topics() + report.groups()] == ["the topics cannot be read"]
+
+
+READABLE = """
+import asyncio, chronik, pytest
+from chronik.testcontainers import KafkaContainer
+ORDER = {"type": "record", "name": "Order", "fields": [{"name": "id", "type": "long"}]}
+
+@pytest.fixture
+def kafka():
+    with KafkaContainer() as container:
+        yield container
+
+@pytest.mark.chronik(nodes=1, schema_registry=True)
+def test_two_clusters(chronik_cluster, kafka):
+    chronik_cluster.produce("orders", {"id": 40 + 2}, schema=ORDER)
+    kafka.cluster.produce("sweets", "marzipan")
+    chronik_cluster.wait_for_records("bills", timeout=0)
+
+def test_async(kafka):
+    async def wait():
+        await kafka.cluster.as_async().wait_for_records("bills", timeout=0)
+    asyncio.run(wait())
+
+def test_predicate(kafka):
+    kafka.cluster.produce("sweets", "marzipan")
+    kafka.cluster.wait_for_records("sweets", where=lambda record: record.json())
+"""
+
+
+def test_a_report_decodes_records_covers_every_cluster_and_hides_own_frames(pytester: pytest.Pytester):
+    pytester.makepyfile(READABLE)
+    result = pytester.runpytest_subprocess("-p", "no:randomly")
+    result.assert_outcomes(failed=3)
+    result.stdout.fnmatch_lines(
+        [
+            '> * chronik_cluster.wait_for_records("bills", timeout=0)',
+            "E *ClusterTimeoutError: timed out after 0 s *",
+            "*- chronik topics, cluster * -*",
+            "  partition 0 offset 0: value={'id': 42}",
+            "*- chronik topics, cluster * -*",
+            "  partition 0 offset 0: value='marzipan'",
+            '> * await kafka.cluster.as_async().wait_for_records("bills", timeout=0)',
+            "*_ test_predicate _*",
+            "> * where=lambda record: record.json())",
+        ]
+    )
+    result.stdout.no_re_match_line(r".*chronik[/\\][\w/\\]+\.py:\d+")
+    whole = pytester.runpytest_subprocess("-k", "test_predicate", "--full-trace", "--tb=short")
+    whole.stdout.fnmatch_lines(["*record_waits.py:*"])

@@ -21,8 +21,11 @@ from .._kafka.client.checkpoint import Checkpoint
 from .._kafka.client.coordinator import coordinator_of, read_group_at
 from .._kafka.client.progress import read_progress, topics_of
 from .._kafka.client.reader import TopicReader
+from .._schemas.decoding import Decoder
+from .._schemas.registry import Registry
 from ..cluster import Cluster
 from ..errors import ChronikError
+from ..record import enable_decoding
 
 TOPICS_MAX: Final = 20
 GROUPS_MAX: Final = 20
@@ -70,13 +73,14 @@ class DataReport:
                 part["topic"] for event in self._requests for part in event.get("partitions", ()) if "topic" in part
             }
             names = _sort_used_first(partitions, used)
+            registry = runtime_of(self._cluster).registry()
             scope = scopes_of(self._cluster).reported()
             lines = _describe_each(
                 names,
                 TOPICS_MAX,
                 "topic",
                 brokers,
-                lambda name: _describe_topic(brokers, name, partitions[name], scope),
+                lambda name: _describe_topic(brokers, name, partitions[name], scope, registry),
             )
         if lines and scope is not None:
             return ["since the scope began:", *lines]
@@ -132,7 +136,7 @@ def _describe_each(
 
 
 def _describe_topic(
-    brokers: Brokers, name: str, partitions: list[tuple[str, int]], scope: Checkpoint | None
+    brokers: Brokers, name: str, partitions: list[tuple[str, int]], scope: Checkpoint | None, registry: Registry | None
 ) -> list[str]:
     whole = summaries.offset_ranges(brokers, partitions)
     ranges = (whole if scope is None else scope.narrow(brokers, whole))[name]
@@ -144,7 +148,7 @@ def _describe_topic(
     }
     reader = TopicReader(brokers, name, starts=starts, checkpoint=scope)
     reader.read()
-    records = reader.all_records()
+    records = enable_decoding(reader.all_records(), None if registry is None else Decoder(registry, name).decode)
     count = format_count(len(records), "record") if is_complete else f"about {size:,} records"
     where = f" in {len(ranges)} partitions" if len(ranges) > 1 else ""
     hidden = ", not counting those behind an open transaction" if reader.has_open_transaction else ""

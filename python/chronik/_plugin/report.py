@@ -51,8 +51,29 @@ def add_sections(
         return
     # After its teardown, a cluster no longer holds the test's data.
     if report.when != "teardown":
-        report.sections[start:start] = [part for watch in watches for part in watch.data_sections()]
+        # The timelines also know the clusters that the test or its fixtures started, such as a `KafkaContainer`'s.
+        others = [] if timelines is None else timelines.clusters()
+        report.sections[start:start] = _data_sections([*(watch.cluster for watch in watches), *others], others)
     report.sections += [part for watch in watches for part in watch.cluster_sections()]
+
+
+def _data_sections(clusters: Sequence[Cluster], numbered: Sequence[Cluster]) -> list[Section]:
+    """Returns the sections that show the records, groups and client errors of each running cluster.
+
+    If there are several, a title has the cluster's name, or else its position in ``numbered``, as its timeline has.
+    """
+    running = [cluster for cluster in dict.fromkeys(clusters) if cluster.is_running]
+    order = list(dict.fromkeys([*numbered, *running]))
+    sections = []
+    for cluster in running:
+        label = runtime_of(cluster).options.name or order.index(cluster) + 1
+        suffix = f", cluster {label}" if len(running) > 1 else ""
+        data = DataReport(cluster)
+        sections += section(f"chronik topics{suffix}", data.topics)
+        sections += section(f"chronik consumer groups{suffix}", data.groups)
+        sections += section(f"chronik errors sent to clients{suffix}", data.client_errors)
+        sections += section(f"chronik interception seeds{suffix}", data.seeds)
+    return sections
 
 
 def section(title: str, lines: Callable[[], Sequence[str]]) -> list[Section]:
@@ -71,7 +92,7 @@ def section(title: str, lines: Callable[[], Sequence[str]]) -> list[Section]:
 
 
 class ClusterWatch:
-    """Watches a test's cluster for unexpected ERROR log lines, and builds the report sections for the cluster."""
+    """Watches a test's cluster for unexpected ERROR log lines, and builds the report sections for its nodes."""
 
     def __init__(self, cluster: Cluster, allowed: Sequence[str], leaked_members: Collection[str] = ()) -> None:
         self.cluster = cluster
@@ -100,18 +121,6 @@ class ClusterWatch:
                     if not self._is_allowed(line):
                         found.append(f"node {id}: {line}")
         return found
-
-    def data_sections(self) -> list[Section]:
-        """Returns the sections that show the test's records, groups and client errors."""
-        if not self.cluster.is_running:
-            return []
-        data = DataReport(self.cluster)
-        return [
-            *section("chronik topics", data.topics),
-            *section("chronik consumer groups", data.groups),
-            *section("chronik errors sent to clients", data.client_errors),
-            *section("chronik interception seeds", data.seeds),
-        ]
 
     def cluster_sections(self) -> list[Section]:
         """Returns the sections that show the state and the logs of the nodes."""

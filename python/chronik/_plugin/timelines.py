@@ -61,6 +61,10 @@ class Timelines:
         if fixture is not None:
             self._fixture_clusters[cluster] = fixture
 
+    def clusters(self) -> list[Cluster]:
+        """Returns the clusters of the current test."""
+        return [cluster for reference in list(self._test_clusters) if (cluster := reference()) is not None]
+
     def report(self, item: pytest.Item, report: pytest.TestReport) -> None:
         """Writes the timelines of the test's clusters, and snapshots if enabled, and adds their paths to the report.
 
@@ -70,7 +74,7 @@ class Timelines:
         if self._has_failed or not should_write:
             return
         self._has_failed = report.failed
-        clusters = [cluster for reference in list(self._test_clusters) if (cluster := reference()) is not None]
+        clusters = self.clusters()
         if report.failed and clusters:
             self._notes.append((clock.monotonic_ns(), _failure_event(report)))
         # After teardown, a cluster no longer has the state in which the test left it.
