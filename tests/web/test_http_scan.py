@@ -143,7 +143,7 @@ def test_invalid_parameters_are_reported_with_a_reason(cluster, web):
     for query, status, text in [
         ("topic=orders&cursor=0.1_x", 400, 'invalid cursor entry "x"'),
         ("topic=orders&order=up", 400, "expected newest or oldest"),
-        ("topic=orders&in=header", 400, "expected key or value"),
+        ("topic=orders&in=header", 400, "expected key, value or headers"),
         ("topic=orders&partition=3", 404, "partition 3 of topic orders not found"),
         ("topic=orders&start=4294967296", 404, "not found"),
         ("topic=ordrs", 404, "topic ordrs not found"),
@@ -168,3 +168,44 @@ def test_the_topic_list_counts_records_and_bytes(cluster, web):
     wait_for(lambda: web.api("cluster")["internal_topics"] == 1, 30)
     totals = web.api("cluster")
     assert (totals["topics"], totals["partitions"] - totals["internal_partitions"]) == (2, 3)
+
+
+def test_search_covers_headers(cluster, web):
+    cluster.produce("orders", "web", partition=0)
+    cluster.produce("orders", "a", headers={"Source": "WEB", "empty": None}, partition=0)
+
+    def offsets(search, part=""):
+        return [record["offset"] for record in scan(web, search=search, order="oldest", **{"in": part})]
+
+    assert (offsets("web"), offsets("web", "headers"), offsets("web", "value")) == ([0, 1], [1], [0])
+    assert offsets("source=web") == offsets("empty") == [1]
+
+
+def test_search_covers_decoded_keys_and_values():
+    schema = {"type": "record", "name": "Order", "fields": [{"name": "total", "type": "long"}]}
+    with chronik.Cluster(1, http=True, schema_registry=True) as cluster:
+        orders = [{"total": total} for total in range(4000, 4200)]
+        cluster.produce_many("orders", orders, key=lambda order: -order["total"], schema=schema, key_schema='"long"')
+        web = WebClient(cluster.http_url)
+
+        def offsets(search, part=""):
+            return [record["offset"] for record in scan(web, search=search, order="oldest", **{"in": part})]
+
+        assert offsets('"total":4007') == offsets("-4007", "key") == [7]
+        assert offsets("-4007", "value") == []
+        assert offsets("total") == list(range(200))
+        assert web.api("scan", topic="orders", search="4007")["note"] is None
+        cluster.produce("orders", b"\0\0\0\0\x63\x02")
+        assert "searched only as bytes: schema 99 is not in" in web.api("scan", topic="orders", search="4007")["note"]
+
+
+def test_one_record_is_returned_without_truncation(cluster, web):
+    value, headers = bytes(range(256)) * 300, {f"h{number}": "x" * 2000 for number in range(40)}
+    cluster.produce("orders", "small", partition=1)
+    cluster.produce("orders", value, headers=headers, partition=1)
+    assert [record["truncated"] for record in scan(web, order="oldest")] == [False, True]
+    whole = web.api("record", topic="orders", partition=1, offset=1)
+    assert base64.b64decode(whole["value"]["base64"]) == value
+    assert {one["name"]: base64.b64decode(one["value"]["base64"]).decode() for one in whole["headers"]} == headers
+    assert web.status("/api/record?topic=orders&partition=1&offset=2") == 404
+    assert web.status("/api/record?topic=orders") == 400

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import io
 import json
 from datetime import date, datetime, time, timezone
@@ -280,3 +281,38 @@ def test_decoding_of_malformed_or_oversized_avro_is_bounded(producer, show_recor
 def test_schema_lookups_for_binary_records_are_limited(show_records):
     page = show_records(*(with_schema_id(number, b"") for number in range(1, 51)))
     expect(expand_record(page, 0)).to_contain_text("more than 16 schemas")
+
+
+def export(page: Page, path):
+    with page.expect_download() as download:
+        page.get_by_role("button", name="Export").click()
+    assert download.value.suggested_filename == "orders.jsonl"
+    download.value.save_as(path)
+    return path
+
+
+@pytest.mark.parametrize("query", ["", "&order=oldest", "&partition=0"])
+def test_an_export_restores_the_shown_records_byte_for_byte(chronik_cluster, show_records, tmp_path, query):
+    headers = [("a", b"\xff"), ("a", None), ("long", "x" * 2000)]
+    chronik_cluster.produce("orders", bytes(range(256)) * 300, key="\ufeffZoë\u2028", headers=headers, partition=0)
+    page = show_records(None, "", "line\nbreak\0", query=query)
+    expect(page.locator(".record")).to_have_count(4)
+    assert chronik_cluster.load("copy", export(page, tmp_path / "export"), keep_partitions=True) == 4
+    copied = [dataclasses.replace(record, topic="orders") for record in chronik_cluster.records("copy")]
+    assert copied == chronik_cluster.records("orders")
+
+
+@pytest.mark.chronik(nodes=1, http=True, schema_registry=True)
+def test_a_search_in_decoded_values_and_headers_is_exported_for_another_registry(chronik_cluster, page, tmp_path):
+    schema, large = avro_record_schema("Order", id="long"), 2**63 - 1
+    for id, source in [(large, "web"), (2, "shop")]:
+        chronik_cluster.produce("orders", {"id": id}, headers={"source": source}, schema=schema)
+    page.goto(f"{chronik_cluster.http_url}#/records?name=orders&search=source%3Dshop")
+    page.get_by_label("Look in").select_option("headers")
+    expect(page.locator(".record .value")).to_contain_text(['{"id":2}'])
+    page.get_by_label("Search").fill(str(large))
+    expect(page.get_by_role("button", name="Export")).to_be_disabled()
+    page.get_by_label("Look in").select_option("value")
+    expect(page.locator(".record .value")).to_contain_text([str(large)])
+    chronik_cluster.load("copy", export(page, tmp_path / "export"), schema=avro_record_schema("Copy", id="long"))
+    assert [record.decode() for record in chronik_cluster.records("copy")] == [{"id": large}]

@@ -8,7 +8,7 @@ import { badge, link, note, omittedNote, size } from "./widgets.js";
 /** @import { Decoded, Payload } from "./decode.js" */
 /**
  * @typedef {{partition: number, offset: number, timestamp: number, key: ?Payload, value: ?Payload, marker: ?string,
- *   headers: {name: string, value: ?Payload}[], headers_left_out: number}} KafkaRecord
+ *   headers: {name: string, value: ?Payload}[], headers_left_out: number, truncated: boolean}} KafkaRecord
  * @typedef {{record: KafkaRecord, key: Decoded, value: Decoded}} Row
  */
 

@@ -3,6 +3,7 @@
 import { fetchJson, messageOf } from "./api.js";
 import { FORMATS } from "./decode.js";
 import { element, tag } from "./dom.js";
+import { exportButton } from "./export.js";
 import { decodeRecords, recordTable } from "./record-row.js";
 import { SCAN_PARTITIONS, scan } from "./scan.js";
 import { providedSchemas, schemaEditor, schemaEdits } from "./schemas.js";
@@ -16,7 +17,7 @@ import { count, field, note, number, step } from "./widgets.js";
 /**
  * @typedef {{served_by: number, start_offset: number, end_offset: number, offset: number, next_offset: number,
  *   records: KafkaRecord[], note: ?string}} Fetched
- * @typedef {{records: KafkaRecord[], heading: () => Child, empty: string}} Page
+ * @typedef {{records: KafkaRecord[], isNewestFirst: boolean, heading: (actions: Child) => Child, empty: string}} Page
  */
 
 /** The node returns this many records per request. */
@@ -25,6 +26,7 @@ const PAGE_RECORDS = 50;
 const MAX_AGE_MS = 30_000;
 /** The pagination parameters, which become invalid when the record selection changes. */
 const PAGING = "cursor back";
+const SEARCHED_PARTS = { "": "whole record", key: "key", value: "value", headers: "headers" };
 
 /** @type {{state: string, at: number, page: Page, rows: Row[]} | undefined} */
 let last;
@@ -42,7 +44,7 @@ export async function records(choices) {
     tag(
       "form",
       field("Search", "search", { type: "search", placeholder: "Text to find", maxlength: 255, "data-resets": PAGING }),
-      dropDown("Look in", "in", { "": "key or value", key: "key", value: "value" }, choices.in ?? "", PAGING),
+      dropDown("Look in", "in", SEARCHED_PARTS, choices.in ?? "", PAGING),
       field(`Partition (0–${topic.total - 1})`, "partition", {
         type: "number",
         min: 0,
@@ -73,7 +75,7 @@ export async function records(choices) {
 
 /** @param {Topic} topic @param {Choices} choices */
 async function list({ id, partitions }, choices) {
-  const { partition, search, time, key, value } = choices;
+  const { name = "", partition, search, time, key, value } = choices;
   const decoding = [id, key, value, schemaEdits].join();
   const logs = (partition ? partitions.slice(0, 1) : partitions).map((log) => [log.start_offset, log.end_offset]);
   const state = JSON.stringify([decoding, choices, logs]);
@@ -84,7 +86,8 @@ async function list({ id, partitions }, choices) {
     last = { state, at: Date.now(), page, rows: await decodeRecords(page.records, choices) };
   }
   const { page, rows } = last;
-  return [page.heading(), rows.length ? recordTable(rows, decoding) : tag("p.panel.empty", page.empty)];
+  const actions = exportButton(name, page.isNewestFirst ? [...page.records].reverse() : page.records);
+  return [page.heading(actions), rows.length ? recordTable(rows, decoding) : tag("p.panel.empty", page.empty)];
 }
 
 /** @param {Choices} choices @param {number} [timestamp] @returns {Promise<Page>} */
@@ -96,8 +99,9 @@ async function readPartition({ name, partition, offset, time }, timestamp) {
   const hasMore = fetched.next_offset < fetched.end_offset;
   return {
     records: isNewest ? records.reverse() : records,
-    heading: () => [
-      position(fetched, isNewest),
+    isNewestFirst: isNewest,
+    heading: (actions) => [
+      position(fetched, isNewest, actions),
       fetched.note && tag("p.banner.warn", fetched.note, hasMore && '. Select "Newer" to continue.'),
     ],
     empty: "No records.",
@@ -127,14 +131,16 @@ function partitionRanges(start, total) {
   );
 }
 
-/** @param {Fetched} fetched @param {boolean} isNewest */
-function position({ records, start_offset: start, end_offset: end, offset, next_offset, served_by }, isNewest) {
+/** @param {Fetched} fetched @param {boolean} isNewest @param {Child} actions */
+function position(fetched, isNewest, actions) {
+  const { records, start_offset: start, end_offset: end, offset, next_offset, served_by } = fetched;
   return tag(
     "div.pager",
     note(
       `${count(records.length, "record")}, ${isNewest ? "newest" : "oldest"} first`,
       ` · start offset ${number(start)}, end offset ${number(end)} · served by node ${served_by}`,
     ),
+    actions,
     step("Oldest", { offset: start, time: null }),
     step("Older", offset > start && { offset: Math.max(start, offset - PAGE_RECORDS), time: null }),
     step("Newer", next_offset < end && { offset: next_offset, time: null }),

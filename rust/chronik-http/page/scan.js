@@ -29,7 +29,7 @@ export async function scan(choices, timestamp) {
   const onward = found.cursor ? { cursor: found.cursor, back } : false;
   const reverse = found.reverse_cursor ? { cursor: found.reverse_cursor, back: back ? null : "true" } : false;
   const reset = { offset: null, time: null, cursor: null, back: null };
-  const heading = () => [
+  const heading = (/** @type {import("./dom.js").Child} */ actions) => [
     tag(
       "div.pager",
       note(
@@ -37,6 +37,7 @@ export async function scan(choices, timestamp) {
         `, ${showsOldestFirst ? "oldest" : "newest"} first · ${count(found.partitions, "partition")}`,
         search && ` · ${count(found.scanned, "record")} searched`,
       ),
+      actions,
       step("Oldest", { ...reset, order: "oldest" }),
       step("Older", readsForward ? reverse : onward),
       step("Newer", readsForward ? onward : reverse),
@@ -52,5 +53,6 @@ export async function scan(choices, timestamp) {
   ];
   const isComplete = !found.cursor && !found.reverse_cursor;
   const noMatch = `No records match the search${isComplete ? "" : " in this part of the topic"}.`;
-  return { records: back ? found.records.reverse() : found.records, heading, empty: search ? noMatch : "No records." };
+  const records = back ? found.records.reverse() : found.records;
+  return { records, isNewestFirst: !showsOldestFirst, heading, empty: search ? noMatch : "No records." };
 }

@@ -14,6 +14,7 @@ static FILES: &[(&str, &str)] = files![
     "configs.js",
     "decode.js",
     "dom.js",
+    "export.js",
     "groups.js",
     "icon.svg",
     "index.html",

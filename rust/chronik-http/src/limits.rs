@@ -38,6 +38,12 @@ pub(crate) const DECODE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const RECORD_HEADERS_MAX: usize = 32;
 /// The names and values of record headers are truncated to this length in a response.
 pub(crate) const RECORD_HEADER_BYTES_MAX: usize = 1 << 10;
+/// The maximum size of the key, value and headers of a record that is returned without truncation.
+pub(crate) const WHOLE_RECORD_BYTES_MAX: usize = 16 << 20;
+/// The maximum number of headers of a record that is returned without truncation.
+pub(crate) const WHOLE_RECORD_HEADERS_MAX: usize = 10_000;
+/// The maximum number of lookups in the Schema Registry whose results one request keeps.
+pub(crate) const RESOLVED_SCHEMAS_MAX: usize = 1_024;
 /// The `partition_max_bytes` of each fetch. A larger batch is still returned in full.
 pub(crate) const FETCH_BYTES: i32 = 256 << 10;
 /// A request reads no further batch after it has decoded this many bytes of records.
@@ -46,10 +52,12 @@ pub(crate) const READ_BYTES_MAX: usize = 32 << 20;
 pub(crate) const SCAN_PARTITIONS_MAX: usize = 1_000;
 /// Time after which a scan stops fetching and returns a cursor.
 pub(crate) const SCAN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time after which a search stops decoding in the middle of a batch, and examines the remaining records as bytes.
+pub(crate) const SEARCH_DECODE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The bytes that each record counts towards a scan's [`READ_BYTES_MAX`] in addition to its data, so that the
 /// number of empty records is bounded too.
 pub(crate) const SCAN_RECORD_OVERHEAD_BYTES: usize = 32;
-/// Bytes at the beginning of a key or value that a search examines.
+/// Bytes at the beginning of a key, value or header that a search examines.
 pub(crate) const SEARCHED_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of partitions whose record counts and sizes one page of the topic list adds up.
 pub(crate) const COUNTED_PARTITIONS_MAX: usize = 10_000;

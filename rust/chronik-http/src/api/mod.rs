@@ -45,6 +45,10 @@ pub(crate) async fn handle_request(
             let _guard = record_read_lock.lock().await;
             records::list(context, request, ProvidedSchemas::parse(body)?).await
         }
+        "/api/record" => {
+            let _guard = record_read_lock.lock().await;
+            records::read_whole(context, request).await
+        }
         "/api/scan" => {
             let _guard = record_read_lock.lock().await;
             scan::scan_page(context, request, ProvidedSchemas::parse(body)?).await

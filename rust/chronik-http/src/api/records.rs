@@ -1,9 +1,10 @@
-//! `/api/records`: the records of one partition, truncated for display.
+//! `/api/records`: the records of one partition, truncated for display. `/api/record`: one whole record, for an export.
 
 use std::ops::ControlFlow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use chronik_wire::batch::{ControlMarker, Record};
 use serde_json::{Value, json};
 
@@ -12,7 +13,23 @@ use super::log_reader::LogReader;
 use crate::context::RequestContext;
 use crate::limits;
 use crate::request::Request;
-use crate::response::HttpError;
+use crate::response::{HttpError, Status};
+
+/// How much of a record a response contains.
+struct Truncation {
+    /// Of the key, and of the value.
+    bytes: usize,
+    headers: usize,
+    /// Of each header's name, and of its value.
+    header_bytes: usize,
+}
+
+const SHOWN: Truncation = Truncation {
+    bytes: limits::SHOWN_BYTES_MAX,
+    headers: limits::RECORD_HEADERS_MAX,
+    header_bytes: limits::RECORD_HEADER_BYTES_MAX,
+};
+const WHOLE: Truncation = Truncation { bytes: usize::MAX, headers: usize::MAX, header_bytes: usize::MAX };
 
 pub(super) async fn list(
     context: &RequestContext<'_>,
@@ -52,25 +69,78 @@ pub(super) async fn list(
     }))
 }
 
+/// Returns the record at one offset without truncation and without decoding it.
+pub(super) async fn read_whole(context: &RequestContext<'_>, request: &Request) -> Result<Value, HttpError> {
+    let topic = request.required_param("topic")?;
+    let partition = request.number_param("partition")?.unwrap_or(0);
+    let offset = (request.number_param("offset")?).ok_or_else(|| {
+        Status::BAD_REQUEST.with_message("the query parameter offset is missing; add offset=N")
+    })?;
+    let reader = LogReader::new(context, &topic, partition)?;
+    let mut found = None;
+    if reader.offset_range().await?.contains(&offset) {
+        let mut on_record = |record: &Record, is_marker| {
+            found = Some((record.clone(), is_marker));
+            ControlFlow::Break(())
+        };
+        reader.read(offset..offset + 1, &mut on_record).await?;
+    }
+    let name = format!("record at offset {offset} of partition {partition} of topic {topic}");
+    let (record, is_marker) = found.ok_or_else(|| {
+        Status::NOT_FOUND.with_message(format!("there is no {name}; it may have been deleted or compacted"))
+    })?;
+    if data_bytes(&record) > limits::WHOLE_RECORD_BYTES_MAX
+        || record.headers.iter().nth(limits::WHOLE_RECORD_HEADERS_MAX).is_some()
+    {
+        return Err(Status::BAD_REQUEST.with_message(format!(
+            "the {name} has more than {} MiB or {} headers; export it with `chronik consume --json`",
+            limits::WHOLE_RECORD_BYTES_MAX >> 20,
+            limits::WHOLE_RECORD_HEADERS_MAX
+        )));
+    }
+    Ok(fields_json(&record, is_marker, &WHOLE))
+}
+
+/// Returns a record for display: truncated, and decoded if it has a schema.
 pub(super) async fn record_json(record: &Record, is_marker: bool, decoder: &mut Decoder<'_>) -> Value {
-    let headers = record.headers.iter().take(limits::RECORD_HEADERS_MAX).map(|header| {
-        let name = String::from_utf8_lossy(truncate(&header.key, limits::RECORD_HEADER_BYTES_MAX));
-        json!({ "name": name, "value": bytes_json(header.value.as_deref(), limits::RECORD_HEADER_BYTES_MAX) })
-    });
-    let marker = record.key.as_deref().filter(|_| is_marker).and_then(ControlMarker::from_key);
-    let mut shown = json!({
-        "offset": record.offset.0,
-        "timestamp": record.timestamp,
-        "key": bytes_json(record.key.as_deref(), limits::SHOWN_BYTES_MAX),
-        "value": bytes_json(record.value.as_deref(), limits::SHOWN_BYTES_MAX),
-        "headers": headers.collect::<Value>(),
-        "headers_left_out": record.headers.iter().skip(limits::RECORD_HEADERS_MAX).count(),
-        "marker": marker.map(|marker| if marker == ControlMarker::Commit { "commit" } else { "abort" }),
-    });
+    let mut shown = fields_json(record, is_marker, &SHOWN);
     if !is_marker {
         decoder.annotate(record, &mut shown).await;
     }
     shown
+}
+
+/// Returns the total size of a record's key, value and headers.
+pub(super) fn data_bytes(record: &Record) -> usize {
+    let length = |bytes: &Option<Bytes>| bytes.as_ref().map_or(0, Bytes::len);
+    let headers: usize = record.headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
+    length(&record.key) + length(&record.value) + headers
+}
+
+fn fields_json(record: &Record, is_marker: bool, max: &Truncation) -> Value {
+    let headers = record.headers.iter().take(max.headers).map(|header| {
+        let name = String::from_utf8_lossy(truncate(&header.key, max.header_bytes));
+        json!({ "name": name, "value": bytes_json(header.value.as_deref(), max.header_bytes) })
+    });
+    let exceeds = |bytes: Option<&[u8]>, bytes_max| bytes.is_some_and(|bytes| bytes.len() > bytes_max);
+    let headers_left_out = record.headers.iter().skip(max.headers).count();
+    let is_truncated = headers_left_out > 0
+        || exceeds(record.key.as_deref(), max.bytes)
+        || exceeds(record.value.as_deref(), max.bytes)
+        || record.headers.iter().any(|header| {
+            header.key.len() > max.header_bytes || exceeds(header.value.as_deref(), max.header_bytes)
+        });
+    let marker = record.key.as_deref().filter(|_| is_marker).and_then(ControlMarker::from_key);
+    json!({
+        "offset": record.offset.0,
+        "timestamp": record.timestamp,
+        "key": bytes_json(record.key.as_deref(), max.bytes),
+        "value": bytes_json(record.value.as_deref(), max.bytes),
+        "headers": headers.collect::<Value>(),
+        "headers_left_out": headers_left_out,
+        "truncated": is_truncated,
+        "marker": marker.map(|marker| if marker == ControlMarker::Commit { "commit" } else { "abort" }),
+    })
 }
 
 fn bytes_json(bytes: Option<&[u8]>, bytes_max: usize) -> Value {

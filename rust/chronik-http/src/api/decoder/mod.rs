@@ -7,6 +7,8 @@ mod output;
 mod provided;
 mod registered;
 
+use std::time::Duration;
+
 use chronik_schema::decode_avro_container;
 use chronik_schema::framing::{Frame, KEY_HEADER, SchemaId, VALUE_HEADER};
 use chronik_wire::batch::Record;
@@ -20,6 +22,37 @@ pub(super) use self::provided::ProvidedSchemas;
 use self::registered::RegistryDecoder;
 use crate::context::RequestContext;
 use crate::limits;
+
+/// A part of a record that can have a schema.
+#[derive(Clone, Copy)]
+pub(super) enum Part {
+    Key,
+    Value,
+}
+
+impl Part {
+    pub(super) fn data(self, record: &Record) -> Option<&[u8]> {
+        match self {
+            Part::Key => record.key.as_deref(),
+            Part::Value => record.value.as_deref(),
+        }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Part::Key => "key",
+            Part::Value => "value",
+        }
+    }
+
+    /// Returns the name of the record header that can hold the id of the part's schema.
+    fn schema_header(self) -> &'static str {
+        match self {
+            Part::Key => KEY_HEADER,
+            Part::Value => VALUE_HEADER,
+        }
+    }
+}
 
 /// Decodes the records of one response.
 pub(super) struct Decoder<'a> {
@@ -41,22 +74,46 @@ impl<'a> Decoder<'a> {
         Decoder { context, deadline, registry, external: ExternalSchemas::default(), provided }
     }
 
+    /// Allows `timeout` from now on for further decoding.
+    pub(super) fn restart_timeout(&mut self, timeout: Duration) {
+        self.deadline = Instant::now() + timeout;
+    }
+
     /// Adds the results of decoding to the key and the value in `shown`: the field `decoded` for the Schema Registry,
     /// and `avro` for the other sources.
     pub(super) async fn annotate(&mut self, record: &Record, shown: &mut Value) {
-        for (part, header_name, data) in
-            [("key", KEY_HEADER, &record.key), ("value", VALUE_HEADER, &record.value)]
-        {
-            let Some(data) = data else { continue };
-            let header = record.headers.iter().filter(|header| header.key == header_name.as_bytes()).last();
-            let header = header.and_then(|header| header.value);
-            self.annotate_part(part, header.as_deref(), data, &mut shown[part]).await;
+        for part in [Part::Key, Part::Value] {
+            self.annotate_part(record, part, &mut shown[part.name()]).await;
+        }
+    }
+
+    /// Returns the JSON text that the web UI shows for a key or value, or the reason why it cannot be decoded.
+    /// Returns `None` if it has no schema.
+    pub(super) async fn decode_to_text(
+        &mut self,
+        record: &Record,
+        part: Part,
+    ) -> Option<Result<String, String>> {
+        let mut shown = Value::Null;
+        self.annotate_part(record, part, &mut shown).await;
+        let field =
+            |name: &str| ["decoded", "avro"].into_iter().find_map(|source| shown[source][name].as_str());
+        field("text").map(|text| Ok(text.to_owned())).or(field("problem").map(|text| Err(text.to_owned())))
+    }
+
+    async fn annotate_part(&mut self, record: &Record, part: Part, shown: &mut Value) {
+        let Some(data) = part.data(record) else { return };
+        let header_name = part.schema_header().as_bytes();
+        let header = record.headers.iter().filter(|header| header.key == header_name).last();
+        let header = header.and_then(|header| header.value);
+        self.decode_into(part.name(), header.as_deref(), data, shown).await;
+        if shown.get("decoded").or(shown.get("avro")).is_some() {
             // Health checks are served by the same thread.
             tokio::task::yield_now().await;
         }
     }
 
-    async fn annotate_part(
+    async fn decode_into(
         &mut self,
         part: &'static str,
         header: Option<&[u8]>,

@@ -1,6 +1,6 @@
 //! Bounds the input and the output of decoding one key or value.
 
-use std::io::Cursor;
+use std::io::{self, Write};
 
 use chronik_schema::{Schema, Value as Decoded};
 use serde_json::Value;
@@ -25,12 +25,26 @@ pub(super) fn decode_payload(schema: &Schema, message: &[i32], payload: &[u8]) -
 pub(super) fn with_result(mut fields: Value, result: DecodeResult) -> Value {
     match result {
         Ok(value) => {
-            // Serialization stops when the buffer is full.
-            let mut text = Cursor::new(vec![0; limits::DECODED_TEXT_BYTES_MAX].into_boxed_slice());
+            let mut text = BoundedText(Vec::new());
             fields["truncated"] = serde_json::to_writer(&mut text, &value).is_err().into();
-            fields["text"] = String::from_utf8_lossy(&text.get_ref()[..text.position() as usize]).into();
+            fields["text"] = String::from_utf8_lossy(&text.0).into();
         }
         Err(problem) => fields["problem"] = problem.into(),
     }
     fields
+}
+
+/// A buffer that accepts [`limits::DECODED_TEXT_BYTES_MAX`] bytes, so that serialization stops there.
+struct BoundedText(Vec<u8>);
+
+impl Write for BoundedText {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let count = bytes.len().min(limits::DECODED_TEXT_BYTES_MAX - self.0.len());
+        self.0.extend_from_slice(&bytes[..count]);
+        Ok(count)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::output::{decode_payload, with_result};
 use crate::api::subjects::Registry;
 use crate::context::RequestContext;
+use crate::limits;
 use crate::response::HttpError;
 
 /// A schema that the client may read, and the version under which it is shown.
@@ -25,7 +26,7 @@ pub(super) struct RegistryDecoder<'a> {
     topic: &'a str,
     /// Read for the first schema id, so that other records do not depend on the registry.
     registry: Option<Result<Registry, HttpError>>,
-    /// By id and "key" or "value". There are at most two entries per record of the response.
+    /// By id and "key" or "value"; at most [`limits::RESOLVED_SCHEMAS_MAX`].
     schemas: BTreeMap<(SchemaId, &'static str), Result<ResolvedSchema, String>>,
 }
 
@@ -54,6 +55,9 @@ impl<'a> RegistryDecoder<'a> {
             unread => unread.insert(Registry::read(self.context).await),
         };
         let registry = registry.as_ref().map_err(|error| error.message.clone())?;
+        if self.schemas.len() >= limits::RESOLVED_SCHEMAS_MAX {
+            self.schemas.clear();
+        }
         let look_up = || find_schema(self.context, registry, id, &format!("{}-{part}", self.topic));
         self.schemas.entry((id, part)).or_insert_with(look_up).clone()
     }

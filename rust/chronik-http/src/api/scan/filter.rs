@@ -1,7 +1,9 @@
-//! Case-insensitive substring search in record keys and values.
+//! Case-insensitive substring search in the keys, values and headers of records. A key or value with a schema is
+//! searched both as bytes and as the JSON text that the web UI shows.
 
 use chronik_wire::batch::Record;
 
+use crate::api::decoder::{Decoder, Part};
 use crate::limits;
 use crate::request::Request;
 use crate::response::{HttpError, Status};
@@ -12,37 +14,70 @@ const ESCAPE_BYTES: usize = 6;
 pub(super) struct Filter {
     /// In lower case. An empty text matches every record.
     text: String,
-    in_key: bool,
-    in_value: bool,
+    parts: &'static [Part],
+    in_headers: bool,
+    /// Describes the first record that did not match as bytes and could not be decoded.
+    note: Option<String>,
 }
 
 impl Filter {
     /// Reads the query parameters `search` and `in`.
     pub(super) fn from_request(request: &Request) -> Result<Filter, HttpError> {
-        let (in_key, in_value) = match request.query_param("in").as_deref() {
-            None | Some("") => (true, true),
-            Some("key") => (true, false),
-            Some("value") => (false, true),
+        let (parts, in_headers): (&[Part], bool) = match request.query_param("in").as_deref() {
+            None | Some("") => (&[Part::Key, Part::Value], true),
+            Some("key") => (&[Part::Key], false),
+            Some("value") => (&[Part::Value], false),
+            Some("headers") => (&[], true),
             Some(other) => {
-                let text = format!("invalid in={other:?}; expected key or value, or omit it to search both");
+                let text =
+                    format!("invalid in={other:?}; expected key, value or headers, or omit it to search all");
                 return Err(Status::BAD_REQUEST.with_message(text));
             }
         };
-        Ok(Filter {
-            text: request.query_param("search").unwrap_or_default().to_lowercase(),
-            in_key,
-            in_value,
-        })
+        let text = request.query_param("search").unwrap_or_default().to_lowercase();
+        Ok(Filter { text, parts, in_headers, note: None })
     }
 
     /// Whether the record matches the search. A non-empty search never matches a transaction marker, because
     /// its key and value are not user data.
-    pub(super) fn matches(&self, record: &Record, is_marker: bool) -> bool {
-        let found_in = |bytes: Option<&[u8]>| bytes.is_some_and(|bytes| self.occurs_in(bytes));
-        self.text.is_empty()
-            || !is_marker
-                && (self.in_key && found_in(record.key.as_deref())
-                    || self.in_value && found_in(record.value.as_deref()))
+    pub(super) async fn matches(
+        &mut self,
+        record: &Record,
+        is_marker: bool,
+        decoder: &mut Decoder<'_>,
+    ) -> bool {
+        if self.text.is_empty() || is_marker {
+            return self.text.is_empty();
+        }
+        if self.matches_bytes(record) {
+            return true;
+        }
+        for part in self.parts {
+            match decoder.decode_to_text(record, *part).await {
+                Some(Ok(text)) if self.occurs_in(text.as_bytes()) => return true,
+                Some(Err(problem)) if self.note.is_none() => {
+                    self.note = Some(format!("some records were searched only as bytes: {problem}"));
+                }
+                _ => {}
+            }
+        }
+        false
+    }
+
+    /// Explains why the search may have missed records.
+    pub(super) fn note(&self) -> Option<&str> {
+        self.note.as_deref()
+    }
+
+    /// A header is searched as `name=value`, so that a search can name either or both.
+    fn matches_bytes(&self, record: &Record) -> bool {
+        self.parts.iter().filter_map(|part| part.data(record)).any(|bytes| self.occurs_in(bytes))
+            || self.in_headers
+                && record.headers.iter().any(|header| {
+                    self.occurs_in(
+                        &[&header.key[..], &b"="[..], header.value.as_deref().unwrap_or_default()].concat(),
+                    )
+                })
     }
 
     fn occurs_in(&self, bytes: &[u8]) -> bool {

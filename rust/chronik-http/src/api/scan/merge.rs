@@ -1,4 +1,4 @@
-//! Merges the records of several partitions into one page. This is a state machine without I/O: the caller repeats
+//! Merges the records of several partitions into one page. The caller does the fetching: it repeats
 //! [`Merge::next_fetch`] and [`Merge::on_fetch`] until there is nothing to fetch or the budget is spent.
 //!
 //! Records are ordered by *rank*: the timestamp, negated for newest first. Producers choose timestamps, so they need
@@ -9,8 +9,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use chronik_wire::batch::{BatchError, BatchHeader, BatchView, Record};
+use tokio::time::Instant;
 
 use super::filter::Filter;
+use crate::api::decoder::Decoder;
+use crate::api::records::data_bytes;
 use crate::limits;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +78,7 @@ pub(super) struct Merge {
     /// Sorted by rank; at most [`limits::RECORDS_MAX`].
     matches: Vec<Match>,
     decoded_bytes: usize,
+    deadline: Instant,
     has_advanced: bool,
     note: Option<String>,
 }
@@ -94,6 +98,7 @@ impl Merge {
             partitions,
             matches: Vec::new(),
             decoded_bytes: 0,
+            deadline: Instant::now() + limits::SCAN_TIMEOUT,
             has_advanced: false,
             note: None,
         }
@@ -111,7 +116,13 @@ impl Merge {
     }
 
     /// Processes the batches that a fetch from `offset` has returned.
-    pub(super) fn on_fetch(&mut self, partition: i32, offset: i64, mut batches: Vec<BatchView>) {
+    pub(super) async fn on_fetch(
+        &mut self,
+        partition: i32,
+        offset: i64,
+        mut batches: Vec<BatchView>,
+        decoder: &mut Decoder<'_>,
+    ) {
         let order = self.order;
         let scan = self.partition_mut(partition);
         let end = scan.unread.end;
@@ -132,7 +143,7 @@ impl Merge {
             batches.reverse();
         }
         for batch in &batches {
-            self.add_batch(partition, batch);
+            self.add_batch(partition, batch, decoder).await;
             if self.partition_mut(partition).is_suspended || self.is_over_budget() {
                 return;
             }
@@ -153,8 +164,9 @@ impl Merge {
         self.has_advanced
     }
 
+    /// Whether the scan has used up the bytes or the time of one request.
     pub(super) fn is_over_budget(&self) -> bool {
-        self.decoded_bytes > limits::READ_BYTES_MAX
+        self.decoded_bytes > limits::READ_BYTES_MAX || Instant::now() >= self.deadline
     }
 
     pub(super) fn matches(&self) -> &[Match] {
@@ -166,12 +178,12 @@ impl Merge {
         self.partitions.get(&partition).map(|scan| scan.unread.clone())
     }
 
-    /// Describes the first batch that could not be decoded.
+    /// Describes the first batch, or else the first searched record, that could not be decoded.
     pub(super) fn decode_failure_note(&self) -> Option<&str> {
-        self.note.as_deref()
+        self.note.as_deref().or(self.filter.note())
     }
 
-    fn add_batch(&mut self, partition: i32, batch: &BatchView) {
+    async fn add_batch(&mut self, partition: i32, batch: &BatchView, decoder: &mut Decoder<'_>) {
         let (order, header) = (self.order, batch.header());
         // Even the batch's `max_timestamp` is too old for the page, so suspend the partition without decoding
         // the batch.
@@ -181,7 +193,7 @@ impl Merge {
             return;
         }
         let Range { start: first, end } = offsets_of(header);
-        let found = self.find_matches_in_batch(partition, batch).unwrap_or_else(|error| {
+        let found = self.find_matches_in_batch(partition, batch, decoder).await.unwrap_or_else(|error| {
             let text = format!("skipped offsets {first} to {} of partition {partition}: {error}", end - 1);
             self.note.get_or_insert(text);
             VecDeque::new()
@@ -202,18 +214,19 @@ impl Merge {
 
     /// Returns the first unread matches of a batch in scan order. It keeps one more than fit on a page, so
     /// that the caller detects an overflow.
-    fn find_matches_in_batch(
+    async fn find_matches_in_batch(
         &mut self,
         partition: i32,
         batch: &BatchView,
+        decoder: &mut Decoder<'_>,
     ) -> Result<VecDeque<Record>, BatchError> {
         let (unread, is_marker) =
             (self.partition_mut(partition).unread.clone(), batch.header().attributes.is_control());
         let mut found = VecDeque::new();
         for record in batch.records()? {
             let record = record?;
-            self.decoded_bytes += budget_bytes_of(&record);
-            if !unread.contains(&record.offset.0) || !self.filter.matches(&record, is_marker) {
+            self.decoded_bytes += limits::SCAN_RECORD_OVERHEAD_BYTES + data_bytes(&record);
+            if !unread.contains(&record.offset.0) || !self.filter.matches(&record, is_marker, decoder).await {
                 continue;
             }
             match self.order {
@@ -261,10 +274,4 @@ impl Merge {
 
 fn offsets_of(header: &BatchHeader) -> Range<i64> {
     header.base_offset.0..header.last_offset().0 + 1
-}
-
-fn budget_bytes_of(record: &Record) -> usize {
-    let length = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, bytes::Bytes::len);
-    let headers: usize = record.headers.iter().map(|header| header.key.len() + length(&header.value)).sum();
-    limits::SCAN_RECORD_OVERHEAD_BYTES + length(&record.key) + length(&record.value) + headers
 }

@@ -16,7 +16,6 @@ use chronik_wire::batch::split_batches;
 use chronik_wire::error_code::ErrorCode;
 use chronik_wire::types::NodeId;
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use self::filter::Filter;
 use self::merge::{Merge, Order};
@@ -71,14 +70,16 @@ pub(super) async fn scan_page(
 
     let ranges = logs.keys().map(|partition| (*partition, unread(order, *partition)));
     let mut merge = Merge::new(order, filter, ranges);
-    let deadline = Instant::now() + limits::SCAN_TIMEOUT;
+    let mut decoder = Decoder::new(context, &topic.name, provided);
+    decoder.restart_timeout(limits::SEARCH_DECODE_TIMEOUT);
     while let Some((partition, offset)) = merge.next_fetch() {
         match LogReader::with_leader(context, &topic.name, partition, logs[&partition].leader)
             .fetch(offset)
             .await
         {
             Ok(bytes) => {
-                merge.on_fetch(partition, offset, split_batches(bytes).map_while(Result::ok).collect())
+                let batches = split_batches(bytes).map_while(Result::ok).collect();
+                merge.on_fetch(partition, offset, batches, &mut decoder).await;
             }
             Err(error) if error.status == Status::FORBIDDEN => return Err(error),
             Err(error) => {
@@ -86,7 +87,7 @@ pub(super) async fn scan_page(
                 failures.insert(partition, error);
             }
         }
-        if merge.has_advanced() && (merge.is_over_budget() || Instant::now() >= deadline) {
+        if merge.has_advanced() && merge.is_over_budget() {
             break;
         }
     }
@@ -106,7 +107,7 @@ pub(super) async fn scan_page(
     let length = |range: Range<i64>| (range.end - range.start).max(0);
     let remaining_offsets: i64 = logs.keys().map(|partition| length(remaining(*partition))).sum();
     let initial_offsets: i64 = logs.keys().map(|partition| length(unread(order, *partition))).sum();
-    let mut decoder = Decoder::new(context, &topic.name, provided);
+    decoder.restart_timeout(limits::DECODE_TIMEOUT);
     let mut records = Vec::new();
     for found in merge.matches() {
         let mut shown = records::record_json(&found.record, found.is_marker, &mut decoder).await;
