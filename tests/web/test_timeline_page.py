@@ -141,6 +141,15 @@ def test_a_topic_has_its_own_writes_reads_and_errors(show_timeline):
         expect_text(page, "#tip", text)
 
 
+@pytest.mark.parametrize("clients", [["a"], ["a", "b"]])
+def test_a_cut_fetch_is_listed_after_the_kill_that_cut_it(show_timeline, clients):
+    cut = {"end_us": 500_100, "closed": "the connection ended or the node stopped"}
+    fetches = [request_event(100, client, "Fetch", "orders") | cut for client in clients]
+    kill = [event("fault", 500, text="kill of node 1"), event("node", 501, node=1, state="down", text="kill")]
+    page = show_timeline([*fetches, *kill])
+    expect(page.locator("#list span")).to_contain_text(["kill of node 1", "Fetch orders/0: no response"])
+
+
 def test_errors_of_different_topics_are_listed_separately(show_timeline):
     page = show_timeline(
         [request_event(number, "shop", "Produce", f"topic-{number}", error="INVALID_RECORD") for number in (1, 2)]

@@ -75,7 +75,7 @@ class ClientFaults(ClusterBase):
             after: Serve the request first, so that it takes effect although the client receives ``error``.
             drop_response: Serve the request, then close the connection without a response.
             delay: How long each request waits first, in seconds or as a ``timedelta``; at most 600 seconds. Later
-                requests on the same connection wait behind it.
+                requests on the same connection wait behind it. The wait ends when the interception is removed.
             skip: How many matching requests pass unaffected first.
             probability: The chance, from 0 to 1, that a matching request is intercepted.
             seed: Repeats the decisions of ``probability``. The default is a random seed, which is shown in the report
@@ -123,7 +123,7 @@ class ClientFaults(ClusterBase):
         # A disconnected client may reconnect after the test has ended, so the cluster must not be reused.
         self._runtime.had_faults |= drop_response
         fault = _describe_fault(checked, filters)
-        span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line)
+        span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line, handle.used_up_after_us)
         return self._track(Interception(handle, filters, self._client_id_reader(), span=span, seed=checked.seed))
 
     def unreachable(self, client_id: str | None = None) -> Interception:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -18,10 +18,14 @@ TEXT_CHARACTERS_MAX = 1000
 
 
 class FaultSpan:
-    """A fault with a start and an end time, such as an interception. It is active until the test ends it."""
+    """A fault with a start and an end time, such as an interception. It is active until it is ended or used up."""
 
-    def __init__(self, text: str, seed_line: str | None) -> None:
-        """Starts the span. For a random fault, ``seed_line`` shows the seed in the report of a failed test."""
+    def __init__(self, text: str, seed_line: str | None, used_up_after_us: Callable[[], int | None] | None) -> None:
+        """Starts the span. For a random fault, ``seed_line`` shows the seed in the report of a failed test.
+
+        ``used_up_after_us`` returns the duration of a fault that has reached its number of ``times``, or else None.
+        """
+        self._used_up_after_us = used_up_after_us
         self.seed_line = seed_line
         self.text = _sanitize_text(text)
         self.began_ns = clock.monotonic_ns()
@@ -32,9 +36,15 @@ class FaultSpan:
         if self.ended_ns is None:
             self.ended_ns = clock.monotonic_ns()
 
+    def last_active_ns(self, now_ns: int) -> int:
+        """Returns when the fault ended or was used up, or ``now_ns`` if it is still active."""
+        ended_ns = now_ns if self.ended_ns is None else self.ended_ns
+        duration_us = None if self._used_up_after_us is None else self._used_up_after_us()
+        return ended_ns if duration_us is None else min(ended_ns, self.began_ns + duration_us * 1000)
+
     def event(self, origin_ns: int) -> dict[str, Any]:
         """Returns the span as an event on a timeline that began at ``origin_ns``. An active span is shown up to now."""
-        ended_ns = clock.monotonic_ns() if self.ended_ns is None else self.ended_ns
+        ended_ns = self.last_active_ns(clock.monotonic_ns())
         at_us, end_us = (max(at_ns - origin_ns, 0) // 1000 for at_ns in (self.began_ns, ended_ns))
         return {"kind": "fault", "at_us": at_us, "end_us": end_us, "text": self.text}
 
@@ -70,8 +80,9 @@ class StepLog:
         return lasting
 
     def active_spans(self) -> list[FaultSpan]:
-        """Returns the spans that have not ended."""
-        return [span for span in list(self._spans) if span.ended_ns is None]
+        """Returns the spans that have neither ended nor been used up."""
+        now_ns = clock.monotonic_ns()
+        return [span for span in list(self._spans) if span.ended_ns is None and span.last_active_ns(now_ns) == now_ns]
 
     def add(self, kind: str, text: str, **fields: object) -> dict[str, Any]:
         """Records an event at the current time, and returns it. Fields that are empty or false are omitted."""
@@ -82,9 +93,11 @@ class StepLog:
         self._count += 1
         return event
 
-    def begin_span(self, text: str, seed_line: str | None = None) -> FaultSpan:
+    def begin_span(
+        self, text: str, seed_line: str | None = None, used_up_after_us: Callable[[], int | None] | None = None
+    ) -> FaultSpan:
         """Records a fault that is active until ``end`` is called on the returned span."""
-        span = FaultSpan(text, seed_line)
+        span = FaultSpan(text, seed_line, used_up_after_us)
         self._spans.append(span)
         self._count += 1
         return span

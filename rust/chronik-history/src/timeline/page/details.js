@@ -1,7 +1,7 @@
 // Renders an item as a list entry or as a detailed description.
 /** @import { Exchange, Fact, Item } from "./types" */
 import { faults, outages, partitionName } from "./events.js";
-import { count, duration, element, seconds } from "./helpers.js";
+import { count, duration, element, listedAt, seconds } from "./helpers.js";
 import { leaderships } from "./leaders.js";
 
 const FACTS_MAX = 60;
@@ -28,7 +28,7 @@ export function renderListEntry(item, choose) {
     const who = node === undefined ? client : `${client} at node ${node}`;
     text.append(element("br"), element("small", [who, request.asked, request.answered].filter(Boolean).join(" → ")));
   }
-  const button = element("button", element("time", seconds(item.from)), text);
+  const button = element("button", element("time", seconds(listedAt(item))), text);
   button.onclick = () => choose(item);
   return element("li", button);
 }

@@ -23,6 +23,17 @@ export const byName = new Intl.Collator("en", { numeric: true }).compare;
 /** @param {Item[]} items */
 export const inOrder = (items) => items.sort((a, b) => a.from - b.from);
 
+/**
+ * Returns the time under which the event list shows an item. A failed request is listed when it failed, so that it
+ * follows its cause: a fetch may have waited long before a node was killed.
+ * @param {Item} item
+ * @returns {number}
+ */
+export const listedAt = (item) => item.listedAt ?? (item.request && item.colour === "error" ? item.to : item.from);
+
+/** @param {Item[]} items */
+export const inListOrder = (items) => items.sort((a, b) => listedAt(a) - listedAt(b));
+
 /** @template T, K @param {T[]} values @param {(value: T) => K} keyOf @returns {Map<K, T[]>} */
 export function groupBy(values, keyOf) {
   const groups = new Map();

@@ -1,7 +1,7 @@
 // Builds leadership spans and elections, and aggregates them when there are many partitions.
 /** @import { Item } from "./types" */
 import { end, eventsOf, itemAt, partitionName } from "./events.js";
-import { count, duration, groupBy, seconds } from "./helpers.js";
+import { count, duration, groupBy, listedAt, seconds } from "./helpers.js";
 
 export const METADATA = "__cluster_metadata";
 const SEPARATE_PARTITIONS_MAX = 9;
@@ -80,7 +80,9 @@ export function aggregate(items, length = BURST_US) {
     if (parts.length === 1) return parts[0];
     const { colour, title } = parts.find((part) => !isInternal(part)) ?? parts[0];
     const [from, to] = [parts[0].from, parts[parts.length - 1].from];
-    return { from, to, colour, title: `${title}, and ${count(parts.length - 1, "more", "more")}`, parts: () => parts };
+    const first = parts.reduce((earliest, part) => Math.min(earliest, listedAt(part)), Infinity);
+    const more = count(parts.length - 1, "more", "more");
+    return { from, to, listedAt: first, colour, title: `${title}, and ${more}`, parts: () => parts };
   });
 }
 

@@ -4,7 +4,7 @@ import { memberships, rebalances } from "./coordinators.js";
 import { renderListEntry } from "./details.js";
 import { chart, repaint, view } from "./draw.js";
 import { anomalies, end, eventsOf, failures, header, requests, unreadable } from "./events.js";
-import { byId, byName, count, duration, element, groupBy, inOrder } from "./helpers.js";
+import { byId, byName, count, duration, element, groupBy, inListOrder } from "./helpers.js";
 import { select, showRange, zoomToSelected } from "./input.js";
 import { layOut, nodeIds } from "./lanes.js";
 import { leaderships } from "./leaders.js";
@@ -98,7 +98,7 @@ function applyFilters() {
   byId("listed").textContent =
     filter.search || filter.errors ? count(layout.listed.length, "match", "matches") : "Events";
   byId("left-out").textContent = describeOmitted(layout.lanesLeftOut, layout.listed.splice(LISTED_MAX).length);
-  byId("list").replaceChildren(...inOrder(layout.listed).map((item) => renderListEntry(item, select)));
+  byId("list").replaceChildren(...inListOrder(layout.listed).map((item) => renderListEntry(item, select)));
   repaint();
 }
 

@@ -70,6 +70,8 @@ export type Fact = [name: string, value: string | number | undefined];
 export interface Item {
   from: number;
   to: number;
+  /** Overrides the time under which the event list shows the item. */
+  listedAt?: number;
   /** The name of a CSS custom property, without the leading dashes. */
   colour: string;
   title: string;
