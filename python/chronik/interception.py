@@ -157,6 +157,8 @@ class Interception:
     def remove(self) -> None:
         """Ends the interception, so that later requests are served normally. Calling it again has no effect.
 
+        Requests that it is delaying continue immediately. They still get its error or lose their response.
+
         Example:
             slow = cluster.intercept(delay=0.2)
             ...

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 from datetime import timedelta
+from http.client import HTTPConnection
 from typing import get_args
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -279,3 +282,31 @@ def test_invalid_options_are_rejected_and_record_no_fault(cluster):
 def test_the_literal_types_list_the_names_that_the_extension_accepts():
     names = _chronik.kafka_names()
     assert (list(get_args(chronik.ApiName)), list(get_args(chronik.ErrorName))) == (names.apis, names.errors)
+
+
+def test_a_delay_ends_with_its_block(cluster, connection):
+    with cluster.intercept(api="Produce", delay=600) as slow:
+        sent = [connection.start_produce("bills", encode_batch([value])) for value in (b"held", b"behind")]
+        slow.wait(timeout=60)
+        assert cluster.records("bills") == []
+    assert [connection.finish_produce(correlation).base_offset for correlation in sent] == [0, 1]
+
+
+def test_a_delay_of_the_schema_registry_ends_with_its_block():
+    with chronik.Cluster(1, schema_registry=True) as cluster:
+        address = urlsplit(cluster.schema_registry_url)
+        with contextlib.closing(HTTPConnection(address.netloc, timeout=60)) as http:
+            with cluster.intercept(api="SchemaRegistry", delay=600) as slow:
+                http.request("GET", "/subjects")
+                slow.wait(timeout=60)
+            assert http.getresponse().read() == b"[]"
+
+
+def test_the_timeline_ends_an_interception_when_it_is_used_up(cluster, connection):
+    with cluster.intercept(api="Produce", error=REQUEST_TIMED_OUT, times=1):
+        connection.produce("bills", [b"rejected"])
+        (drawn,) = timeline_events(cluster, "fault")
+        connection.produce("bills", [b"served"])
+        assert timeline_events(cluster, "fault") == [drawn]
+        runtime_of(cluster).begin_timeline()
+        assert timeline_events(cluster, "fault") == []

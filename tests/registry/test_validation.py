@@ -222,6 +222,19 @@ def test_batch_is_not_overtaken_while_its_schema_is_looked_up(apart, is_forwarde
     assert offsets == sorted(offsets)
 
 
+def test_later_batch_does_not_overtake_one_that_could_not_be_validated(apart):
+    cluster, leader, home = apart
+    Registry.of(home).ok("PUT", "/config", compatibility="NONE")
+    cached = register(home, "orders-value")
+    with Connection(leader.bootstrap_servers) as connection:
+        wait_for(lambda: connection.produce("orders", [cached]).error_code == 0, 60)
+        values = [register(home, "orders-value", record("a")), cached]
+        cluster.isolate(home)
+        batches = [encode_batch([values[n]], producer_id=7, producer_epoch=0, base_sequence=n) for n in (0, 1)]
+        codes = [connection.produce("orders", batch=batch, timeout_ms=200).error_code for batch in batches]
+    assert codes == [KafkaError.NOT_ENOUGH_REPLICAS, KafkaError.OUT_OF_ORDER_SEQUENCE_NUMBER]
+
+
 def test_unreachable_registry_causes_a_retriable_error(apart):
     cluster, leader, home = apart
     value = register(home, "orders-value") + ONE
