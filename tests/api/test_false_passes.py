@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import datetime
 from contextlib import AbstractContextManager, closing
 
@@ -71,6 +72,15 @@ def test_a_missing_topic_warns_if_only_its_spelling_differs(chronik_cluster):
     chronik_cluster.produce("orders-DLQ", "dead")
     with warns("does not exist, but 'orders-DLQ' does"):
         chronik_cluster.records("orders.dlq", missing_ok=True)
+
+
+def test_the_warning_of_an_awaited_call_points_at_the_test(chronik_cluster):
+    async def scenario():
+        await chronik_cluster.as_async().records("Orders", missing_ok=True)
+
+    with warns("does not exist") as caught:
+        asyncio.run(scenario())
+    assert (caught[0].filename, caught[0].lineno) == (__file__, scenario.__code__.co_firstlineno + 1)
 
 
 def test_predicates_that_are_always_true_are_reported(chronik_cluster):

@@ -6,12 +6,17 @@ import contextlib
 import os
 import sys
 import warnings
+from contextvars import ContextVar
 from types import FrameType
 
 from ..errors import ChronikWarning
 
 # The package, and the module that runs its context managers.
 _SKIPPED_FILES = (os.path.dirname(os.path.dirname(__file__)) + os.sep, contextlib.__file__)
+
+
+awaited_at: ContextVar[tuple[str, int] | None] = ContextVar("awaited_at", default=None)
+"""On a thread that runs an awaited call, the location of the ``await``. That thread's stack has no code of the user."""
 
 
 def warn_of_false_pass(text: str, location: tuple[str, int] | None = None) -> None:
@@ -21,12 +26,22 @@ def warn_of_false_pass(text: str, location: tuple[str, int] | None = None) -> No
     """
     __tracebackhide__ = True  # A filter can turn the warning into an exception.
     message = f"possible false pass: {text}"
-    if location is not None:
+    if location := location or awaited_at.get():
         warnings.warn_explicit(message, ChronikWarning, *location)
-        return
-    # `warnings.warn` can skip the frames of a package by itself only since Python 3.12.
-    frame: FrameType | None = sys._getframe()  # noqa: SLF001
-    level = 1
-    while frame is not None and frame.f_code.co_filename.startswith(_SKIPPED_FILES):
+    else:
+        # `warnings.warn` can skip the frames of a package by itself only since Python 3.12.
+        warnings.warn(message, ChronikWarning, stacklevel=_find_user_frame()[1])
+
+
+def caller_location() -> tuple[str, int]:
+    """Returns the file name and the line number of the user's code that has called chronik."""
+    frame, _ = _find_user_frame()
+    return frame.f_code.co_filename, frame.f_lineno
+
+
+def _find_user_frame() -> tuple[FrameType, int]:
+    """Returns the innermost frame outside chronik, and its ``stacklevel`` as seen from the caller."""
+    frame, level = sys._getframe(1), 1  # noqa: SLF001
+    while frame.f_back is not None and frame.f_code.co_filename.startswith(_SKIPPED_FILES):
         frame, level = frame.f_back, level + 1
-    warnings.warn(message, ChronikWarning, stacklevel=level)
+    return frame, level

@@ -7,10 +7,13 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
+from .._common.false_passes import awaited_at, caller_location
+
 
 def start_call(function: Callable[[], object], report: Callable[[Any, BaseException | None], None]) -> None:
     """Starts a thread that calls ``function`` in the caller's context and passes its result or error to ``report``."""
     context = contextvars.copy_context()
+    context.run(awaited_at.set, caller_location())
 
     def run() -> None:
         value, error = None, None
