@@ -12,7 +12,7 @@ import pytest
 from confluent_kafka import KafkaException, Producer
 
 import chronik
-from chronik.testing import Connection, encode_batch
+from chronik.testing import Connection, encode_batch, wait_for
 from tests.support.tiers import with_slow
 
 VALUES = [b"0", b"1", b"2", b"3"]
@@ -43,11 +43,11 @@ def publish(cluster: chronik.Cluster, topic: str, **fault: object) -> list[bytes
     acknowledged: list[bytes] = []
     # librdkafka sends the next batch without waiting for a response, so a short delay lets them all leave.
     with cluster.intercept(api="Produce", topic=topic, times=1, delay=0.1, **fault) as injected:
-        # A fatal error is raised from any call.
+        # A fatal error is raised from any call, but from `flush` only after its timeout.
         with contextlib.suppress(KafkaException, SystemError):
             for value in VALUES:
                 producer.produce(topic, value, on_delivery=lambda error, one: error or acknowledged.append(one.value()))
-            assert producer.flush(60) == 0
+            wait_for(lambda: producer.flush(0.1) == 0, 60)
         assert injected.count == 1
     return acknowledged
 
