@@ -66,7 +66,11 @@ class AsyncFault:
 async def _inject(inject: Callable[[], _Handle]) -> _Handle:
     """Injects a fault. It ends again if the caller is cancelled, because that caller never gets the handle."""
     handles: list[_Handle] = []
-    await run_to_completion(lambda: handles.append(inject()), undo=lambda: handles[0].remove())
+
+    def undo() -> None:
+        handles[0].remove()
+
+    await run_to_completion(lambda: handles.append(inject()), undo=undo)
     return handles[0]
 
 

@@ -187,7 +187,7 @@ def test_a_consumer_reads_each_record_once_despite_lost_and_failed_responses(clu
             pytest.raises(Exception, match=r"(?i)invalid_?commit_?offset_?size"),
         ):
             app.commit()
-    assert (lost.count, failed.count, other_group.count) == (1, 1, 0)
+        assert (lost.count, failed.count, other_group.count) == (1, 1, 0)
     assert cluster.committed("bills")["orders", 0] == 1
 
 
