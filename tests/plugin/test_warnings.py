@@ -181,3 +181,33 @@ def test_options_of_markers_are_inherited_or_reported(pytester: pytest.Pytester)
     }
     assert list(reports) == list(expected)
     assert [name for name, text in expected.items() if text not in reports[name]] == []
+
+
+OUTRANKED = """
+@pytest.mark.chronik(nodes=2, topics=["orders"])
+class Base:
+    def test_nodes(self, chronik_cluster):
+        assert (len(chronik_cluster.nodes), chronik_cluster.topics()) == (self.nodes, ["orders"])
+
+@pytest.mark.chronik(nodes=1, inherit=True)
+class TestInherits(Base):
+    nodes = 1
+
+@pytest.mark.chronik(nodes=1)
+class TestLoses(Base):
+    nodes = 2
+
+@pytest.mark.chronik(nodes=2, topics=["orders"])
+@pytest.mark.parametrize("nodes", [
+    pytest.param(1, marks=pytest.mark.chronik(nodes=1, inherit=True)),
+    pytest.param(2, marks=pytest.mark.chronik(nodes=1)),
+])
+def test_parameter(chronik_cluster, nodes):
+    assert (len(chronik_cluster.nodes), chronik_cluster.topics()) == (nodes, ["orders"])
+"""
+
+
+def test_the_marker_of_a_subclass_or_a_parameter_applies_or_warns(pytester):
+    reports = run(pytester, OUTRANKED)
+    assert list(reports) == ["TestLoses.test_nodes", "test_parameter[2]"]
+    assert all("sets nodes without effect" in report for report in reports.values())

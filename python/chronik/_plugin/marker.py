@@ -16,15 +16,23 @@ class Markers(NamedTuple):
     Attributes:
         options: The keywords that apply, except ``inherit``.
         dropped: The options of outer markers that do not apply although no marker says so with ``inherit=False``.
+        outranked: The options of a parameter's or a subclass's marker that do not apply, because it has no ``inherit``.
     """
 
     options: dict[str, Any]
     dropped: list[str]
+    outranked: list[str]
 
 
 def combine_markers(item: pytest.Item) -> Markers:
     """Returns the keywords of the closest marker, and with ``inherit=True`` those of the outer ones too."""
     markers = list(item.iter_markers("chronik"))
+    by_distance = _markers_by_distance(item)
+    closest = by_distance[0].kwargs if by_distance else {}
+    # pytest lists the marker of a function before that of its parameter, and that of a base class before its
+    # subclass's. Tests may rely on that order, so only `inherit` changes it.
+    if "inherit" in closest:
+        markers = by_distance
     options: dict[str, Any] = {}
     inherit = None
     for marker in markers:
@@ -38,7 +46,21 @@ def combine_markers(item: pytest.Item) -> Markers:
     options["env"] = next((marker.kwargs["env"] for marker in markers if "env" in marker.kwargs), None)
     dropped = {name for marker in markers for name in marker.kwargs} - {*options, "inherit"}
     options.pop("inherit", None)
-    return Markers(options, sorted(dropped) if inherit is None else [])
+    outranked = {name for name, value in closest.items() if name != "inherit" and options.get(name) != value}
+    return Markers(options, sorted(dropped - outranked) if inherit is None else [], sorted(outranked))
+
+
+def _markers_by_distance(item: pytest.Item) -> list[pytest.Mark]:
+    """Returns the test's markers, from that of its parameter through those of its classes to that of its module."""
+    nested: list[Any] = [getattr(getattr(item, "callspec", None), "marks", [])]
+    for node in reversed(item.listchain()):
+        if isinstance(node, pytest.Class):
+            nested += [vars(owner).get("pytestmark", []) for owner in node.obj.__mro__]
+        nested.append(node.own_markers)
+    marks = [
+        getattr(mark, "mark", mark) for group in nested for mark in (group if isinstance(group, list) else [group])
+    ]
+    return [mark for mark in marks if getattr(mark, "name", None) == "chronik"]
 
 
 def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool) -> list[str]:
@@ -46,7 +68,7 @@ def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool) -> li
 
     ``has_session_cluster`` is whether the marker's ``topics`` and ``env`` go to the session cluster.
     """
-    options, dropped = combine_markers(item)
+    options, dropped, outranked = combine_markers(item)
     fixtures = getattr(item, "fixturenames", ())
     # `env` alone also starts `chronik_cluster`.
     is_used = "chronik_cluster" in fixtures or (options["env"] is not None and not has_session_cluster)
@@ -58,6 +80,11 @@ def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool) -> li
         texts.append(
             f"the test's chronik marker drops {', '.join(dropped)} of an outer marker; add inherit=True to keep the "
             "outer options, or inherit=False to drop them"
+        )
+    if outranked:
+        texts.append(
+            f"the chronik marker of a parameter or a subclass sets {', '.join(outranked)} without effect, because "
+            "pytest prefers the marker of the function or the base class; add inherit=True or inherit=False to it"
         )
     # A module's marker is not meant for its tests that request no cluster, or start their own.
     has_own_marker = any(marker.name == "chronik" for marker in item.own_markers)

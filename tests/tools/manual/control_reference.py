@@ -12,7 +12,12 @@ from chronik._control.routes import ROUTES, Route
 from tests.support.paths import DOCS
 
 PATH = DOCS / "reference" / "control-api.md"
-PREFIXES = {chronik.Cluster: "", chronik.Node: "/nodes/ID", chronik.Interception: "/handles/ID", chronik.Fault: "/handles/ID"}
+PREFIXES = {
+    chronik.Cluster: "",
+    chronik.Node: "/nodes/ID",
+    chronik.Interception: "/handles/ID",
+    chronik.Fault: "/handles/ID",
+}
 PAGES = {chronik.Cluster: "cluster", chronik.Node: "node", chronik.Interception: "cluster", chronik.Fault: "node"}
 
 INTRODUCTION = f"""# Control API
