@@ -57,7 +57,7 @@ def _markers_by_distance(item: pytest.Item) -> list[pytest.Mark]:
         if isinstance(node, pytest.Class):
             nested += [vars(owner).get("pytestmark", []) for owner in node.obj.__mro__]
         nested.append(node.own_markers)
-    marks = [
+    marks: list[Any] = [
         getattr(mark, "mark", mark) for group in nested for mark in (group if isinstance(group, list) else [group])
     ]
     return [mark for mark in marks if getattr(mark, "name", None) == "chronik"]
