@@ -17,11 +17,11 @@ from .._kafka.client.coordinator import GroupState, commit, read_group
 from .._kafka.client.fetcher import NO_END, Cursor, FetchedBatch
 from .._kafka.client.offsets import BEGINNING, END, Offsets, resolve_position
 from .._platform import system
+from .._schemas.decoded import DecodedRecord, decode_record
 from .._schemas.decoding import Decoder
 from ..errors import ChronikError
 from ..record import Record
 from . import limits
-from .decoded import DecodedRecord, decode_record
 from .registry_connection import configured_url, open_registry
 from .terminal import Progress, format_count, format_size, is_file, json_line, print_lines, print_notice
 

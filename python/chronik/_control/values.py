@@ -9,10 +9,10 @@ import reprlib
 from collections.abc import Mapping
 from typing import Any, Final
 
-from .._cli.decoded import decode_record
 from .._cluster import options
 from .._common.suggestions import did_you_mean
 from .._formats import record_json
+from .._schemas.decoded import decode_record
 from .._schemas.decoding import Decoder
 from .._schemas.registry import Registry
 from ..acl import Acl

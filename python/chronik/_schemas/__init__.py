@@ -3,6 +3,7 @@
 - ``registry``: a client of the Schema Registry's REST API, over any transport;
 - ``sources``: the source of a schema, and the detection of its format;
 - ``encoding`` and ``decoding``: between Python values and framed bytes;
+- ``decoded``: from a record to the JSON text of its parts;
 - ``texts``: from the text of a file to framed bytes;
 - ``limits``: the bounds of this package.
 

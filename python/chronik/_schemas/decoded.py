@@ -1,4 +1,4 @@
-"""Decodes the keys and values that ``chronik consume`` prints."""
+"""Decodes the keys and values of a record to JSON text, for ``chronik consume`` and the control API."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import dataclasses
 import json
 from typing import NamedTuple
 
-from .._schemas.decoding import Decoder
 from ..errors import ChronikError
 from ..record import Record, may_have_schema
+from .decoding import Decoder
 
 
 class DecodedRecord(NamedTuple):
