@@ -61,6 +61,11 @@ ALLOWED = [
         message="*mount namespace*",
         reason="many containers and distributions forbid unprivileged user namespaces",
     ),
+    AllowedSkip(
+        test="tests/*slow_parts*",
+        message="*needs seccomp notifications*",
+        reason="emulators and some container runtimes do not implement them",
+    ),
 ]
 
 
