@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import chronik
-from tests.tools.chaos.faults import FAULT_WEIGHTS, Faults
+from tests.tools.chaos.faults import Faults, supported_faults
 from tests.tools.chaos.preload import PreloadedData
 from tests.tools.chaos.run import HISTORY_FILE, TIMELINE_FILE, run
 
@@ -23,7 +23,7 @@ def test_each_kind_of_fault_violates_no_guarantee(tmp_path: Path):
     outcome = run(tmp_path, SEED, Faults.run_each)
     assert outcome.problems == []
     # Each kind of fault ran once, plus the disk loss that ends every run.
-    assert sum(outcome.faults.values()) == len(outcome.faults) == len(FAULT_WEIGHTS) + 1
+    assert sum(outcome.faults.values()) == len(outcome.faults) == len(supported_faults()) + 1
     assert len(outcome.failovers_seconds) == 1
     # Only `make chaos` enforces a limit on the failover time, because it does not share the machine with other tests.
     assert 0 < outcome.failovers_seconds[0] < math.inf

@@ -1,9 +1,12 @@
-"""The proxy between nodes counts their messages, and delivers delayed bytes in order and before the end of a stream."""
+"""The proxy between nodes counts their messages, limits their rate, and delivers delayed bytes in order."""
 
 from __future__ import annotations
 
 import socket
+import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 
@@ -38,3 +41,30 @@ def test_a_delayed_link_delivers_and_counts_everything_before_it_closes():
         receiver.settimeout(60)
         assert b"".join(iter(lambda: receiver.recv(1 << 16), b"")) == FRAMES
         assert network.peer_traffic() == (len(SIZES), len(FRAMES))
+
+
+@pytest.mark.extended(reason="runs the proxy process of the chaos tool")
+def test_the_connections_of_a_limited_link_share_its_rate():
+    connections, bytes_per_second = 4, 4 * len(FRAMES)
+    with ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server((HOST, 0)))
+        listener.settimeout(60)
+        ports = dict.fromkeys(("kafka", "pinned", "raft"), listener.getsockname()[1])
+        network = Network({1: ports, 2: ports})
+        stack.callback(network.stop)
+        network.limit(1, 2, bytes_per_second)
+        _, peer = network.peers(1, {1: "", 2: ""})
+
+        def send(_):
+            with socket.create_connection((HOST, int(peer["raft"].rpartition(":")[2])), timeout=60) as sender:
+                sender.sendall(FRAMES)
+
+        began = time.monotonic()
+        sends = stack.enter_context(ThreadPoolExecutor(connections)).map(send, range(connections))
+        for _ in range(connections):
+            with listener.accept()[0] as receiver:
+                receiver.settimeout(60)
+                assert b"".join(iter(partial(receiver.recv, 1 << 16), b"")) == FRAMES
+        assert len(list(sends)) == connections
+        # A busy machine can only lengthen this time.
+        assert time.monotonic() - began > 0.9 * connections * len(FRAMES) / bytes_per_second

@@ -3,7 +3,7 @@
 The servers store their data on disk, and every connection passes through a proxy. `make chaos` runs the tool
 (`python -m tests.tools.chaos`), and `test_chaos.py` runs a short version. The modules are:
 
-- `proxy`: a separate process that forwards all traffic and can hold, delay or reset it;
+- `proxy`: a separate process that forwards all traffic and can hold, delay, limit or reset it;
 - `network`: the links between nodes and clients, and the network faults on them;
 - `servers`: the server processes, and the process and disk faults;
 - `faults`: the seeded schedule of faults;

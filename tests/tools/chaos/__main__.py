@@ -15,6 +15,7 @@ import tempfile
 from pathlib import Path
 
 from tests.support.apache_kafka import missing_tool
+from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 
 from .apache_kafka import run_kafka
 from .preload import PreloadedData
@@ -34,6 +35,8 @@ def main() -> int:
             with tempfile.TemporaryDirectory(prefix="chronik-chaos-", dir=options.dir) as name:
                 run_kafka(Path(name), options.seed + number, options.seconds, preload_from_options(options))
         return 0
+    if not can_delay_disks():
+        print(f"chaos: no disk will stall or be slow, because {NO_DISK_FAULTS}")
     folder = Path(tempfile.mkdtemp(prefix="chronik-chaos-", dir=options.dir))
     results = []
     for number in range(options.runs):

@@ -14,7 +14,9 @@ from contextlib import contextmanager
 
 from chronik.errors import ClusterTimeoutError
 from chronik.testing import Recording
+from tests.support.disks import SYNC, WRITE, can_delay_disks
 from tests.support.servers import NODES
+from tests.support.write_load import WriteLoad
 
 from .servers import ProxiedServers
 
@@ -25,6 +27,13 @@ CUT_SECONDS = (0.3, 6.0)
 DOWN_SECONDS = (0.1, 2.0)
 DISK_FULL_SECONDS = (0.5, 3.0)
 DELAY_MS = (5, 150)
+# A server reacts to a stall after 3 s, so some stalls end before that.
+STALL_SECONDS = (2.0, 7.0)
+SLOW_SECONDS = (2.0, 6.0)
+SYNC_DELAYS_MS = (20, 100, 300, 700, 2_000)
+LINK_MEGABITS = (2, 10, 50)
+# The load that fills limited links. It has 6 MB in flight, which is more than the socket buffers hold.
+BULK_TOPIC, BULK_PARTITIONS, BULK_VALUE_BYTES, BULK_IN_FLIGHT = "bulk", 6, 250_000, 4
 CLIENT_DELAY_PROBABILITY = 0.3
 FREE_SPACE_BYTES_MAX = 20_000
 BETWEEN_FAULTS_SECONDS = (0.1, 1.0)
@@ -50,7 +59,7 @@ class Faults:
     def run(self, seconds: float, only: Iterable[Callable[[Faults], None]] = ()) -> None:
         """Injects random faults, one at a time, for `seconds`. `only` restricts the kinds of fault."""
         deadline = time.monotonic() + seconds
-        kinds = list(only or FAULT_WEIGHTS)
+        kinds = list(only or supported_faults())
         weights = [FAULT_WEIGHTS[kind] for kind in kinds]
         while time.monotonic() < deadline:
             if self._random.random() < WAIT_FOR_HEALTH_PROBABILITY:
@@ -61,7 +70,7 @@ class Faults:
     def run_each(self) -> None:
         """Injects every kind of fault once, in order and with shortened durations."""
         self._time_scale = RUN_EACH_TIME_SCALE
-        for kind in FAULT_WEIGHTS:
+        for kind in supported_faults():
             self._wait_until_healthy()
             kind(self)
 
@@ -167,6 +176,22 @@ class Faults:
             self._sleep_random(CUT_SECONDS)
             self._restore_links()
 
+    def limit_links(self) -> None:
+        """Limits one link or all of them, while producers of another topic fill them."""
+        a, b = self._choose_pair()
+        megabits, affects_all = self._random.choice(LINK_MEGABITS), self._random.random() < 0.5
+        links = "between all nodes" if affects_all else f"from node {a} to node {b}"
+        with self._record_fault("limit", f"{megabits} Mbit/s {links}"):
+            if affects_all:
+                self._network.limit_all(megabits * 1e6 / 8)
+            else:
+                self._network.limit(a, b, megabits * 1e6 / 8)
+            # The pause bounds the data that the partitions without a limited link store.
+            load = {"value_bytes": BULK_VALUE_BYTES, "in_flight": BULK_IN_FLIGHT, "pause_seconds": 0.05}
+            with WriteLoad(self._servers.nodes.addresses, BULK_TOPIC, BULK_PARTITIONS, **load):
+                self._sleep_random(SLOW_SECONDS)
+            self._restore_links()
+
     def reset(self) -> None:
         names = self._random.sample(self._network.names(), self._random.randint(1, 4))
         with self._record_fault("reset", f"reset of the connections {', '.join(names)}"):
@@ -188,6 +213,24 @@ class Faults:
             self._servers.fill_disk(node, limit)
             self._sleep_random(DISK_FULL_SECONDS)
             self._servers.lift_file_size_limit(node)
+
+    def stall_disk(self) -> None:
+        """Makes the syncs or the writes of a node hang. A write that hangs also blocks its shard."""
+        node, operation = self._choose_node(), self._random.choice((SYNC, WRITE))
+        with self._record_fault("disk stall", f"every {operation} of node {node} hangs", paused=[node]):
+            self._servers.disks[node].stall(operation)
+            # `run_each` must not shorten the stall, or the server would never react to it.
+            time.sleep(self._random.uniform(*STALL_SECONDS))
+            self._servers.disks[node].recover()
+
+    def slow_disks(self) -> None:
+        ms = self._random.choice(SYNC_DELAYS_MS)
+        with self._record_fault("slow disks", f"every sync of all nodes takes {ms} ms"):
+            for disk in self._servers.disks.values():
+                disk.delay(SYNC, ms / 1000)
+            self._sleep_random(SLOW_SECONDS)
+            for disk in self._servers.disks.values():
+                disk.recover()
 
     def wipe(self, refill_seconds: float = 0.0) -> None:
         """Deletes a node's data, restarts the node, and waits until it serves reads again.
@@ -251,6 +294,14 @@ FAULT_WEIGHTS: dict[Callable[[Faults], None], int] = {
     Faults.isolate: 3,
     Faults.cut_clients: 2,
     Faults.delay: 2,
+    Faults.limit_links: 2,
     Faults.reset: 2,
     Faults.fill_disk: 2,
+    Faults.stall_disk: 2,
+    Faults.slow_disks: 1,
 }
+
+
+def supported_faults() -> list[Callable[[Faults], None]]:
+    """Returns the kinds of fault that this system can inject."""
+    return [kind for kind in FAULT_WEIGHTS if can_delay_disks() or kind not in (Faults.stall_disk, Faults.slow_disks)]

@@ -1,6 +1,6 @@
-"""The links between three nodes and their clients. Each link can be cut, delayed or reset.
+"""The links between three nodes and their clients. Each link can be cut, delayed, limited or reset.
 
-Messages from node a to node b travel only on the connection that a opens to b. "From a to b" is therefore the
+Messages from node a to node b travel only on the connections that a opens to b. "From a to b" is therefore the
 forward direction of the link "a>b", whose backward direction carries only the handshake. Clients reach a node
 through two links: one for its regular address and one for its pinned address, where it serves all reads itself.
 """
@@ -96,12 +96,22 @@ class Network:
             self._set_link_state(f"client>{node}", direction, delay_ms=ms)
             self._set_link_state(f"client>{node}-pinned", direction, delay_ms=ms)
 
+    def limit(self, a: int, b: int, bytes_per_second: float | None) -> None:
+        """Limits the traffic from a to b, over all connections together. None removes the limit."""
+        self._send_command({"limit": f"{a}>{b}", "bytes_per_second": bytes_per_second})
+
+    def limit_all(self, bytes_per_second: float | None) -> None:
+        """Limits each direction of each link between two nodes, as `limit` does."""
+        for a, b in permutations(self._nodes, 2):
+            self.limit(a, b, bytes_per_second)
+
     def reset(self, name: str) -> None:
         """Resets all connections of a link, such as "1>2", "client>1" or "client>1-pinned"."""
         self._send_command({"reset": name})
 
     def recover(self) -> None:
-        """Removes all cuts and delays. The held bytes are then delivered."""
+        """Removes all cuts, delays and limits. The held bytes are then delivered."""
+        self.limit_all(None)
         for name, direction in self._link_states:
             if self._link_states[name, direction] != (False, 0.0):
                 self._set_link_state(name, direction)

@@ -7,6 +7,8 @@ link. It then reads one command per line and confirms each with one line:
 - `{"shape": name, "direction": "forward" | "backward", "held": bool, "delay_ms": number}` sets the state of one
   direction. While it is held, its bytes wait, as TCP data does in a network that drops every packet. They are
   delivered when the hold ends.
+- `{"limit": name, "bytes_per_second": number | null}` limits the forward direction. All connections of the link share
+  that rate, and take turns.
 - `{"reset": name}` resets every connection of the link. Bytes in transit are lost.
 - `{"count": name}` returns `{"frames": number, "bytes": number}`, the totals of the link's forward direction.
 
@@ -18,6 +20,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import math
 import socket
 import struct
 import sys
@@ -25,6 +28,10 @@ import time
 from typing import Any
 
 CHUNK_BYTES = 1 << 16
+# The kernel would otherwise buffer megabytes, and hide a limited link from its sender for seconds.
+RECEIVE_BUFFER_BYTES = 1 << 16
+# On a limited link, a connection's turn lasts this long. The link can also catch up this much after a late timer.
+TURN_SECONDS = 0.01
 RESET_ON_CLOSE = struct.pack("ii", 1, 0)
 FRAME_LENGTH = struct.Struct(">I")
 
@@ -47,14 +54,16 @@ class FrameCounter:
 
 
 class Direction:
-    """One direction of a link: whether it forwards bytes, and with what delay.
+    """One direction of a link: whether it forwards bytes, with what delay, and at what rate.
 
     Each chunk is delayed from its own arrival, as on a long cable, so a delay does not limit the throughput.
     """
 
     def __init__(self) -> None:
         self.delay_seconds = 0.0
+        self.bytes_per_second: float | None = None
         self.frames = self.bytes = 0
+        self._busy_until = 0.0
         self._is_open = asyncio.Event()
         self._is_open.set()
 
@@ -69,7 +78,8 @@ class Direction:
         in_transit: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue()
         delivery, counter = asyncio.create_task(self._deliver(in_transit, writer)), FrameCounter()
         try:
-            while data := await reader.read(CHUNK_BYTES):
+            while data := await reader.read(self._chunk_bytes()):
+                await self._wait_for_capacity(len(data))
                 in_transit.put_nowait((time.monotonic() + self.delay_seconds, data))
                 self.frames += counter.count(data)
                 self.bytes += len(data)
@@ -79,6 +89,18 @@ class Direction:
             await in_transit.join()
         finally:
             delivery.cancel()
+
+    def _chunk_bytes(self) -> int:
+        if self.bytes_per_second is None:
+            return CHUNK_BYTES
+        return min(CHUNK_BYTES, math.ceil(self.bytes_per_second * TURN_SECONDS))
+
+    async def _wait_for_capacity(self, size: int) -> None:
+        """Waits until a limited link has carried the earlier chunks of all its connections, and then `size` bytes."""
+        if self.bytes_per_second is not None:
+            now = time.monotonic()
+            self._busy_until = max(self._busy_until, now - TURN_SECONDS) + size / self.bytes_per_second
+            await asyncio.sleep(self._busy_until - now)
 
     async def _deliver(self, in_transit: asyncio.Queue[tuple[float, bytes]], writer: asyncio.StreamWriter) -> None:
         while True:
@@ -102,6 +124,7 @@ class Link:
 
     async def listen(self) -> int:
         server = await asyncio.start_server(self._accept, "127.0.0.1", 0, limit=CHUNK_BYTES)
+        server.sockets[0].setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
         return int(server.sockets[0].getsockname()[1])
 
     def reset(self) -> None:
@@ -155,6 +178,8 @@ def execute_command(links: dict[str, Link], command: dict[str, Any]) -> dict[str
         return {"frames": forward.frames, "bytes": forward.bytes}
     if "reset" in command:
         links[command["reset"]].reset()
+    elif "limit" in command:
+        links[command["limit"]].forward.bytes_per_second = command["bytes_per_second"]
     else:
         direction: Direction = getattr(links[command["shape"]], command["direction"])
         direction.shape(command["held"], command["delay_ms"])

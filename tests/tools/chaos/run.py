@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import random
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -13,13 +14,16 @@ from chronik.testing import Connection, Recording
 from tests.support.servers import NODES
 
 from .clients import KafkaPythonClients
-from .faults import Faults
+from .faults import BULK_PARTITIONS, BULK_TOPIC, Faults
 from .preload import PreloadedData
 from .servers import ProxiedServers
 
 TOPIC = "chaos"
 HISTORY_FILE = "history.jsonl"
 TIMELINE_FILE = "timeline.html"
+SHARD_COUNTS = (1, 2, 3, 4)
+# Retention bounds the data of a long run, and small segments keep the history's log the largest one.
+BULK_CONFIG = {"segment.bytes": str(1 << 20), "retention.bytes": str(16 << 20)}
 
 
 @dataclass
@@ -52,8 +56,10 @@ def run(
     """
     folder.mkdir(parents=True, exist_ok=True)
     result = RunResult(seed, folder)
-    servers = ProxiedServers(folder, {} if read_gate else {"chronik.test.gate": "off"})
+    servers = ProxiedServers(folder, {} if read_gate else {"chronik.test.gate": "off"}, draw_shards(seed))
     try:
+        with Connection(servers.addresses[NODES[0]]) as connection:
+            connection.create_topic(BULK_TOPIC, BULK_PARTITIONS, len(NODES), BULK_CONFIG)
         create_topics(servers, preload)
         history = Recording(servers.addresses, TOPIC, pinned=servers.pinned_addresses, seed=seed)
         faults = Faults(servers, history, TOPIC, seed)
@@ -80,6 +86,11 @@ def run(
     finally:
         servers.close()
     return result
+
+
+def draw_shards(seed: int) -> dict[int, int]:
+    """Returns each node's number of shards. The numbers differ, so that peer messages also move between shards."""
+    return dict(zip(NODES, random.Random(seed).sample(SHARD_COUNTS, len(NODES)), strict=True))
 
 
 def create_topics(servers: ProxiedServers, preload: PreloadedData | None) -> None:
@@ -146,7 +157,10 @@ def run_random_faults(
     elapsed = time.monotonic() - started
     faults = ", ".join(f"{count} {kind}" for kind, count in sorted(result.faults.items()))
     times = format_failovers(result.failovers_seconds)
-    print(f"seed {seed}: {result.operations} operations in {elapsed:.0f} s; faults: {faults}; {times}")
+    shards = ", ".join(map(str, draw_shards(seed).values()))
+    print(
+        f"seed {seed}: {result.operations} operations in {elapsed:.0f} s; shards: {shards}; faults: {faults}; {times}"
+    )
     for problem in result.problems:
         print(f"seed {seed}: {problem}")
     return result

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Mapping
 from pathlib import Path
 
+from tests.support.disks import SYNC, WRITE, Disk, can_delay_disks
 from tests.support.listeners import HOST
 from tests.support.platforms import IS_WINDOWS
 from tests.support.servers import NODES, Servers, free_node_ports, kill_all, server_cluster
@@ -21,6 +22,8 @@ from .timeline import Timeline
 if not IS_WINDOWS:
     import resource
 
+DEFAULT_SHARDS = dict.fromkeys(NODES, 2)
+
 
 class ProxiedServers:
     """Running servers and their network. Records each change of a node's state in the timeline."""
@@ -29,8 +32,13 @@ class ProxiedServers:
     """How long a node may take to stop, and the cluster to recover from a fault."""
     status_after_sigterm = 0
 
-    def __init__(self, folder: Path, settings: Mapping[str, str] | None = None) -> None:
+    def __init__(
+        self, folder: Path, settings: Mapping[str, str] | None = None, shards: Mapping[int, int] = DEFAULT_SHARDS
+    ) -> None:
         self.timeline = Timeline()
+        self._shards = shards
+        self.disks: dict[int, Disk] = {}
+        """Delays the syncs and writes of each node. Empty on a system that does not support it."""
         self._ports = free_node_ports("kafka", "pinned", "raft")
         self.network = Network(self._ports)
         self.addresses = {id: f"{HOST}:{self.network.kafka_port(id)}" for id in NODES}
@@ -130,7 +138,7 @@ class ProxiedServers:
                 "min_insync_replicas": 2,
                 "rack": f"rack-{id}",
                 "durability": "fsync",
-                "shards": 2,
+                "shards": self._shards[id],
                 "pinned_port": self._ports[id]["pinned"],
                 "bind": {name: f"{HOST}:{self._ports[id][name]}" for name in ("kafka", "raft")},
                 "advertise": {"kafka": self.addresses[id]},
@@ -138,4 +146,7 @@ class ProxiedServers:
                 "config": settings,
             }
 
-        return server_cluster(folder, config, ports=self._ports)
+        nodes = server_cluster(folder, config, ports=self._ports)
+        if can_delay_disks():
+            self.disks = {id: Disk(node, (SYNC, WRITE)) for id, node in nodes.items()}
+        return nodes
