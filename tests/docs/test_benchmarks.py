@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 from tests.support.paths import ROOT
 from tests.support.servers import SERVER
 from tests.tools.bench.headlines import BACKLOG_CHART, CHART, README, derived_files
@@ -82,6 +83,8 @@ def test_a_limit_applies_to_the_median():
     rounds = {"slow": (1, 3, 3), "fast": (1, 1, 9)}
     samples = [Sample(row, CHRONIK, value, "MB", limit=2) for row, values in rounds.items() for value in values]
     assert list(exceeded_limits(samples)) == ["slow (chronik) exceeds 2 MB"]
+    samples = [Sample(row, CHRONIK, value, "MB", minimum=2) for row, values in rounds.items() for value in values]
+    assert list(exceeded_limits(samples)) == ["fast (chronik) is below 2 MB"]
 
 
 @pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")
@@ -111,6 +114,18 @@ def test_a_measurement_of_reads_runs_at_a_small_size(name, columns, tmp_path):
         assert list(row) == columns
         assert row[columns[0]]
         assert all(figure[0].isdigit() for figure in row.values() if figure)
+
+
+@pytest.mark.extended(reason="runs benchmarks on server processes")
+@pytest.mark.parametrize(
+    "name", ["stalled-disk", "slow-syncs", "full-links", "cut-link", "shard-balance", "idle-nodes"]
+)
+def test_a_measurement_of_slow_parts_runs_at_a_small_size(name, tmp_path):
+    if name in ("stalled-disk", "slow-syncs") and not can_delay_disks():
+        pytest.skip(NO_DISK_FAULTS)
+    cells = measure_at_a_small_size(name, tmp_path)
+    assert cells
+    assert all(figure[0].isdigit() for row in cells.values() for figure in row.values())
 
 
 def measure_at_a_small_size(name, folder, *flags):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import closing
 from itertools import islice
 from statistics import median
 
@@ -78,6 +79,25 @@ def read_one(consumer: Consumer) -> None:
     message = consumer.poll(TIMEOUT_SECONDS)
     if message is None or message.error():
         raise RuntimeError(f"a record was not read: {'timed out' if message is None else message.error()}")
+
+
+def round_trip_with_new_clients(address: str, topic: str, partitions: int, timeout: float) -> bool:
+    """Returns whether a new producer writes to every partition, and a new group reads that, within `timeout`."""
+    deadline, value = time.monotonic() + timeout, os.urandom(8).hex()
+    client = {"bootstrap.servers": address, "log_level": 0}
+    producer = Producer({**client, "enable.idempotence": True})
+    for partition in range(partitions):
+        producer.produce(topic, value, partition=partition)
+    if producer.flush(timeout):
+        producer.purge()
+        return False
+    missing = set(range(partitions))
+    with closing(Consumer({**client, "group.id": value, "auto.offset.reset": "earliest"})) as consumer:
+        consumer.subscribe([topic])
+        while missing and time.monotonic() < deadline:
+            if (message := consumer.poll(0.1)) is not None and message.value() == value.encode():
+                missing.discard(message.partition())
+    return not missing
 
 
 def time_fetch(connection: Connection, topic: str) -> float:

@@ -23,6 +23,8 @@ class Sample(NamedTuple):
     unit: str = ""
     limit: float = inf
     """The driver reports a cell whose median is higher."""
+    minimum: float = -inf
+    """The driver also reports a cell whose median is lower."""
 
 
 Samples = Iterator[Sample]
@@ -54,8 +56,11 @@ def relative(row: str, column: str, own: Iterable[float], other: Iterable[float]
 
 def exceeded_limits(samples: Iterable[Sample]) -> Iterator[str]:
     for (row, column), rounds in _by_cell(samples).items():
-        if median(sample.value for sample in rounds) > rounds[0].limit:
-            yield f"{row} ({column}) exceeds {format_figure([rounds[0].limit], rounds[0].unit)}"
+        first, value = rounds[0], median(sample.value for sample in rounds)
+        if value > first.limit:
+            yield f"{row} ({column}) exceeds {format_figure([first.limit], first.unit)}"
+        if value < first.minimum:
+            yield f"{row} ({column}) is below {format_figure([first.minimum], first.unit)}"
 
 
 def format_figure(values: list[float], unit: str) -> str:
