@@ -303,7 +303,9 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         """
         url = self._runtime.running_engine().http_url()
         if url is None:
-            raise ClusterStateError("the cluster has no HTTP listener; create it with http=True")
+            raise ClusterStateError(
+                "the cluster has no HTTP listener; create it with http=True, or with --http on the command line"
+            )
         return url
 
     @property
@@ -360,6 +362,8 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         Example:
             node = cluster.add_node(rack="eu-west-1c")
         """
+        if port is not None:
+            options.integer("port", port, 0, options.PORT_MAX)
         with self._runtime.inject_fault("joining of a node") as engine, self._runtime.changing_nodes():
             id = engine.add_node(rack, port)
             self._runtime.refresh_nodes(engine)

@@ -246,3 +246,23 @@ def test_a_file_that_does_not_match_its_schema_registers_and_writes_nothing(chro
     assert chronik_cluster.records("t0") == []
     with pytest.raises(chronik.NotFoundError):
         chronik_cluster.produce("t0", "a", schema="t0-key")
+
+
+@pytest.mark.parametrize(("format", "field"), [("kcat", "payload"), ("rpk", "value"), ("records", "value")])
+def test_the_numbers_of_a_decoded_value_are_not_rounded(chronik_cluster, tmp_path, format, field):
+    value = '{"price":1.10,"rates":[0.123456789012345678,1e400]}'
+    (tmp_path / "dump").write_text(f'{{"{field}": {value}}}\n')
+    chronik_cluster.load("orders", tmp_path / "dump", format=format)
+    assert chronik_cluster.records("orders")[0].text == value
+
+
+def test_the_console_consumers_empty_values_can_be_kept(chronik_cluster, tmp_path):
+    (tmp_path / "dump").write_text("a\n\nb\n")
+    chronik_cluster.load("orders", tmp_path / "dump", format="console-consumer", keep_empty=True)
+    assert [record.value for record in chronik_cluster.records("orders")] == [b"a", b"", b"b"]
+
+
+def test_another_separator_of_the_console_consumer_warns(chronik_cluster, tmp_path):
+    (tmp_path / "dump").write_text(f"CreateTime:{AT}|alice|order\n")
+    with pytest.warns(chronik.ChronikWarning, match="is read as data.*separator"):
+        chronik_cluster.load("orders", tmp_path / "dump", format="console-consumer")

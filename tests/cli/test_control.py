@@ -278,3 +278,14 @@ def test_connections_are_bounded_and_the_port_closes_at_the_end(cluster, monkeyp
         with socket.create_connection(address, 60) as connection, connection.makefile() as response:
             assert response.readline().startswith("HTTP/1.1 429")
     assert not is_listening(control.url.port)
+
+
+def test_produce_keeps_numbers_and_takes_a_date(cluster, control):
+    control("produce", topic="orders", value={"price": 1.5}, timestamp="2026-03-01T12:00:00Z")
+    control("produce", topic="prices", value=1.5, schema='"double"')
+    body = b'{"topic": "orders", "key": 1.10, "values": [{"rate": 0.123456789012345678}]}'
+    assert control.post("produce_many", body)[0] == 200
+    dated, exact = cluster.records("orders")
+    assert (dated.value, dated.timestamp_ms) == (b'{"price":1.5}', 1_772_366_400_000)
+    assert (exact.key, exact.value) == (b"1.10", b'{"rate":0.123456789012345678}')
+    assert cluster.records("prices")[0].decode() == 1.5

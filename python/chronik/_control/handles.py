@@ -48,7 +48,9 @@ class Handles:
         with self._lock:
             value = self._open.get(id, self._ended.get(id)) if type(id) is int else None
         if value is None:
-            raise NotFoundError(f"there is no handle {id!r}; use the result of a call such as intercept")
+            raise NotFoundError(
+                f"there is no handle {id!r}, or it was removed; use the result of a call such as intercept"
+            )
         return value
 
     def end(self, id: int, *, keep: bool) -> None:

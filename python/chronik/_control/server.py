@@ -15,6 +15,7 @@ from http.server import BaseHTTPRequestHandler
 from typing import Any, Final, NoReturn
 
 from .._common import clock
+from .._common.exact_json import ExactFloat
 from ..errors import (
     ChronikError,
     ClusterStateError,
@@ -235,7 +236,9 @@ def _check_size(size: int) -> int:
 def _parse_arguments(body: bytes) -> dict[str, Any]:
     expected = 'expected a JSON object of keyword arguments, such as {"topic": "orders"}'
     try:
-        arguments = json.loads(body.strip() or b"{}", parse_constant=_reject_constant, object_pairs_hook=_to_dict)
+        arguments = json.loads(
+            body.strip() or b"{}", parse_float=ExactFloat, parse_constant=_reject_constant, object_pairs_hook=_to_dict
+        )
     except RecursionError:
         raise InvalidValueError(f"the JSON in the body is nested too deeply; {expected}") from None
     except ValueError as error:

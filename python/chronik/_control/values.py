@@ -12,6 +12,7 @@ from typing import Any, Final
 from .._cluster import options
 from .._common.suggestions import did_you_mean
 from .._formats import record_json
+from .._formats.times import parse_timestamp
 from .._schemas.decoded import decode_record
 from .._schemas.decoding import Decoder
 from .._schemas.registry import Registry
@@ -34,6 +35,8 @@ def to_arguments(route: Route, given: Mapping[str, Any], handles: Handles) -> di
     arguments = dict(given)
     for name in named.keys() & BINARY_ARGUMENTS:
         _decode_base64(arguments, name)
+        if name in arguments and arguments.get("key_schema" if name == "key" else "schema") is None:
+            arguments[name] = _keep_numbers(name, arguments[name])
     if len(named) == len(parameters):
         _reject_unknown(route.name, arguments, list(named))
     for name, parameter in named.items():
@@ -42,6 +45,13 @@ def to_arguments(route: Route, given: Mapping[str, Any], handles: Handles) -> di
         elif parameter.default is parameter.empty:
             raise InvalidTypeError(f"{route.name} needs the argument {name!r}; its arguments are {', '.join(named)}")
     return arguments
+
+
+def _keep_numbers(name: str, data: object) -> object:
+    """Serializes the JSON of a key or value here, because ``produce`` would round its numbers."""
+    if name == "values":
+        return [_keep_numbers("value", item) for item in data] if isinstance(data, list) else data
+    return record_json.as_exact_bytes(data) if isinstance(data, dict | list | float) else data
 
 
 def _reject_unknown(owner: str, given: Mapping[str, Any], known: list[str]) -> None:
@@ -58,6 +68,8 @@ def _convert(parameter: inspect.Parameter, value: Any, handles: Handles) -> obje
         return options.flag(name, value)
     if name == "timeout":
         return options.duration(name, value, 0, options.TIMEOUT_SECONDS_MAX)
+    if name == "timestamp" and isinstance(value, str):
+        return parse_timestamp(value)
     if name == "snapshot":
         return handles.get(value)
     if name == "acls" and isinstance(value, list):

@@ -23,6 +23,7 @@ _LABELLED_COLUMNS = {
 _LAYOUTS = (["value"], ["key", "value"], ["headers", "value"], ["headers", "key", "value"])
 _NO_HEADERS = "NO_HEADERS"
 _FIRST_COLUMN = re.compile(rf"(?:{'|'.join(_LABELLED_COLUMNS.values())}|{_NO_HEADERS})\t")
+_ANY_LABEL = re.compile("|".join(_LABELLED_COLUMNS.values()))
 _HEADER_START = r"[\w.$/-]+:"
 # The consumer prints this line to standard error, which `2>&1` and `docker exec -t` mix with the records.
 _SUMMARY = re.compile(r"Processed a total of \d+ messages")
@@ -45,10 +46,12 @@ def read_console_output(
     prefix: re.Pattern[str] | None = None
     for line_number, line in lines:
         text = line.removesuffix("\n").removesuffix("\r")
-        if not text or _SUMMARY.fullmatch(text):
+        if _SUMMARY.fullmatch(text):
             continue
         if prefix is None:
             prefix = _detect_prefix(text, separator)
+            if label := _ANY_LABEL.match(prefix.sub("", text, 1)):
+                warn(f"{label[0]!r} is read as data, because {separator!r} does not follow it; set --key-separator")
             columns = columns or _detect_columns(prefix.sub("", text, 1).split(separator, 2), warn)
         try:
             fields = _parse_line(text, prefix, separator, columns or ())

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from .._kafka.protocol.messages import FieldDict
-from .record_json import as_bytes
+from .record_json import as_exact_bytes
 
 _KCAT_FIELDS = {"topic", "partition", "offset", "key", "payload"}
 # rpk and Kafbat UI omit the key, the value and the headers if a record has none.
@@ -51,7 +51,7 @@ def record_fields(
 
 def _data_field(name: str, data: Any) -> FieldDict:
     # `read_lines` keeps bytes that are not UTF-8 as lone surrogates.
-    raw = data.encode(errors="surrogateescape") if isinstance(data, str) else as_bytes(data)
+    raw = data.encode(errors="surrogateescape") if isinstance(data, str) else as_exact_bytes(data)
     return {name: None} if raw is None else {f"{name}_base64": base64.b64encode(raw)}
 
 

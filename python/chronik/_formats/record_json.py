@@ -7,6 +7,7 @@ import json
 from collections.abc import Container
 from typing import Any
 
+from .._common import exact_json
 from .._kafka.client.producer import Header, NewRecord
 from .._kafka.protocol.messages import FieldDict
 from ..record import Record
@@ -59,7 +60,7 @@ def from_json(fields: Any, defaults: NewRecord, *, keep_partition: bool, decoded
     if keep_partition and type(partition) is not int:
         raise ValueError('"partition" is not a number; set it, or omit --keep-partitions')
     key, value = (
-        json.dumps(fields[f"{part}_decoded"]).encode()
+        exact_json.dumps(fields[f"{part}_decoded"]).encode()
         if part in decoded_parts and f"{part}_decoded" in fields
         else _decode_field(fields, part)
         for part in ("key", "value")
@@ -81,11 +82,19 @@ def _parse_headers(headers: Any) -> list[Header]:
 
 def _decode_field(fields: FieldDict, name: str) -> bytes | None:
     if f"{name}_base64" not in fields:
-        return as_bytes(fields.get(name))
+        return as_exact_bytes(fields.get(name))
     try:
         return base64.b64decode(fields[f"{name}_base64"], validate=True)
     except (TypeError, ValueError):
         raise ValueError(f'"{name}_base64" is not valid Base64; use "{name}" for text') from None
+
+
+def as_exact_bytes(value: object) -> bytes | None:
+    """Like ``as_bytes``, but slower, for JSON that was parsed with ``ExactFloat``."""
+    try:
+        return as_bytes(value) if isinstance(value, str | None) else exact_json.dumps(value).encode()
+    except RecursionError:
+        raise ValueError("the JSON is nested too deeply; pass it as a string") from None
 
 
 def as_bytes(value: object) -> bytes | None:

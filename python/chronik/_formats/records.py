@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
+from .._common.exact_json import ExactFloat
 from .._kafka.client.producer import Header, NewRecord
 from ..errors import ChronikError
 from . import dumps, limits
@@ -26,7 +27,7 @@ _FORMAT_BY_SUFFIX = {".csv": "csv", ".tsv": "csv", ".json": "json", ".jsonl": "j
 # The formats to which each option applies.
 _FORMATS_BY_OPTION = {
     "key_separator": ("lines", "console-consumer"),
-    "keep_empty": ("lines",),
+    "keep_empty": ("lines", "console-consumer"),
     "key_field": ("jsonl", "json", "csv"),
     "timestamp_field": ("jsonl", "json", "csv"),
     "delimiter": ("csv",),
@@ -105,12 +106,15 @@ class RecordReader:
         if format == "csv":
             return read_rows(lines, options.delimiter, options.columns)
         if format == "console-consumer":
-            return read_console_output(lines, options.key_separator or "\t", options.columns, self._warn)
+            kept = (line for line in lines if options.keep_empty or line[1].strip("\r\n"))
+            return read_console_output(kept, options.key_separator or "\t", options.columns, self._warn)
         if format == "kafbat" and not first[1].lstrip().startswith(("{", "[")):
             return dumps.in_offset_order(_map_items(dumps.from_kafbat_row, read_rows(lines, None, None)))
         if format in dumps.TOOLS:
             # kcat prints its notices with this prefix to standard error, which `2>&1` mixes with the records.
-            objects = _map_items(_parse_json, stream_documents(line for line in lines if not line[1].startswith("% ")))
+            objects = _map_items(
+                _parse_exactly, stream_documents(line for line in lines if not line[1].startswith("% "))
+            )
             return dumps.in_offset_order(objects) if format == "kafbat" else objects
         texts = read_documents(lines) if format == "json" else lines
         return ((number, text.rstrip("\r\n")) for number, text in texts if options.keep_empty or text.strip())
@@ -243,7 +247,7 @@ def _record_from_row(line_number: int, row: Any, options: InputOptions) -> NewRe
 
 
 def _record_from_json_text(line_number: int, text: str, options: InputOptions) -> NewRecord:
-    fields = _parse_json(text)
+    fields = _parse_exactly(text)
     try:
         return _record_from_fields(line_number, fields, options)
     except ValueError:
@@ -270,9 +274,13 @@ def _record_from_fields(line_number: int, fields: Any, options: InputOptions) ->
     return record if options.timestamp is None else record._replace(timestamp_ms=options.timestamp)
 
 
-def _parse_json(text: str) -> Any:
+def _parse_exactly(text: str) -> Any:
+    return _parse_json(text, ExactFloat)
+
+
+def _parse_json(text: str, parse_float: Callable[[str], float] | None = None) -> Any:
     try:
-        return json.loads(text)
+        return json.loads(text, parse_float=parse_float)
     except json.JSONDecodeError as error:
         cause = f"{error.msg.removesuffix(' at')} at column {error.colno}"
     except RecursionError:

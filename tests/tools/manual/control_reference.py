@@ -33,6 +33,7 @@ empty body means no arguments, and `Content-Type` is ignored. Calls can run conc
 - A node is given by its id, and a duration as a number of seconds, unless its name is `ms`.
 - A key or value that is a string is written as UTF-8, `null` as null, and anything else as JSON. For other bytes, pass
   `key_base64`, `value_base64` or `values_base64`.
+- `timestamp` is milliseconds since the Unix epoch, or ISO 8601 text.
 - `headers` is an object, or a list in the form that records have.
 - `schema` is the text or the JSON of a schema, a subject, or a schema id. It is never a path.
 - An ACL is an object with the fields of [`Acl`](python/cluster.md#chronikacl).
@@ -48,7 +49,8 @@ instead. A key or value with a schema is also decoded, as `key_decoded` or `valu
 
 A failed call has the body `{{"error": {{"type": ..., "message": ...}}}}`. The type is the name of
 [an exception](python/errors.md), or `RequestError` if the request itself is not acceptable. A `KafkaError` also has
-`code`. A request that is rejected for its form or its arguments changes nothing.
+`code`. A request that is rejected for its form or its arguments changes nothing. Like any producer, `/produce` first
+creates a missing topic, which remains if the broker then rejects the record for its partition or its size.
 
 | Status | Cause |
 |---|---|
