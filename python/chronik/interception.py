@@ -173,10 +173,11 @@ class Interception:
         was_accounted_for, self._is_accounted_for = self._is_accounted_for, True
         if was_accounted_for or os.getpid() != self._pid or self._engine.count():
             return None
+        remedy = "check its filters" if self._seed is None else "check its filters and its probability"
         unknown = self._describe_unknown_client()
         return (
             f"a fault never fired, because it intercepted no {self._filters.describe()}; "
-            f"{unknown or 'check its filters, or call its wait()'}; if that is expected, check its count before it ends"
+            f"{unknown or remedy + ', or call its wait()'}; if that is expected, check its count before it ends"
         )
 
     def _end(self) -> None:

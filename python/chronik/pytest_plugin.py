@@ -280,11 +280,11 @@ def chronik_scoped_cluster(request: pytest.FixtureRequest, chronik_session_clust
     """A view of chronik_session_cluster that shows only this test's records, and ends its faults after the test."""
     from ._plugin.scopes import scope_for_test
 
-    if _is_shared_by_workers(request.config):
+    if _is_shared_by_workers(request.config) and "chronik_topic" not in request.fixturenames:
         _warn(
             request.node,
             "the pytest-xdist workers share the cluster of chronik_scoped_cluster, so tests can see each other's "
-            "records and faults; give each test its own topics, or run these tests with -n 0",
+            "records and faults; give each test its own chronik_topic, or run these tests with -n 0",
         )
     with scope_for_test(chronik_session_cluster) as (scoped, lag):
         _INITIAL_LAG[request.node] = lag

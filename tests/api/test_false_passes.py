@@ -72,6 +72,9 @@ def test_a_missing_topic_warns_if_only_its_spelling_differs(chronik_cluster):
     chronik_cluster.produce("orders-DLQ", "dead")
     with warns("does not exist, but 'orders-DLQ' does"):
         chronik_cluster.records("orders.dlq", missing_ok=True)
+    chronik_cluster.create_topic("orders.dlq")
+    with warns("'orders-DLQ' also exists"):
+        chronik_cluster.records("orders.dlq")
 
 
 def test_the_warning_of_an_awaited_call_points_at_the_test(chronik_cluster):

@@ -47,18 +47,20 @@ def warn_of_early_deletion(brokers: Brokers, topic: str, advanced_ms: int) -> No
             )
 
 
-def warn_of_misspelt_topic(brokers: Brokers, topic: str) -> None:
-    """Warns if a missing topic differs from an existing one only in case and separators.
+def warn_of_misspelt_topic(brokers: Brokers, topic: str, *, exists: bool) -> None:
+    """Warns if an empty or missing topic differs from another one only in case and separators.
 
     Other similar names, such as ``orders`` and ``orders.dlq``, are common in correct tests.
     """
     with contextlib.suppress(ChronikError):
         for name in brokers.topic_names():
             if name != topic and _letters_of(name) == _letters_of(topic):
-                warn_of_false_pass(
-                    f"records({topic!r}) is empty because the topic does not exist, but {name!r} does; correct the "
-                    "name, or create the topic"
+                cause = (
+                    f", but the topic {name!r} also exists; check which of the two names the application uses"
+                    if exists
+                    else f" because the topic does not exist, but {name!r} does; correct the name, or create the topic"
                 )
+                warn_of_false_pass(f"records({topic!r}) is empty{cause}")
 
 
 def _letters_of(name: str) -> str:

@@ -317,11 +317,12 @@ class Records:
         options.flag("missing_ok", missing_ok)
         with self._open_client() as brokers:
             reader = TopicReader(brokers, topic, level, _validate_partition(partition), checkpoint=self._checkpoint)
-            if not brokers.retry(reader.read):
-                if not missing_ok:
-                    raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
-                misleading_results.warn_of_misspelt_topic(brokers, topic)
+            exists = brokers.retry(reader.read)
+            if not (exists or missing_ok):
+                raise brokers.unknown_topic_error(topic, "create it with create_topic(), or pass missing_ok=True")
             records = reader.all_records()
+            if not records:
+                misleading_results.warn_of_misspelt_topic(brokers, topic, exists=exists)
             misleading_results.warn_of_withheld_records(reader, topic)
             if reader.deleted_count and not records and (advanced_ms := self._advanced_ms()):
                 misleading_results.warn_of_early_deletion(brokers, topic, advanced_ms)
