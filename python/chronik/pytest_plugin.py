@@ -28,7 +28,6 @@ from weakref import WeakKeyDictionary
 import pytest
 
 from ._common import clock, hooks
-from ._plugin.tracebacks import hide_own_frames
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -398,6 +397,8 @@ def pytest_runtest_makereport(
 ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
     """Adds records, offsets, timelines, cluster state and node logs to the report of a failed test."""
     if call.excinfo is not None and not item.config.getoption("fulltrace", False):
+        from ._plugin.tracebacks import hide_own_frames
+
         hide_own_frames(call.excinfo)
     outcome = yield
     watches = _WATCHES.get(item, [])
