@@ -225,8 +225,8 @@ def test_a_leader_whose_cold_reads_hang_is_replaced(start):
 @pytest.mark.parametrize("stall_timeout_ms", [60_000, 1_000], ids=["slow", "stalled"])
 def test_evenly_slow_syncs_cause_no_election_and_allow_one_after_a_kill(start, stall_timeout_ms):
     cluster = start(SYNC, settings={"chronik.disk.stall.timeout.ms": stall_timeout_ms, **LONG_TIMEOUTS})
-    cluster.create_topic("orders", NODES * 2)
-    with WriteLoad(cluster.servers.addresses, "orders", 6, pause_seconds=0.02) as load:
+    cluster.create_topic("orders", NODES)
+    with WriteLoad(cluster.servers.addresses, "orders", 3, pause_seconds=0.02) as load:
         load.wait_for_writes(1, TIMEOUT)
         before = cluster.scrape()
         for disk in cluster.disks.values():
@@ -281,14 +281,17 @@ def test_clients_and_transactions_work_across_a_cut_link(start, cuts_controller)
         metadata = cluster.servers[third].metadata(["orders"])
         return metadata and follower not in metadata.topics[0].partitions[NODES.index(leader)].in_sync
 
+    # The load keeps the leaders on both ends of the link. The third node may take over a partition that is idle.
     with WriteLoad(cluster.servers.addresses, "orders", 3, pause_seconds=0.1):
         wait_for(lambda: has_left_isr(a, b) and has_left_isr(b, a), TIMEOUT, "both nodes to notice the cut")
-    cluster.controller(among=[third])
-    for id in NODES:
-        wait_for(lambda node=id: cluster.leaders("orders", node) == list(NODES), TIMEOUT, f"all leaders at node {id}")
-        assert round_trip_with_new_clients(cluster.servers[id].address, "orders", len(NODES), TIMEOUT)
-    # The coordinator on one end of the link writes markers to a partition and a group on the other end.
-    commit_transaction(cluster.servers[a].address, transactional_id, group)
+        cluster.controller(among=[third])
+        for id in NODES:
+            wait_for(
+                lambda node=id: cluster.leaders("orders", node) == list(NODES), TIMEOUT, f"all leaders at node {id}"
+            )
+            assert round_trip_with_new_clients(cluster.servers[id].address, "orders", len(NODES), TIMEOUT)
+        # The coordinator on one end of the link writes markers to a partition and a group on the other end.
+        commit_transaction(cluster.servers[a].address, transactional_id, group)
 
 
 def commit_transaction(address, transactional_id, group):
