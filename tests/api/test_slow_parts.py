@@ -54,6 +54,23 @@ def test_a_stalled_leader_hands_over_its_partition_and_catches_up_afterwards(clu
     assert [record.text for record in cluster.records("orders")] == ["during", "after"]
 
 
+def test_a_stalled_controller_completes_the_changes_that_it_has_received(cluster):
+    with cluster.controller().stall_disk():
+        cluster.create_topic("bills")
+        cluster.produce("bills", "first")
+
+
+def test_other_calls_skip_or_reject_a_stalled_node(cluster):
+    cluster.create_topic("prices", config={"cleanup.policy": "compact"})
+    stalled = cluster.followers("prices")[0]
+    with stalled.stall_disk():
+        cluster.produce_many("prices", [1, 2], key="tea")
+        cluster.compact("prices")
+        assert [record.text for record in cluster.records("prices")] == ["2"]
+        with pytest.raises(chronik.ClusterStateError, match=f"disk of node {stalled.id} is stalled"):
+            cluster.transfer_leader("prices", 0, stalled)
+
+
 def test_a_write_waits_for_the_slow_disks_of_a_majority(cluster):
     first, second = cluster.followers("orders")
     with first.slow_disk(0.3), second.slow_disk(timedelta(milliseconds=300)):

@@ -102,7 +102,7 @@ class Control(ClusterBase):
     def compact(self, topic: str) -> None:
         """Rolls the active segment of each partition and compacts the topic, regardless of its dirty ratio.
 
-        Returns when every running replica has finished, except replicas that are frozen or cut off from their leader.
+        Returns when every running replica has finished, except those that are frozen, cut off or on a stalled disk.
         As in Apache Kafka, a segment is left alone while it holds an open transaction or a record younger than
         ``min.compaction.lag.ms``, and tombstones stay for ``delete.retention.ms`` after their first compaction.
 

@@ -37,6 +37,8 @@ pub enum NodeError {
     #[error("the node has stopped; start it again")]
     Stopped,
     /// A shard thread did not end before the timeout.
-    #[error("a thread of the node did not stop within {limit_ms} ms; its ports and memory are still in use")]
+    #[error(
+        "a thread of the node did not stop within {limit_ms} ms; its ports and memory are still in use; check whether its disk has stalled"
+    )]
     StillRunning { limit_ms: u64 },
 }

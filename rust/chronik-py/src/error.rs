@@ -96,6 +96,7 @@ fn cluster_error_class_name(error: &ClusterError) -> &'static str {
         | ClusterError::NotRunning { .. }
         | ClusterError::AlreadyRunning { .. }
         | ClusterError::Frozen { .. }
+        | ClusterError::DiskStalled { .. }
         | ClusterError::NoLiveNode
         | ClusterError::Stopped => "ClusterStateError",
     }

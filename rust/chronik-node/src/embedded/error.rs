@@ -71,6 +71,9 @@ pub enum ClusterError {
     /// The call requires a node that is down.
     #[error("node {node} is already running; stop it first")]
     AlreadyRunning { node: NodeId },
+    /// The call requires a node whose disk is not stalled.
+    #[error("the disk of node {node} is stalled; end that fault first")]
+    DiskStalled { node: NodeId },
     /// The call requires a node that is not frozen.
     #[error("node {node} is frozen; thaw it first")]
     Frozen { node: NodeId },
@@ -116,7 +119,8 @@ pub enum ClusterError {
     EmptyGroup { group: String },
     /// No majority of a partition's replicas is running and connected.
     #[error(
-        "{what} is unavailable because most of its replicas are down, frozen or cut off; restart, thaw or reconnect them"
+        "{what} is unavailable because most of its replicas are down, frozen or cut off, or have a stalled disk; \
+         restart, thaw or reconnect them, or call heal()"
     )]
     NoQuorum {
         /// A description of the partition, or of the coordinator that runs on it.

@@ -22,6 +22,7 @@ use crate::network::kafka_listeners::{
     advertised_address_if_listeners_unset, is_unroutable, kafka_listeners,
 };
 use crate::network::ports::BoundPort;
+use crate::shard::sync_delay::SyncDelay;
 use crate::system::clock::Clock;
 use crate::system::data_dir::Durability;
 use crate::system::memory::MemoryBudget;
@@ -118,6 +119,11 @@ impl NodeRecord {
         if let Some(timeline) = &self.setup.timeline {
             timeline.record_node_status(self.clock.now_us(), self.node_id(), status, text);
         }
+    }
+
+    /// Whether a test has stalled the node's disk.
+    pub(crate) fn is_disk_stalled(&self) -> bool {
+        *self.setup.sync_delay.borrow() == SyncDelay::Stalled
     }
 
     /// Locks the node's run state. Callers hold the lock while they stop or freeze the node.

@@ -20,7 +20,7 @@ use crate::{launch, limits};
 pub(super) struct Quorums {
     /// The newest metadata image that a live node has applied.
     pub(super) image: Arc<MetaImage>,
-    /// The live nodes that have a vote.
+    /// The live nodes that have a vote and a disk that is not stalled.
     voters: BTreeMap<NodeId, Arc<NodeState>>,
     severed_links: BTreeSet<(NodeId, NodeId)>,
 }
@@ -32,7 +32,9 @@ impl Quorums {
     /// [`ClusterError::NoLiveNode`] if every node is down or frozen.
     pub(super) fn capture(runner: &NodeRunner) -> Result<Quorums, ClusterError> {
         let image = runner.nodes.latest_image().ok_or(ClusterError::NoLiveNode)?;
-        let voters = runner.nodes.live_states().into_iter().filter(|state| state.membership.has_vote());
+        let voters = runner.nodes.all().into_iter().filter(|record| !record.is_disk_stalled());
+        let voters =
+            voters.filter_map(|record| record.state_if_live()).filter(|state| state.membership.has_vote());
         let voters = voters.map(|state| (state.config.node, state)).collect();
         let mut severed_links = BTreeSet::new();
         if runner.links.has_faults() {

@@ -86,6 +86,9 @@ pub(super) fn transfer_leader(
         RunState::Running { frozen: true, .. } => return Err(ClusterError::Frozen { node: to }),
         RunState::Down(_) => return Err(ClusterError::NotRunning { node: to }),
     }
+    if nodes.get(to)?.is_disk_stalled() {
+        return Err(ClusterError::DiskStalled { node: to });
+    }
     let (key, replicas) = nodes.find_partition(topic, partition)?;
     if !replicas.contains(&to) {
         let replicas: Vec<String> = replicas.iter().map(ToString::to_string).collect();

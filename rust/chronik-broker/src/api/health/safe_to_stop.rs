@@ -19,7 +19,11 @@ pub(crate) async fn unsafe_to_stop_reason(broker: &BrokerParts) -> Option<Health
     let (node, own) = (&*broker.node, broker.node.config.node);
     let deadline_ms = broker.runtime.now_ms() + limits::HEALTH_QUERY_TIMEOUT_MS;
     if broker.controller.pass_metadata_gate(deadline_ms).await.is_err() {
-        return Some(format!("node {own} is not known to be safe to stop: it cannot reach a majority of the metadata quorum").into());
+        let cause = match node.disk.is_stall(node.disk.latency().ms) {
+            true => "its disk has stalled, so it cannot read the metadata",
+            false => "it cannot reach a majority of the metadata quorum",
+        };
+        return Some(format!("node {own} is not known to be safe to stop: {cause}").into());
     }
     let reports = ReplicaReports::collect(broker, own).await;
     let (mut partitions, mut has_small_groups) = (Vec::new(), false);

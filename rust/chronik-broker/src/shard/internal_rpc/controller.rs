@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_metadata::{Action, Command, CommandId, CommandReply, ItemError, ReplyBody};
-use chronik_replica::{Acks, AppendError, Role};
+use chronik_replica::{Acks, AppendError, DiskMonitor, Role};
 use chronik_wire::batch::BatchBuilder;
 use chronik_wire::codec::EncodeError;
 use chronik_wire::error_code::ErrorCode;
@@ -76,6 +76,7 @@ pub(crate) struct ControllerClient {
     pub(super) replicas: Arc<LocalReplicas>,
     pub(super) scrub: Arc<SharedScrubStatus>,
     pub(super) set_aside: Arc<SetAsideData>,
+    pub(super) disk: Arc<DiskMonitor>,
     pub(super) hosts: Hosts,
     pub(super) runtime: Rc<dyn Runtime>,
 }
@@ -93,6 +94,7 @@ impl ControllerClient {
             replicas: Arc::clone(&node.replicas),
             scrub: Arc::clone(&node.scrub),
             set_aside: Arc::clone(&node.set_aside),
+            disk: Arc::clone(&node.disk),
             hosts,
             runtime,
         })

@@ -40,7 +40,7 @@ impl ControllerClient {
 
     /// Waits until every live node has applied the metadata up to `applied`, has reconciled its replicas with
     /// it, and knows a leader for every partition of `topics`. Returns false if any node is not ready by the
-    /// deadline. A peer that cannot apply metadata, for example because its disk has stalled, is treated as down.
+    /// deadline. A node that cannot apply metadata, for example because its disk has stalled, is treated as down.
     pub(crate) async fn await_topics_on_live_nodes(
         &self,
         applied: Offset,
@@ -56,7 +56,7 @@ impl ControllerClient {
             pending.push((node, call_id, response));
         }
         let mut resend_ms = self.runtime.now_ms() + limits::CALL_RESEND_MS;
-        let mut are_all_ready = self.await_topics_locally(applied, topics, deadline_ms).await;
+        let mut are_all_ready = self.await_topics_unless_stalled(applied, topics, deadline_ms).await;
         for (node, call_id, mut response) in pending {
             let is_ready = loop {
                 let received = async {
@@ -83,6 +83,26 @@ impl ControllerClient {
             are_all_ready &= is_ready;
         }
         are_all_ready
+    }
+
+    /// Like [`await_topics_locally`](Self::await_topics_locally), but also succeeds when this node's disk has stalled.
+    async fn await_topics_unless_stalled(
+        &self,
+        applied: Offset,
+        topics: &[TopicId],
+        deadline_ms: u64,
+    ) -> bool {
+        loop {
+            let until_ms = deadline_ms.min(self.runtime.now_ms() + limits::CALL_RESEND_MS);
+            if self.await_topics_locally(applied, topics, until_ms).await
+                || self.disk.disabling_stall().is_some()
+            {
+                return true;
+            }
+            if until_ms == deadline_ms {
+                return false;
+            }
+        }
     }
 
     fn send_await_topics(&self, node: NodeId, call_id: u64, applied: Offset, topics: &[TopicId]) {
