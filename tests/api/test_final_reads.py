@@ -34,3 +34,10 @@ def test_timeout_names_the_node_that_lacks_the_last_record(history):
     history._shared.observe_end_offset(0, history._shared.end_offset(0) + 1_000)
     with pytest.raises(ClusterTimeoutError, match="node 1 served history/0 only up to"):
         history.finish()
+
+
+@pytest.mark.chronik(nodes=5)
+def test_nodes_without_a_replica_are_skipped(chronik_cluster):
+    with chronik_cluster.history(partitions=2) as history:
+        history.wait_for_writes(10)
+    history.check()

@@ -101,7 +101,7 @@ class Reader(WorkloadClient):
 
 
 def run_final_reads(shared: SharedState, targets: Sequence[Target]) -> None:
-    """Reads every partition from every node with new clients, up to the highest end offset that a client has seen."""
+    """Reads every replica of every partition with new clients, up to the highest end offset that a client has seen."""
     shared.history.begin("phase", client="final", args={"name": "final"}).ok()
     for target in targets:
         for partition in shared.partitions:
@@ -125,8 +125,15 @@ def _read_to_end(shared: SharedState, target: Target, partition: int) -> None:
                 while position < end and (reached := _fetch_next(shared, connection, partition, position)) > position:
                     # The deadline restarts after each step of progress, because a long log takes long to read.
                     position, deadline = reached, clock.monotonic() + STALL_TIMEOUT_SECONDS
+                if position < end and _is_on_other_nodes(plain, shared.topic, partition, target.node):
+                    return
         except (AddressError, ClusterTimeoutError):
             clock.sleep(BACKOFF_SECONDS)
+
+
+def _is_on_other_nodes(connection: Connection, topic: str, partition: int, node: int) -> bool:
+    partitions = connection.metadata([topic]).topics[0].partitions
+    return any(found.index == partition and found.replicas and node not in found.replicas for found in partitions)
 
 
 def _fetch_next(shared: SharedState, connection: RecordedConnection, partition: int, position: int) -> int:

@@ -41,7 +41,7 @@ class ClusterRecording(Recording):
         super().start()
 
     def finish(self) -> None:
-        """Heals the cluster, waits for requests in flight, and reads every partition from every node."""
+        """Heals the cluster, waits for requests in flight, and reads every replica to its end."""
         try:
             self.heal()
             super().finish()

@@ -32,7 +32,7 @@ STOP_SECONDS = 10.0
 class Recording(History):
     """A context manager that runs a workload against running nodes and records it as a :class:`History`.
 
-    Leaving the block waits for requests in flight, stops the clients and reads every partition from every node. Call
+    Leaving the block waits for requests in flight, stops the clients and reads every replica to its end. Call
     :meth:`check` afterwards.
 
     Args:
@@ -99,7 +99,7 @@ class Recording(History):
             client.start()
 
     def finish(self) -> None:
-        """Waits for requests in flight, stops the clients, and reads every partition from every node.
+        """Waits for requests in flight, stops the clients, and reads every replica to its end.
 
         Raises:
             ClusterTimeoutError: A request did not complete, or a node did not return all committed records.
