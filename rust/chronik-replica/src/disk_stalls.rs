@@ -69,6 +69,8 @@ pub(crate) struct DiskStalls {
     as_slow: BTreeSet<NodeId>,
     /// The peers whose disks are stalled and much slower than this one.
     pub(crate) stalled_peers: BTreeSet<NodeId>,
+    /// While this disk is stalled, the peers that run but are behind a cut link. Their disks are assumed to work.
+    pub(crate) detoured_peers: BTreeSet<NodeId>,
 }
 
 impl DiskStalls {
@@ -96,6 +98,7 @@ struct MonitorState {
     window_end_ms: u64,
     /// The latency in the last heartbeat of each live peer.
     peers: BTreeMap<NodeId, u64>,
+    detoured_peers: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -172,6 +175,11 @@ impl DiskMonitor {
         self.state.lock().peers.insert(peer, latency_ms);
     }
 
+    /// Replaces the set of peers that this node reaches only through another node.
+    pub fn set_detoured_peers(&self, peers: BTreeSet<NodeId>) {
+        self.state.lock().detoured_peers = peers;
+    }
+
     pub(crate) fn on_peer_down(&self, peer: NodeId) {
         self.state.lock().peers.remove(&peer);
     }
@@ -193,6 +201,7 @@ impl DiskMonitor {
             is_stalled,
             as_slow: peers_where(&|peer_ms| is_stalled && !gives_way(own_ms, peer_ms)),
             stalled_peers: peers_where(&|peer_ms| gives_way(peer_ms, own_ms)),
+            detoured_peers: if is_stalled { state.detoured_peers.clone() } else { BTreeSet::new() },
         }
     }
 }

@@ -55,7 +55,9 @@ impl Replica {
                 && member.matched_index(*node).0 > 0
                 && followers.isr.has_responded_within(*node, queues.unresponsive_timeout_ms(env), env.now_ms)
         };
-        if 2 * member.other_voters().filter(is_better).count() <= member.members().voters().len() {
+        // A voter behind a cut link cannot be the successor, but can form a majority with it.
+        let can_help = |node: &NodeId| is_better(node) || env.disk_stalls.detoured_peers.contains(node);
+        if 2 * member.other_voters().filter(can_help).count() <= member.members().voters().len() {
             return None;
         }
         let is_eligible = |node: &NodeId| {

@@ -99,7 +99,9 @@ impl Cluster {
     }
 
     pub(super) fn publish_detours(&self) {
-        self.rpc.set_detours(self.view.with(|view| view.detours()));
+        let detours = self.view.with(|view| view.detours());
+        self.disk.set_detoured_peers(detours.keys().copied().collect());
+        self.rpc.set_detours(detours);
         self.view.notify();
     }
 
