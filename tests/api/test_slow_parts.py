@@ -60,6 +60,23 @@ def test_a_stalled_controller_completes_the_changes_that_it_has_received(cluster
         cluster.produce("bills", "first")
 
 
+def test_a_stalled_leader_hands_over_although_it_cannot_reach_one_follower(cluster):
+    stalled, follower = cluster.leader("orders"), cluster.followers("orders")[0]
+    cluster.produce("orders", "before")
+    with stalled.stall_disk():
+        cluster.cut(stalled, follower)
+        cluster.produce("orders", "during")
+
+
+def test_a_stalled_node_describes_topics_and_coordinators_that_it_cannot_learn_of(cluster):
+    stalled = next(node for node in cluster.nodes if node != cluster.controller())
+    with stalled.stall_disk(), Connection(stalled.bootstrap_servers) as connection:
+        cluster.create_topic("bills", 2)
+        assert len(connection.metadata(["bills"]).topics[0].partitions) == 2
+        found = connection.ask("FindCoordinator", 0, key="billing")
+        assert (found["error_code"], found["port"]) == (0, cluster.node(found["node_id"]).port)
+
+
 def test_other_calls_skip_or_reject_a_stalled_node(cluster):
     cluster.create_topic("prices", config={"cleanup.policy": "compact"})
     stalled = cluster.followers("prices")[0]

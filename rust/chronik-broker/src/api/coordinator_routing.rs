@@ -42,7 +42,7 @@ impl Context {
     }
 
     /// Describes the client to the node that its request is forwarded to.
-    fn forwarding_origin(&self) -> RequestOrigin {
+    pub(super) fn forwarding_origin(&self) -> RequestOrigin {
         let client = (!self.permissions.is_unrestricted()).then(|| ForwardedClient {
             principal: self.broker.node.access.forwarded_principal(&self.connection.auth).to_owned(),
             address: self.connection.peer.ip(),

@@ -24,5 +24,6 @@ mod produce;
 pub(crate) mod request;
 pub(crate) mod required_permissions;
 mod share_groups;
+mod stalled_node;
 mod topic_configs;
 mod versions;

@@ -3,7 +3,7 @@
 //! Returns the leader of the internal topic's partition that is responsible for a key. The first request
 //! creates the internal topic and waits for the partition's first leader. During later elections, the error
 //! is COORDINATOR_NOT_AVAILABLE. On the pinned address, this node is returned for every key and forwards the
-//! client's requests to the real coordinator.
+//! client's requests to the real coordinator. A node with a stalled disk forwards the request.
 //!
 //! Versions:
 //!
@@ -35,6 +35,13 @@ pub(crate) async fn handle(
 ) -> HandlerResult<FindCoordinatorResponse> {
     if request.coordinator_keys.len() > limits::REQUEST_PARTITIONS_MAX {
         return Err(CloseReason::CannotRespond("too many keys in FindCoordinator request"));
+    }
+    if let Some(mut response) = context.forward_if_stalled(&request).await {
+        context.use_client_listener(response.node_id, &mut response.host, &mut response.port);
+        for found in &mut response.coordinators {
+            context.use_client_listener(found.node_id, &mut found.host, &mut found.port);
+        }
+        return Ok(Some(response));
     }
     if context.version < BATCHED_KEYS_FROM {
         let found = find_coordinator(&context, request.key_type, std::mem::take(&mut request.key)).await;

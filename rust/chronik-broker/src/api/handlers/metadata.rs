@@ -3,7 +3,7 @@
 //! Passes the metadata read gate, so the response reflects every change that was acknowledged before the
 //! request, and UNKNOWN_TOPIC_OR_PARTITION is never stale. Only live brokers are listed. If automatic topic
 //! creation is allowed, missing topics are created and the response is sent once they are usable. On the
-//! pinned address, the response lists only this node.
+//! pinned address, the response lists only this node. A node with a stalled disk forwards the request.
 //!
 //! If the gate fails, the requested topics get LEADER_NOT_AVAILABLE, and the response lists the other brokers
 //! so that the client can try one of them. A request for all topics closes the connection instead, because
@@ -88,6 +88,15 @@ pub(crate) async fn handle(
         Subject::from_request(image, &request, &interception_topics(requested.as_deref()))
     })
     .await;
+    if !faults.has_errors()
+        && let Some(mut response) = context.forward_if_stalled(&request).await
+    {
+        for broker in &mut response.brokers {
+            context.use_client_listener(broker.node_id, &mut broker.host, &mut broker.port);
+        }
+        finish_interception(&context, &faults)?;
+        return Ok(Some(response));
+    }
     let mut metadata = MetadataView::for_request(&context).await;
     let by_id: Option<Vec<TopicId>> =
         requested.as_ref().map(|requested| requested.iter().filter_map(RequestedTopic::id).collect());
