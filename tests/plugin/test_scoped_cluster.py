@@ -60,7 +60,7 @@ def test_it(chronik_scoped_cluster, chronik_topic):
 @slow("starts pytest-xdist workers")
 @pytest.mark.parametrize("listen", ["auto", "off"])
 def test_workers_are_warned_only_if_they_share_the_cluster(pytester: pytest.Pytester, listen: str):
-    pytester.makepyfile(SHARING)
+    pytester.makepyfile(SHARING + "\ndef test_without_its_own_topic(chronik_scoped_cluster): pass\n")
     result = pytester.runpytest_subprocess(f"--chronik-listen={listen}", "-n", "2")
-    result.assert_outcomes(passed=1)
+    result.assert_outcomes(passed=2, warnings=int(listen == "auto"))
     assert ("tests can see each other's records" in result.stdout.str()) == (listen == "auto")
