@@ -30,7 +30,10 @@ def committed_ranges(brokers: Brokers, leader: int, key: TopicPartition, unstabl
         data = b"".join(result["records"] or b"" for result in results)
         batches = list(split_batches(data, brokers.settings.hints.unreadable_batch))
         if not batches:
-            raise ClusterTimeoutError(f"the leader of {topic}/{partition_id} has not reached offset {unstable.stop}")
+            raise ClusterTimeoutError(
+                f"a Fetch of {topic}/{partition_id} at offset {offset} returned no records, although the high "
+                f"watermark is {unstable.stop}; the leader may be changing, so retry the call"
+            )
         for batch in batches:
             if batch.offsets.start >= unstable.stop:
                 break
