@@ -53,10 +53,10 @@ fn no_follower_falls_behind_under_load() {
         let mut max_lag = 0;
         while producers.iter().any(|producer| !producer.is_finished()) {
             for follower in cluster.followers("t", 0).unwrap() {
-                // Read the follower's counter first, so that entries applied between the two reads can only
-                // overstate the lag.
-                let follower_applied = applied(follower);
-                max_lag = max_lag.max(applied(leader).saturating_sub(follower_applied));
+                // Read the leader's counter first. In the other order, everything that the leader applies while
+                // this thread is descheduled between the two reads would count as lag.
+                let leader_applied = applied(leader);
+                max_lag = max_lag.max(leader_applied.saturating_sub(applied(follower)));
             }
         }
         max_lag
