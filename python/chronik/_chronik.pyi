@@ -198,6 +198,70 @@ def kafka_names() -> KafkaNames:
     """Returns the names that an interception accepts."""
 
 @final
+class HeldRequest:
+    """A client request that waits for ``release``, before or after it is served."""
+
+    @property
+    def id(self) -> int:
+        """Identifies the request within its cluster, at both stages. Later requests have higher IDs."""
+
+    @property
+    def connection(self) -> tuple[int, int]:
+        """The node, and its number for the connection."""
+
+    @property
+    def client_port(self) -> int:
+        """The client's end of the connection."""
+
+    @property
+    def client_id(self) -> str:
+        """The client ID, or ``""``."""
+
+    @property
+    def api(self) -> str:
+        """Kafka's name of the API."""
+
+    @property
+    def version(self) -> int:
+        """The version of the API."""
+
+    @property
+    def is_served(self) -> bool:
+        """Whether the broker has served the request."""
+
+    def request(self) -> dict[str, Any]:
+        """Decodes the request."""
+
+    def response(self) -> dict[str, Any] | None:
+        """Decodes the response, if there is one."""
+
+    def topic_name(self, id: str) -> str | None:
+        """Returns the name of the topic with this ID."""
+
+    def release(
+        self,
+        *,
+        error: tuple[int, bool, str | None, int | None] | None = None,
+        drops_response: bool = False,
+        fetch_ends: list[tuple[str, int, int]] = ...,
+    ) -> None:
+        """Lets the request continue. Later calls do nothing.
+
+        Before the request is served, ``error`` is a code, whether to serve it nevertheless, a topic and a partition.
+        Afterwards, the response can be dropped, or lose its records from a topic, partition and offset on.
+        """
+
+@final
+class RequestHolder:
+    """Receives the requests that the brokers hold."""
+
+    def next(self, limit_ms: int) -> HeldRequest | None:
+        """Waits for the next request."""
+
+    def close(self) -> None:
+        """Releases the requests that ``next`` has not returned, and holds no more."""
+
+@final
 class Interception:
     """The handle of an interception."""
 
@@ -372,6 +436,12 @@ class Cluster:
     def evict(self, group: str, client_id: str | None) -> None:
         """Removes members of a group as if their sessions had expired."""
 
+    def evict_member(self, group: str, member_id: str) -> None:
+        """Removes one member from a group, unless it has left already."""
+
+    def coordinator_partition(self, group: str) -> int:
+        """Returns the partition of ``__consumer_offsets`` whose leader coordinates a group."""
+
     def compact(self, topic: str) -> None:
         """Compacts a topic and waits for its replicas."""
 
@@ -383,6 +453,9 @@ class Cluster:
 
     def intercept(self, options: InterceptOptions) -> Interception:
         """Intercepts requests of clients from now on."""
+
+    def hold_requests(self, before_serving: list[str], after_serving: list[str]) -> RequestHolder:
+        """Starts to hold the client requests of these APIs."""
 
     def block_client(self, client_id: str | None) -> Interception:
         """Closes a connection whenever this client, or any client, sends a request on it."""

@@ -48,6 +48,13 @@ pub use state::connection::{CloseReason, Connection, RequestClass};
 pub use state::counters::BrokerCounters;
 pub use state::hosts::{HostReply, HostTask, Hosts, ShardGone, ShardSender};
 pub use state::interception::delay::Delays;
+/// Requests that wait for a decision of the test process.
+pub mod holding {
+    pub use crate::state::interception::faults::InjectedError;
+    pub use crate::state::interception::holding::{
+        Decision, Exchange, HeldRequest, Holders, RequestHolder, Stage,
+    };
+}
 pub use state::interception::registry::{InterceptedRequest, Interception, Interceptions};
 pub use state::interception::rule::{Chance, InterceptionAction, InterceptionError, InterceptionRule};
 pub use state::interception::schema_registry::RegistryFaults;

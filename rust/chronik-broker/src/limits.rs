@@ -227,6 +227,14 @@ pub const THROTTLE_SHARE_INTERVAL_MS: u64 = 100;
 pub const REJECTED_BATCHES_MAX: usize = 4_096;
 /// Maximum interception rules that are active at the same time.
 pub const INTERCEPTIONS_MAX: usize = 1_024;
+/// Maximum holders of requests that are active at the same time.
+pub const REQUEST_HOLDERS_MAX: usize = 64;
+/// Maximum requests that wait to be taken by one holder. Further requests are not held.
+pub const HELD_REQUESTS_MAX: usize = 4_096;
+/// How long a request waits for a holder's decision before it continues unchanged.
+pub const HOLD_MS_MAX: u64 = 30_000;
+/// The timeline shows that a request was held if that took at least this long.
+pub const HOLD_SHOWN_MS_MIN: u64 = 100;
 /// Maximum delay of an interception rule.
 pub const INTERCEPTION_DELAY_MS_MAX: u64 = 600_000;
 /// Maximum intercepted requests that one rule keeps; the oldest are dropped.

@@ -18,6 +18,7 @@ mod distant_reads;
 mod follower_reads;
 mod groups;
 mod health;
+mod holding;
 mod interception;
 mod last_copies;
 mod levels;

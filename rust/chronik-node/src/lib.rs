@@ -36,7 +36,7 @@ mod tls;
 
 /// Authentication and authorization of clients.
 pub use chronik_broker::security;
-pub use chronik_broker::{Chance, InterceptedRequest, Interception};
+pub use chronik_broker::{Chance, InterceptedRequest, Interception, holding};
 /// The configuration catalogue, for binaries that validate a configuration before they start a node.
 pub use chronik_metadata::{config_catalogue, planner};
 pub use chronik_wire::types::{NodeId, PartitionIndex};

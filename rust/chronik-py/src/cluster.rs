@@ -19,6 +19,7 @@ use pyo3::prelude::*;
 use crate::engine::Engine;
 use crate::error::{self, BindingError};
 use crate::gil::OwnerProcess;
+use crate::holding::RequestHolder;
 use crate::in_process::PendingResponse;
 use crate::interception::{InterceptOptions, Interception};
 use crate::logs::LogRecord;
@@ -447,6 +448,16 @@ impl Cluster {
         self.call_on_worker(py, move |cluster| cluster.evict(&group, client_id.as_deref()))
     }
 
+    /// Removes one member from a group, unless it has left already.
+    fn evict_member(&self, py: Python<'_>, group: String, member_id: String) -> PyResult<()> {
+        self.call_on_worker(py, move |cluster| cluster.evict_member(&group, &member_id))
+    }
+
+    /// Returns the partition of `__consumer_offsets` whose leader coordinates a group.
+    fn coordinator_partition(&self, py: Python<'_>, group: &str) -> PyResult<i32> {
+        self.call_inline(py, |cluster| cluster.coordinator_partition(group))
+    }
+
     /// Compacts a topic. Returns when every running replica that can reach its leader has finished.
     fn compact(&self, py: Python<'_>, topic: String) -> PyResult<()> {
         self.call_on_worker(py, move |cluster| cluster.compact(&topic))
@@ -478,6 +489,17 @@ impl Cluster {
     /// Starts to intercept the client requests that match `options`.
     fn intercept(&self, py: Python<'_>, options: InterceptOptions) -> PyResult<Interception> {
         self.call_inline(py, |cluster| cluster.intercept(&options.into())).map(Interception)
+    }
+
+    /// Starts to hold the client requests of these APIs.
+    fn hold_requests(
+        &self,
+        py: Python<'_>,
+        before_serving: Vec<String>,
+        after_serving: Vec<String>,
+    ) -> PyResult<RequestHolder> {
+        self.call_inline(py, move |cluster| cluster.hold_requests(&before_serving, &after_serving))
+            .map(RequestHolder::new)
     }
 
     /// Closes a connection whenever the given client, or any client if `client_id` is `None`, sends a request

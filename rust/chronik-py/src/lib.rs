@@ -12,6 +12,7 @@ mod engine;
 mod error;
 mod gil;
 mod history;
+mod holding;
 mod in_process;
 mod interception;
 mod logs;
@@ -37,6 +38,8 @@ fn _chronik(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<cluster::NodeInfo>()?;
     module.add_class::<cluster::PartitionLeader>()?;
     module.add_class::<history::CheckResult>()?;
+    module.add_class::<holding::HeldRequest>()?;
+    module.add_class::<holding::RequestHolder>()?;
     module.add_class::<interception::InterceptedRequest>()?;
     module.add_class::<interception::KafkaNames>()?;
     module.add_class::<logs::LogRecord>()?;

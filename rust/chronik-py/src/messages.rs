@@ -56,6 +56,17 @@ pub(crate) fn decode_response<'py>(
     Ok(response)
 }
 
+/// Decodes a request into a dictionary. `body` is the part of the frame that follows the header.
+pub(crate) fn decode_request_body<'py>(
+    py: Python<'py>,
+    api: &str,
+    version: i16,
+    body: Bytes,
+) -> Result<Value<'py>, BindingError> {
+    let (api, layout) = find_api(api, version)?;
+    read_value(py, api.body_kinds().0, &mut Reader::new(body), layout)
+}
+
 /// Returns Kafka's name for an error code, or the number if the code is unknown.
 #[pyfunction]
 pub(crate) fn error_name(code: i16) -> String {

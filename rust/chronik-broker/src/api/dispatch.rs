@@ -13,6 +13,7 @@ use chronik_wire::messages::describe_cluster::HealthCheck;
 use crate::api::authentication::process_raw_token;
 use crate::api::execution::{EncodedResponse, UNENCODABLE, report_malformed, run, run_intercepted};
 use crate::api::handlers;
+use crate::api::holding::Hold;
 use crate::api::interception::check_reachable;
 use crate::api::parts::BrokerParts;
 use crate::api::permissions::Permissions;
@@ -164,6 +165,8 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
     }
     let arrived_us = broker.runtime.now_us();
     let in_flight = begin_trace(&broker, connection, &header, arrived_us);
+    let trace = in_flight.as_ref().map(InFlightRequest::trace);
+    let hold = Hold::begin(&broker, connection, (&header, &reader), trace.as_ref());
     let context = Context {
         permissions: Permissions::for_connection(&broker.node.access, connection, header.api),
         broker: Rc::clone(&broker),
@@ -172,9 +175,10 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         client_id: header.client_id.clone(),
         arrived_ms,
         frame_bytes,
-        trace: in_flight.as_ref().map(InFlightRequest::trace),
+        trace,
+        hold: hold.clone(),
     };
-    let encoded = match check_reachable(&context, api.key) {
+    let mut encoded = match check_reachable(&context, api.key) {
         Ok(()) if is_offered => (api.run)(context, header, reader).await,
         // The presented Kafka release lacks this API version, so close the connection, as Kafka does. Doing
         // so this late records the request and the reason on the timeline.
@@ -185,6 +189,10 @@ pub(crate) async fn handle(broker: Rc<BrokerParts>, connection: &Connection, fra
         }),
         Err(reason) => Err(reason),
     };
+    if let (Some(hold), Ok((response, error))) = (hold, &mut encoded) {
+        let (response, error) = (response.take(), *error);
+        encoded = Box::pin(hold.after_serving(response)).await.map(|response| (response, error));
+    }
     let end_us = broker.runtime.now_us();
     if connection.is_client() {
         let error = encoded.as_ref().map(|(_, error)| *error).unwrap_or_default();

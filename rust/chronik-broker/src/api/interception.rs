@@ -28,8 +28,8 @@ pub(crate) fn check_reachable(context: &Context, api: ApiKey) -> Result<(), Clos
     Ok(())
 }
 
-/// Applies the rules to a request, waits out their delay, and returns the resulting faults. The caller
-/// injects their errors and calls [`finish_interception`].
+/// Applies the rules to a request, waits for its holders and delays, and returns the resulting faults. The
+/// caller injects their errors and calls [`finish_interception`].
 ///
 /// The request's timeout starts after the delay. Later requests of the connection wait too, as they would
 /// with a slow broker: only Produce requests overlap, and their handler holds the connection's produce lock.
@@ -42,13 +42,18 @@ pub(crate) async fn intercept(
         return Faults::default();
     }
     let node = &context.broker.node;
-    let faults =
+    let mut faults =
         node.config.interceptions.apply_rules(&build_envelope(context, api), &subject(&node.image()));
+    let runtime = Rc::clone(&context.broker.runtime);
+    // Both waits are boxed, so that these rare cases do not enlarge the future of every request.
+    if let Some(hold) = &context.hold {
+        Box::pin(hold.before_serving(&mut faults)).await;
+    }
     if faults.delays.total_ms() > 0 {
         context.add_trace_step("is delayed by the test");
-        let runtime = Rc::clone(&context.broker.runtime);
-        // Boxed, so that this rare case does not enlarge the future of every request.
         Box::pin(faults.delays.wait(|delay_ms| runtime.sleep_until(runtime.now_ms() + delay_ms))).await;
+    }
+    if faults.total_delay_ms() > 0 {
         context.arrived_ms = runtime.now_ms();
         context.connection.end_delay(context.arrived_ms);
     }
@@ -67,7 +72,7 @@ pub(crate) fn finish_interception(context: &Context, faults: &Faults) -> Result<
 }
 
 /// Intercepts a request that can only fail as a whole. It is created only for a client's request, and only
-/// while there are rules.
+/// while there are rules or holders.
 pub(crate) struct Interceptor {
     /// A copy, because the handler consumes the original.
     context: Context,
@@ -106,7 +111,8 @@ impl Interceptor {
 }
 
 fn may_intercept(context: &Context) -> bool {
-    !context.broker.node.config.interceptions.is_empty() && context.connection.is_client()
+    let has_rules = !context.broker.node.config.interceptions.is_empty();
+    (has_rules && context.connection.is_client()) || context.hold.is_some()
 }
 
 fn build_envelope(context: &Context, api: ApiKey) -> Envelope<'_> {

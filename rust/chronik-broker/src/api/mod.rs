@@ -14,6 +14,7 @@ pub(crate) mod features;
 mod fetch;
 mod handlers;
 pub mod health;
+pub(crate) mod holding;
 pub mod inspection;
 mod interception;
 mod metadata_view;

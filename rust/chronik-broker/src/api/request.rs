@@ -5,6 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_replica::GateDeadline;
 
+use crate::api::holding::Hold;
 use crate::api::parts::BrokerParts;
 use crate::api::permissions::Permissions;
 use crate::limits;
@@ -31,6 +32,8 @@ pub(crate) struct Context {
     pub(crate) frame_bytes: usize,
     /// The request's trace, if the request is recorded on a timeline (a test cluster's event history).
     pub(crate) trace: Option<RequestTrace>,
+    /// Set if a test holds requests of this API.
+    pub(crate) hold: Option<Rc<Hold>>,
 }
 
 /// The result of dispatching a frame: the chunks of the response frame, no response (`acks=0`), or a reason

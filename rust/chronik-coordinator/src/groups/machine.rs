@@ -312,6 +312,14 @@ fn on_control(
                 on_timer(ctx, classics, &name, &Timer::Session(member));
             }
         }
+        GroupControl::EvictMember { group_id, member_id } => {
+            let (name, member): (Arc<str>, Arc<str>) = (group_id.into(), member_id.into());
+            if control::select_members(ctx.state, classics, &name, None)
+                .is_ok_and(|ids| ids.contains(&member))
+            {
+                on_timer(ctx, classics, &name, &Timer::Session(member));
+            }
+        }
         GroupControl::ExpireOffsets => cleanup::expire_offsets(ctx, classics, ExpiryScope::GroupsWithOffsets),
     }
     Ok(())

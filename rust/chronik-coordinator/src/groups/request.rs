@@ -172,6 +172,13 @@ pub enum GroupControl {
         /// The client id of the members; `None` for all members.
         client_id: Option<String>,
     },
+    /// Remove one member as if its session had expired. Does nothing if it has left the group already.
+    EvictMember {
+        /// The group to remove the member from.
+        group_id: String,
+        /// The member to remove.
+        member_id: String,
+    },
     /// Delete expired offsets now, instead of at the next `offsets.retention.check.interval.ms`.
     ExpireOffsets,
 }
@@ -308,7 +315,9 @@ impl GroupCall {
             | GroupCall::ShareDeleteStates { group_id, .. }
             | GroupCall::ShareStatesDeleted { group_id, .. } => Some(group_id),
             GroupCall::Control(
-                GroupControl::Rebalance { group_id } | GroupControl::Evict { group_id, .. },
+                GroupControl::Rebalance { group_id }
+                | GroupControl::Evict { group_id, .. }
+                | GroupControl::EvictMember { group_id, .. },
             ) => Some(group_id),
             GroupCall::List { .. } | GroupCall::Control(GroupControl::ExpireOffsets) => None,
         }

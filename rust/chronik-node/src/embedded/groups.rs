@@ -47,6 +47,24 @@ impl Cluster {
         self.send_group_command(group, client_id, &command)
     }
 
+    /// Removes one member as if its session had expired. Does nothing if it has left the group already.
+    ///
+    /// # Errors
+    /// The group's partition of `__consumer_offsets` has no quorum.
+    pub fn evict_member(&self, group: &str, member_id: &str) -> Result<(), ClusterError> {
+        let command =
+            GroupControl::EvictMember { group_id: group.to_owned(), member_id: member_id.to_owned() };
+        self.send_group_command(group, None, &command)
+    }
+
+    /// Returns the partition of `__consumer_offsets` whose leader coordinates a group. The group need not exist.
+    ///
+    /// # Errors
+    /// No client has looked up a coordinator yet, so the topic does not exist.
+    pub fn coordinator_partition(&self, group: &str) -> Result<i32, ClusterError> {
+        Ok(self.partition_of_group(group)?.partition.0)
+    }
+
     fn send_group_command(
         &self,
         group: &str,

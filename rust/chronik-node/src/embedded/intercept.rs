@@ -1,5 +1,6 @@
-//! Faults between clients and brokers: interceptions, an unreachable cluster, and closed connections.
+//! Faults between clients and brokers: interceptions, held requests, an unreachable cluster, and closed connections.
 
+use chronik_broker::holding::RequestHolder;
 use chronik_broker::{Chance, ClientApi, Interception, InterceptionAction, InterceptionRule};
 use chronik_metadata::config_catalogue::nearest_among;
 use chronik_wire::api::ApiKey;
@@ -59,6 +60,25 @@ impl Cluster {
             self.nodes.get(node)?;
         }
         self.add_rule(options.to_rule()?)
+    }
+
+    /// Holds the client requests of these APIs at every node, until the returned holder has released each one. Names
+    /// of unknown APIs match no request.
+    ///
+    /// # Errors
+    /// The cluster has too many holders.
+    pub fn hold_requests(
+        &self,
+        before_serving: &[String],
+        after_serving: &[String],
+    ) -> Result<RequestHolder, ClusterError> {
+        let keys = |names: &[String]| {
+            ApiKey::ALL.iter().copied().filter(|api| names.iter().any(|name| name == api.name())).collect()
+        };
+        self.context.interceptions.holders.add(keys(before_serving), keys(after_serving)).ok_or_else(|| {
+            let limit = chronik_broker::limits::REQUEST_HOLDERS_MAX;
+            ClusterError::InvalidOption(format!("the cluster has {limit} applications; stop one first"))
+        })
     }
 
     /// Closes every connection on which `client_id`, or any client if it is `None`, sends a request, until

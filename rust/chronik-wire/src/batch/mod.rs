@@ -41,7 +41,8 @@ pub use record_validation::{
 };
 pub use records::{Headers, Record, RecordHeader, RecordIter};
 pub use rewrite::{
-    RecordParts, Retained, empty_marker_as_data, recompress, retain_records, visit_records, without_records,
+    RecordParts, Retained, empty_marker_as_data, recompress, records_before, retain_records, visit_records,
+    without_records,
 };
 pub use stamp::{into_mutable, stamp_append_time, stamp_create_time, stamp_offset_and_epoch};
 pub use view::{BatchView, SplitBatches, split_batches};

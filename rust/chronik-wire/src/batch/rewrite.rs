@@ -1,7 +1,7 @@
 //! Rewrites batches, either to remove records or to change the codec.
 //!
-//! A stored batch is rewritten only by compaction or because of a topic's `compression.type`. Retained
-//! records are copied byte for byte. This is possible because their offset and timestamp deltas are relative
+//! A stored batch is rewritten only by compaction, because of a topic's `compression.type`, or for a test that
+//! ends a fetch inside it. Retained records are copied byte for byte. This is possible because their offset and timestamp deltas are relative
 //! to the batch's base values, which do not change.
 
 use std::io::Read;
@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::records::for_each_record;
 use super::stamp::put_field;
 use super::view::checksum;
-use super::{BatchError, BatchHeader, BatchView, Compression, HEADER_BYTES, OVERHEAD_BYTES};
+use super::{BatchError, BatchHeader, BatchView, Compression, HEADER_BYTES, OVERHEAD_BYTES, split_batches};
 use crate::limits::MAX_STREAMED_BYTES;
 use crate::types::Offset;
 
@@ -83,6 +83,33 @@ pub fn retain_records(
     let max_timestamp =
         if header.attributes.is_log_append_time() { header.max_timestamp } else { max_timestamp };
     compress_and_assemble(batch, codec, &records, kept, max_timestamp).map(Retained::Some)
+}
+
+/// Returns the batches of a records field up to, but not including, the offset `end`. A batch that spans `end` is
+/// shortened, as if its producer had ended it there.
+pub fn records_before(records: Bytes, end: Offset) -> Result<Vec<Bytes>, BatchError> {
+    /// The position of `last_offset_delta` in a batch.
+    const LAST_OFFSET_DELTA_AT: usize = 23;
+    let mut kept = Vec::new();
+    for batch in split_batches(records) {
+        let batch = batch?;
+        if batch.header().next_offset() <= end {
+            kept.push(batch.into_bytes());
+            continue;
+        }
+        let mut shortened = BytesMut::from(match retain_records(&batch, |record| record.offset < end)? {
+            Retained::All => batch.bytes().clone(),
+            Retained::Some(bytes) => bytes,
+            Retained::Nothing => break,
+        });
+        // A consumer continues after the last offset of a batch, whichever records the batch has.
+        let delta = i32::try_from(end.0 - 1 - batch.header().base_offset.0).unwrap_or_default();
+        put_field(&mut shortened, LAST_OFFSET_DELTA_AT, delta.to_be_bytes());
+        update_checksum(&mut shortened);
+        kept.push(shortened.freeze());
+        break;
+    }
+    Ok(kept)
 }
 
 /// Returns the batch with all records removed and no maximum timestamp. It keeps its offset range, so that a
@@ -169,9 +196,13 @@ fn assemble_batch(
     put_field(&mut out, 21, header.attributes.with_compression(codec).0.to_be_bytes());
     put_field(&mut out, 35, max_timestamp.to_be_bytes());
     put_field(&mut out, 57, count.to_be_bytes());
-    let crc = checksum(&out);
-    put_field(&mut out, 17, crc.to_be_bytes());
+    update_checksum(&mut out);
     Ok(out.freeze())
+}
+
+fn update_checksum(batch: &mut BytesMut) {
+    let crc = checksum(batch);
+    put_field(batch, 17, crc.to_be_bytes());
 }
 
 #[cfg(test)]
@@ -206,6 +237,20 @@ mod tests {
             assert_eq!((new.producer_id, new.base_sequence, new.last_sequence()), (7, 40, 43));
             assert_eq!((new.max_timestamp, new.record_count), (1_020, 2));
             assert_eq!(new.attributes, old.attributes);
+        }
+    }
+
+    #[test]
+    fn records_before_ends_a_batch_at_the_offset_with_every_codec() {
+        for codec in Compression::ALL {
+            let batch = four_record_batch(codec);
+            let before = |end| records_before(batch.bytes().clone(), Offset(end)).unwrap();
+            assert!(before(100).is_empty());
+            assert_eq!(before(104), [batch.bytes().clone()]);
+            let shortened = BatchView::parse(before(102).remove(0)).unwrap();
+            shortened.verify_checksum().unwrap();
+            assert_eq!((shortened.header().record_count, shortened.header().next_offset()), (2, Offset(102)));
+            assert!(shortened.records().unwrap().eq(batch.records().unwrap().take(2)), "{codec}");
         }
     }
 

@@ -281,7 +281,7 @@ fn start_append(
     });
     if let (true, Some(leader)) = (context.connection.pinned, leader.filter(|leader| *leader != config.node))
     {
-        let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.delays.total_ms());
+        let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.total_delay_ms());
         let rejected = &context.broker.node.rejected_batches;
         if position.and_then(|position| rejected.find_awaited_retry(position, now_ms, delay_ms)).is_some() {
             // Only the leader knows whether the retry has arrived by another route, so the error must be retriable.
@@ -346,7 +346,7 @@ fn submit(context: &Context, prepared: PreparedBatch, options: &AppendOptions) -
         .as_ref()
         .is_some_and(|transaction| transaction.adds_partitions || context.broker.transactions.is_enabled());
     let records_and_bytes = (usize::try_from(header.record_count).unwrap_or(0), batch.len());
-    let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.delays.total_ms());
+    let (now_ms, delay_ms) = (context.broker.runtime.now_ms(), options.faults.total_delay_ms());
     let ordering = position.map(|position| (position, Arc::clone(&context.broker.node.rejected_batches)));
     let reply = context.broker.hosts.run_on_host(key, move |host| {
         // This runs on the replica's shard, so that the replica cannot be opened between the check and the append.

@@ -11,6 +11,8 @@ use super::rule::{InterceptionAction, InterceptionRule};
 #[derive(Debug, Default)]
 pub(crate) struct Faults {
     pub(crate) delays: Delays,
+    /// How long holders have kept the request waiting.
+    pub(crate) held_ms: u64,
     /// The errors to inject, in the order in which their rules were added.
     errors: Vec<InjectedError>,
     /// Whether the connection is closed instead of sending a response.
@@ -21,13 +23,17 @@ pub(crate) struct Faults {
     pub(super) registry_error_after_serving: Option<u32>,
 }
 
+/// An error that a test puts into a response.
 #[derive(Debug)]
-struct InjectedError {
-    code: ErrorCode,
+pub struct InjectedError {
+    /// The error.
+    pub code: ErrorCode,
     /// Whether the request is served before it fails.
-    is_after_serving: bool,
-    topic: Option<String>,
-    partition: Option<i32>,
+    pub is_after_serving: bool,
+    /// The only topic that gets the error, if the request can fail in parts.
+    pub topic: Option<String>,
+    /// The only partition that gets the error, if the request can fail in parts.
+    pub partition: Option<i32>,
 }
 
 impl Faults {
@@ -51,7 +57,16 @@ impl Faults {
             InterceptionAction::FailAfterServing(code) => (code, true),
         };
         let (topic, partition) = (rule.topic.clone(), rule.partition);
-        self.errors.push(InjectedError { code, is_after_serving, topic, partition });
+        self.add_error(InjectedError { code, is_after_serving, topic, partition });
+    }
+
+    pub(crate) fn add_error(&mut self, error: InjectedError) {
+        self.errors.push(error);
+    }
+
+    /// Returns for how many milliseconds rules and holders delay the request.
+    pub(crate) fn total_delay_ms(&self) -> u64 {
+        self.delays.total_ms() + self.held_ms
     }
 
     /// Whether any part of the request gets an error.

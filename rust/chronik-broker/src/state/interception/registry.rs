@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 
 use super::delay::Removal;
 use super::faults::Faults;
+use super::holding::Holders;
 use super::rule::{Envelope, InterceptionAction, InterceptionError, InterceptionRule};
 use super::subject::Subject;
 use crate::limits;
@@ -137,6 +138,8 @@ pub struct Interceptions {
     rules: Mutex<Vec<Arc<ActiveRule>>>,
     /// Client ids in the order of their first connection, kept to detect a misspelt `client_id` filter.
     client_ids: Mutex<IndexSet<String>>,
+    /// The holders of requests, which [`Interceptions::clear`] leaves in place.
+    pub holders: Arc<Holders>,
 }
 
 impl Interceptions {
