@@ -34,7 +34,8 @@ if TYPE_CHECKING:
     from ._cluster.serialization import Data, Headers
     from ._common.durations import Duration
     from .acl import Acl
-    from .aio import AsyncCluster, AsyncFault, AsyncInterception, AsyncNode
+    from .aio import AsyncApplication, AsyncCluster, AsyncFault, AsyncInterception, AsyncNode
+    from .application import Application
     from .cluster import Cluster
     from .cluster_options import ClusterOptions, OpenOptions
     from .errors import (
@@ -66,6 +67,8 @@ __all__ = [
     "AclOperation",
     "AddressError",
     "ApiName",
+    "Application",
+    "AsyncApplication",
     "AsyncCluster",
     "AsyncFault",
     "AsyncInterception",
@@ -120,6 +123,8 @@ _MODULES = {
     "Acl": "acl",
     "AclOperation": "_cluster.option_types",
     "ApiName": "_cluster.kafka_names",
+    "Application": "application",
+    "AsyncApplication": "aio",
     "AsyncCluster": "aio",
     "AsyncFault": "aio",
     "AsyncInterception": "aio",

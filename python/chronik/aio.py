@@ -6,7 +6,7 @@ Each call that can block runs on its own thread, so the event loop is never bloc
 from __future__ import annotations
 
 import os
-from collections.abc import Awaitable, Callable, Generator, Iterable
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from datetime import timedelta
 from types import TracebackType
@@ -19,6 +19,7 @@ from ._cluster.unknown_names import SuggestsAttributes
 from ._common.durations import Duration
 from ._waiting.asynchronous import AsyncWrapper, as_coroutine, on_thread, run_to_completion, sleep, wait_for
 from ._waiting.blocking import poll_intervals
+from .application import Application
 from .cluster import Cluster
 from .cluster_options import ClusterOptions, OpenOptions
 from .fault import Fault
@@ -255,6 +256,57 @@ class AsyncInterception:
         return repr(self._interception)
 
 
+class AsyncApplication:
+    """An application; see :class:`chronik.Application`: ``async with await cluster.application(argv) as app: ...``."""
+
+    def __init__(self, application: Application) -> None:
+        """Created by the cluster."""
+        self._application = application
+
+    @property
+    def pid(self) -> int:
+        """As :attr:`chronik.Application.pid`."""
+        return self._application.pid
+
+    @property
+    def is_running(self) -> bool:
+        """As :attr:`chronik.Application.is_running`."""
+        return self._application.is_running
+
+    @property
+    def restarts(self) -> int:
+        """As :attr:`chronik.Application.restarts`."""
+        return self._application.restarts
+
+    @property
+    def output(self) -> str:
+        """As :attr:`chronik.Application.output`."""
+        return self._application.output
+
+    async def kill(self) -> None:
+        """As :meth:`chronik.Application.kill`."""
+        await on_thread(self._application.kill)
+
+    async def wait(self, timeout: Duration = 30) -> int:
+        """As :meth:`chronik.Application.wait`."""
+        return await on_thread(self._application.wait, timeout)
+
+    async def stop(self) -> None:
+        """As :meth:`chronik.Application.stop`. It runs to completion even if the caller is cancelled."""
+        await run_to_completion(self._application.stop)
+
+    async def __aenter__(self) -> AsyncApplication:
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        await self.stop()
+
+    def __repr__(self) -> str:
+        return repr(self._application)
+
+
 class AsyncScope:
     """The result of :meth:`AsyncCluster.scope`: an async context manager. Awaiting it first is optional."""
 
@@ -439,6 +491,18 @@ class AsyncCluster(AsyncRecords, SuggestsAttributes):
         return AsyncInterception(await _inject(lambda: self._blocking.unreachable(client_id)))
 
     disconnect = as_coroutine(Cluster.disconnect)
+
+    async def application(
+        self,
+        argv: Sequence[str | os.PathLike[str]],
+        *,
+        env: Mapping[str, str | os.PathLike[str]] | None = None,
+        cwd: str | os.PathLike[str] | None = None,
+        restart: bool = True,
+    ) -> AsyncApplication:
+        """As :meth:`chronik.Cluster.application`: ``async with await cluster.application(argv) as app: ...``."""
+        __tracebackhide__ = True  # pytest would show the variables, which may contain passwords
+        return AsyncApplication(self._blocking.application(argv, env=env, cwd=cwd, restart=restart))
 
     client_config = as_coroutine(Cluster.client_config)
     schema_registry_config = as_coroutine(Cluster.schema_registry_config)

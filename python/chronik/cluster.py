@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Literal
 from . import _chronik
 from ._chronik import Snapshot
 from ._cluster import group_waits, initial_topics, options
+from ._cluster.applications import Applications
 from ._cluster.base import runtime_of
 from ._cluster.client_faults import ClientFaults
 from ._cluster.control import Control
@@ -51,7 +52,7 @@ HISTORY_WRITERS_MAX = 64
 _REPR_LEADERS_MAX = 8
 
 
-class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
+class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin, Applications):
     """A Kafka-compatible cluster that runs in the current process and listens on real TCP ports.
 
     Use it as a context manager, or call :meth:`start` and :meth:`stop`, and pass :attr:`bootstrap_servers` to any Kafka
@@ -225,6 +226,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         engine, ignored = self._runtime.start(self._initial_snapshot, owner=self)
         initial_topics.create(self._initial_topics, self.create_topic)
         self._runtime.begin_timeline()
+        hooks.started.add(self)
         for callback in hooks.on_start:
             callback(self)
         for text in (*ignored, *engine.warnings()):
@@ -450,7 +452,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
         if not isinstance(snapshot, Snapshot):
             raise InvalidTypeError(f"snapshot={snapshot!r} is not a Snapshot; pass the result of snapshot()")
         self._warn_of_running_consumers("restore()")
-        with self._runtime.inject_fault("restore of a snapshot") as engine:
+        with self._runtime.inject_fault("restore of a snapshot", prepares=True) as engine:
             engine.restore(snapshot)
         self._rewind_scopes()
 
@@ -468,7 +470,7 @@ class Cluster(Control, Records, Security, ClientFaults, LinkFaults, TopicAdmin):
             cluster.reset()
         """
         self._warn_of_running_consumers("reset()")
-        with self._runtime.inject_fault("reset") as engine:
+        with self._runtime.inject_fault("reset", prepares=True) as engine:
             self._runtime.slow_parts.end(engine, lambda _: True)
             engine.reset()
         self._runtime.steps.end_spans()

@@ -9,8 +9,9 @@ Fixtures:
     ``chronik_cluster_factory``: starts additional clusters and stops them after the test.
 
 The marker ``@pytest.mark.chronik(...)`` takes every option of ``chronik.Cluster``, and also ``env``, ``snapshot``,
-``allow_errors`` and ``inherit``. ``pytest --help`` lists the command-line and ini options. Unless ``chronik_listen`` or
-``chronik_env`` is set, no cluster starts before a test requests one, and each pytest-xdist worker has its own clusters.
+``allow_errors``, ``faults`` and ``inherit``. ``pytest --help`` lists the command-line and ini options. Unless
+``chronik_listen`` or ``chronik_env`` is set, no cluster starts before a test requests one, and each pytest-xdist worker
+has its own clusters. ``--chronik-explore`` and ``--chronik-replay`` are plugins of their own, in ``_plugin.explore``.
 
 pytest loads this module in every project of the environment, including those that do not use chronik. It therefore
 imports almost nothing, and uses only what pytest 6.2 has: no stash and no new-style hook wrappers.
@@ -18,10 +19,12 @@ imports almost nothing, and uses only what pytest 6.2 has: no stash and no new-s
 
 from __future__ import annotations
 
+import argparse
+import contextlib
 import itertools
 import os
 import re
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
@@ -30,8 +33,6 @@ import pytest
 from ._common import clock, hooks
 
 if TYPE_CHECKING:
-    from argparse import Namespace
-
     import pluggy
 
     from ._plugin.external import ExternalCluster
@@ -69,6 +70,13 @@ _LIST_OPTIONS = (
     ),
     ("chronik_config", "--chronik-config", "NAME=VALUE", "broker setting for all clusters, also in KAFKA_* spelling"),
     ("chronik_topics", "--chronik-topic", "NAME[:PARTITIONS]", "topic to create in all clusters"),
+)
+_EXPLORE_OPTIONS = (
+    "chronik_explore",
+    "chronik_explore_runs",
+    "chronik_explore_jobs",
+    "chronik_explore_report",
+    "chronik_replay",
 )
 _TIMELINE_MODES = ("failed", "always", "never")
 _FILE_PROPERTIES = ("chronik_timeline", "chronik_snapshot", "chronik_not_written")
@@ -109,6 +117,20 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     text = "save the cluster of a failed test next to its timeline, for chronik.Cluster.open"
     group.addoption("--chronik-snapshot", action="store_true", help=text)
     parser.addini("chronik_snapshot", type="bool", default=False, help=text)
+    text = "rerun each passing test with one fault at each point of its progress; --chronik-explore=2 also tries pairs"
+    group.addoption("--chronik-explore", action="store_const", const=1, help=text)
+    # An optional value would swallow the path in `pytest --chronik-explore tests/`, so each value is an option.
+    for depth in (1, 2):
+        name = f"--chronik-explore={depth}"
+        group.addoption(name, dest="chronik_explore", action="store_const", const=depth, help=argparse.SUPPRESS)
+    text = "the most schedules to try per test (default: 60)"
+    group.addoption("--chronik-explore-runs", type=int, metavar="N", help=text)
+    text = "the number of concurrent runs, if the runs share no port, file or database (default: 1)"
+    group.addoption("--chronik-explore-jobs", type=int, metavar="N", help=text)
+    text = "write a line of JSON for each test of an exploration"
+    group.addoption("--chronik-explore-report", metavar="FILE", help=text)
+    text = "run the selected tests with the faults of a token, in this process"
+    group.addoption("--chronik-replay", metavar="TOKEN", help=text)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -121,12 +143,20 @@ def pytest_configure(config: pytest.Config) -> None:
     """Registers the marker, validates the options, and subscribes to the start of every cluster."""
     config.addinivalue_line(
         "markers",
-        "chronik(nodes=3, topics={...}, env=..., config={...}, snapshot=..., allow_errors=[...], inherit=..., "
-        "**options): "
+        "chronik(nodes=3, topics={...}, env=..., config={...}, snapshot=..., allow_errors=[...], faults=..., "
+        "inherit=..., **options): "
         "options for the test's cluster; env names the variables that receive its address; "
         "snapshot is a file to start from, relative to the test file; "
         "allow_errors are regular expressions for ERROR log lines that do not fail the test; "
+        "faults is a token of --chronik-explore to replay; "
         "inherit is whether the options of the class's and the module's markers apply too",
+    )
+    config.addinivalue_line(
+        "markers",
+        "chronik_explore(without=[...], also=[...], clients=[...], duplicates=False): "
+        "options for --chronik-explore; without and also name kinds of faults to leave out or to add; "
+        "clients are the IDs of the only clients that faults may hit; "
+        "duplicates accepts a failed assertion if the data differs only by repeats",
     )
     if (mode := _timeline_mode(config)) not in _TIMELINE_MODES:
         raise pytest.UsageError(f"chronik_timeline = {mode} is unknown; expected one of {', '.join(_TIMELINE_MODES)}")
@@ -143,6 +173,19 @@ def pytest_configure(config: pytest.Config) -> None:
 
     hooks.on_start.append(on_cluster_start)
     config.add_cleanup(lambda: hooks.on_start.remove(on_cluster_start))
+    if any(config.getoption(name) is not None for name in _EXPLORE_OPTIONS):
+        from ._plugin.explore import register
+
+        register(config, _is_left_behind(config))
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Loads the code that replays faults if a marker has ``faults=``."""
+    if any("faults" in marker.kwargs for item in items for marker in item.iter_markers("chronik")):
+        from ._plugin.explore import register
+
+        register(config, _is_left_behind(config))
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -344,6 +387,25 @@ def pytest_fixture_setup(fixturedef: pytest.FixtureDef[object]) -> Generator[Non
 
 
 @pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None]:
+    """Stops an application at the end of the test that starts it, unless a fixture starts it for several tests."""
+
+    def on_application(stop: Callable[[], None]) -> None:
+        if not _SHARED_FIXTURES:
+            # pytest accepts no finalizer during a test's teardown, so `stops` is the fallback.
+            stops.append(stop)
+            with contextlib.suppress(AssertionError):
+                item.addfinalizer(stop)
+
+    stops: list[Callable[[], None]] = []
+    hooks.on_application.append(on_application)
+    yield
+    hooks.on_application.remove(on_application)
+    for stop in stops:
+        stop()
+
+
+@pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_setup(item: pytest.Item) -> Generator[None]:
     """Starts the test's timelines, and watches the session cluster if the test uses it, directly or indirectly."""
     uses_session = _uses_session_cluster(item)
@@ -449,6 +511,11 @@ def _uses_session_cluster(item: pytest.Item) -> bool:
     )
 
 
+def _is_left_behind(config: pytest.Config) -> Callable[[Cluster], bool]:
+    """Returns a function that tells whether a cluster only serves the clients that an earlier test left running."""
+    return lambda cluster: config in _POOLS and _POOLS[config].is_quarantined(cluster)
+
+
 def _is_shared_by_workers(config: pytest.Config) -> bool:
     """Whether other pytest-xdist workers use this worker's session cluster."""
     is_elsewhere = config in _LISTEN_CLUSTERS or config.getoption("--chronik-bootstrap") is not None
@@ -482,7 +549,7 @@ def _warn(item: pytest.Item, *texts: str) -> None:
         warn_of_false_pass(text, location=(str(path), (line or 0) + 1))
 
 
-def _start_listen_cluster(config: pytest.Config, arguments: Namespace) -> None:
+def _start_listen_cluster(config: pytest.Config, arguments: argparse.Namespace) -> None:
     if config in _LISTEN_CLUSTERS or arguments.help or arguments.version:
         return
     try:
@@ -553,6 +620,7 @@ def _read_marker(item: pytest.Item) -> tuple[dict[str, Any], list[str]]:
         raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik takes keywords only, such as nodes=5")
     options = _marker_keywords(item)
     options.pop("env", None)
+    options.pop("faults", None)
     return options, _pop_allowed_errors(options, item.config, item.nodeid)
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from chronik._cli import arguments
-from chronik._cli.run_command import cluster_options
+from chronik._cli.run_setup import cluster_options
 from tests.support.cli import CHRONIK, ENVIRONMENT
 from tests.support.platforms import needs_signals, skip_on_windows
 from tests.support.ports import free_ports, is_listening

@@ -7,8 +7,10 @@ from argparse import REMAINDER, Namespace
 from collections.abc import Callable
 
 from .. import _chronik
+from .._cluster.launch import ADDRESS_VARIABLE, REGISTRY_VARIABLE
 from .._cluster.options import NODES_MAX
 from .._common.suggestions import did_you_mean
+from .._explore.limits import RUNS_DEFAULT, RUNS_MAX
 from .._formats import times
 from .._formats.records import FORMATS
 from .._kafka.client.brokers import Brokers
@@ -24,7 +26,7 @@ from .produce import produce
 from .properties import FILE_VARIABLE, SERVER_VARIABLE
 from .rebalance import rebalance
 from .registry_connection import DEFAULT_URL
-from .run_command import DEFAULT_PORT, DEFAULT_REGISTRY_PORT, DEFAULT_VARIABLE, REGISTRY_VARIABLE
+from .run_setup import DEFAULT_PORT, DEFAULT_REGISTRY_PORT
 
 _POSITION_HELP = """A POSITION is beginning, end, an offset, -N (N offsets before the end), or a time:
 yesterday, today, 14:30, 2h, '3 days ago', 2026-03-01T14:30:00Z, @MILLISECONDS"""
@@ -443,6 +445,7 @@ examples:
   chronik run -- python -m unittest
   chronik run --env KAFKA_BROKERS -- go test ./...
   chronik run --nodes 3 --control -- mvn verify
+  chronik run --explore --nodes 3 -- go test -count=1 -run TestBilling
   chronik run --env 'BROKER_URL=kafka://{address}' --set num.partitions=3 -- npm test"""
     add = command.add_argument
     add("words", nargs=REMAINDER, metavar="COMMAND", help="the command to run, with its arguments")
@@ -458,7 +461,7 @@ examples:
         action="append",
         default=[],
         metavar="NAME[=TEMPLATE]",
-        help=f"set this variable to the cluster's address; repeatable (default: {DEFAULT_VARIABLE})",
+        help=f"set this variable to the cluster's address; repeatable (default: {ADDRESS_VARIABLE})",
     )
     add(
         "--set",
@@ -494,4 +497,34 @@ examples:
         f"(default port: {DEFAULT_REGISTRY_PORT}, or a free one if the Kafka port is auto)",
     )
     add("--control", action="store_true", help=f"serve the control API on loopback, and set {CONTROL_VARIABLE}")
-    add("-q", "--quiet", action="store_true", help="do not print the cluster's address")
+    add(
+        "--application",
+        dest="applications",
+        action="append",
+        default=[],
+        metavar="COMMAND",
+        help="also run this process, with the same variables, and restart it after an error or a kill; repeatable",
+    )
+    add("-q", "--quiet", action="store_true", help="do not print the cluster's address or the progress")
+    _add_explore_options(command.add_argument_group("exploring faults").add_argument)
+
+
+def _add_explore_options(add: Callable[..., object]) -> None:
+    add(
+        "--explore",
+        nargs="?",
+        const=1,
+        type=int_in_range(1, 2),
+        metavar="2",
+        help="rerun COMMAND, which should be one test, with a fault at each point of its progress; 2 also tries pairs",
+    )
+    runs = f"the most schedules to try (default: {RUNS_DEFAULT})"
+    add("--explore-runs", type=int_in_range(1, RUNS_MAX), metavar="N", help=runs)
+    for name, metavar, text in (
+        ("without", "FAULT", "leave out this kind of fault"),
+        ("also", "FAULT", "add the kind marker or refuse"),
+        ("client", "ID", "inject faults only for this client ID, which may contain *"),
+    ):
+        add(f"--explore-{name}", action="append", default=[], metavar=metavar, help=f"{text}; repeatable")
+    add("--explore-duplicates", action="store_true", help="accept a failure if the topics differ only by repeats")
+    add("--replay", metavar="TOKEN", help="run COMMAND once, with the faults of a token that --explore has reported")

@@ -8,13 +8,14 @@ import os
 from collections.abc import Iterator
 from urllib.parse import unquote, urlsplit
 
+from .._cluster.launch import REGISTRY_VARIABLE
 from .._kafka.connection.settings import Settings
 from .._schemas.registry import Registry
 from ..errors import AddressError, ChronikError
 from . import limits
 from .background_tasks import authorization_header
 from .failures import UsageError
-from .run_command import DEFAULT_REGISTRY_PORT, REGISTRY_VARIABLE
+from .run_setup import DEFAULT_REGISTRY_PORT
 
 DEFAULT_URL = f"localhost:{DEFAULT_REGISTRY_PORT}"
 _MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"

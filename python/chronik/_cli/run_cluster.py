@@ -59,7 +59,7 @@ def run_cluster(options: Namespace) -> None:
 
 
 @contextlib.contextmanager
-def running_cluster(cluster: Cluster, port_option: str) -> Iterator[None]:
+def running_cluster(cluster: Cluster, port_option: str, *, shows_warnings: bool = True) -> Iterator[None]:
     """Runs the cluster for a ``with`` block and prints its startup warnings.
 
     If a port is in use, the error suggests the command-line option ``port_option`` instead of a Python argument.
@@ -75,7 +75,7 @@ def running_cluster(cluster: Cluster, port_option: str) -> Iterator[None]:
                 option = " or ".join(name for name, port in fixed_ports.items() if port)
                 remedy = f"stop the process that uses the port, or choose another address with {option}"
                 raise AddressError(f"{launch.without_remedy(error)}; {remedy}") from None
-        for warning in caught:
+        for warning in caught if shows_warnings else ():
             print_notice(f"chronik: warning: {warning.message}")
         yield
 

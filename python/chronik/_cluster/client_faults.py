@@ -123,6 +123,7 @@ class ClientFaults(ClusterBase):
         # A disconnected client may reconnect after the test has ended, so the cluster must not be reused.
         self._runtime.had_faults |= drop_response
         fault = _describe_fault(checked, filters)
+        self._runtime.first_fault = self._runtime.first_fault or fault
         span = None if fault is None else self._runtime.steps.begin_span(fault, seed_line, handle.used_up_after_us)
         return self._track(Interception(handle, filters, self._client_id_reader(), span=span, seed=checked.seed))
 

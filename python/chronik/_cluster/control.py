@@ -120,7 +120,10 @@ class Control(ClusterBase):
             cluster.compact("prices")
         """
         options.text("topic", topic)
-        with self._runtime.inject_fault(f"compaction of topic {topic}") as engine, self._suggesting_topic(topic):
+        with (
+            self._runtime.inject_fault(f"compaction of topic {topic}", prepares=True) as engine,
+            self._suggesting_topic(topic),
+        ):
             engine.compact(topic)
 
     def set_quota(self, *, client_id: str | None = None, user: str | None = None, **rates: Unpack[QuotaRates]) -> None:
@@ -184,7 +187,7 @@ class Control(ClusterBase):
             cluster.advance(timedelta(days=8))
         """
         checked = duration("seconds", seconds, 0.0, ADVANCE_SECONDS_MAX)
-        with self._runtime.inject_fault(f"broker clock advanced by {checked:.10g} s") as engine:
+        with self._runtime.inject_fault(f"broker clock advanced by {checked:.10g} s", prepares=True) as engine:
             self._runtime.advanced_ms += round(checked * 1000)
             engine.advance(round(checked * 1000))
 

@@ -56,7 +56,7 @@ class GroupWait:
         self._has_held = False
         self._timeout = timeout
         self._failure = failure
-        self._deadline = clock.monotonic() + timeout
+        self._deadline = clock.wait_time() + timeout
         self._brokers = connect(WAIT_RESPONSE_SECONDS)
         self._lock = threading.Lock()
 
@@ -70,8 +70,8 @@ class GroupWait:
                 missing, has_response = [str(error)], False
             if not missing and not self._has_held:
                 self._has_held = True
-                self._deadline = min(self._deadline, clock.monotonic() + POSITIONS_SECONDS_MAX)
-            if clock.monotonic() >= self._deadline:
+                self._deadline = min(self._deadline, clock.wait_time() + POSITIONS_SECONDS_MAX)
+            if clock.wait_time() >= self._deadline:
                 if self._has_held:
                     return True
                 more = [f"and {len(missing) - _REASONS_SHOWN_MAX} more"] if len(missing) > _REASONS_SHOWN_MAX else []

@@ -16,6 +16,9 @@ from ..errors import InvalidTypeError, InvalidValueError
 __tracebackhide__ = True
 
 PORT_MAX: Final = 65_535
+# The variables that give a process the cluster, unless it names others.
+ADDRESS_VARIABLE: Final = "KAFKA_BOOTSTRAP_SERVERS"
+REGISTRY_VARIABLE: Final = "SCHEMA_REGISTRY_URL"
 _PLACEHOLDERS: Final = ("address", "bootstrap_servers", "host", "port", "schema_registry_url")
 # Other braces, as in JSON or in a shell's ${NAME}, are literal text.
 _PLACEHOLDER: Final = re.compile(r"(?<!\$)\{(\w+)\}")

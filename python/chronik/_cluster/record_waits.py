@@ -53,7 +53,7 @@ class RecordWait:
         """Takes ownership of ``brokers``. The timeout starts now."""
         self._brokers, self._topic, self._count, self._where, self._timeout = brokers, topic, count, where, timeout
         self._decode = decode
-        self._deadline = clock.monotonic() + timeout
+        self._deadline = clock.wait_time() + timeout
         self._checkpoint = checkpoint
         self._reader = TopicReader(brokers, topic, checkpoint=checkpoint)
         self._filtered: dict[int, _FilteredPartition] = {}
@@ -70,7 +70,7 @@ class RecordWait:
                 self._filter_new_records()
             if failure is None and sum(len(filtered.matches) for filtered in self._filtered.values()) >= self._count:
                 return self._matches()
-            remaining = self._deadline - clock.monotonic()
+            remaining = self._deadline - clock.wait_time()
             if remaining <= 0:
                 raise ClusterTimeoutError(self._describe_timeout(failure))
             seconds = min(remaining, _LONG_POLL_SECONDS)

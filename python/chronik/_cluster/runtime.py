@@ -26,6 +26,7 @@ from .steps import StepLog
 if TYPE_CHECKING:
     from .client_files import ClientFiles
     from .event_log import EventLog
+    from .supervisor import Supervisor
 
 FAULT_CHECKS_MAX = 1024
 SEEDS_MAX = 20
@@ -54,6 +55,10 @@ class Runtime:
         had_faults: Whether :meth:`inject_fault` was called, as it also is for ``advance``, ``compact`` and similar
             calls, or an interception with ``drop_response`` was created. The pytest plugin does not reuse such a
             cluster: ``reset()`` restores neither the clock nor the links, and disconnected clients can return.
+        first_fault: The first fault of the current timeline that the test has injected, other than to prepare data.
+        applications: The applications that are running, or have run during the current timeline.
+        before_stop: Called once each, just before the cluster stops.
+        pid: The process that owns the cluster.
         advanced_ms: How far ``advance`` has moved the broker clock.
         fault_checks: For each recent interception of the current timeline, a function that returns a warning if it
             never fired.
@@ -79,6 +84,9 @@ class Runtime:
         # A listener that a container's variables secure has only the users that those define.
         self._needs_internal_user = options.security not in (None, "PLAINTEXT")
         self.had_faults = False
+        self.first_fault: str | None = None
+        self.applications: list[Supervisor] = []
+        self.before_stop: list[Callable[[], None]] = []
         self.advanced_ms = 0
         self.fault_checks: deque[Callable[[], str | None]] = deque(maxlen=FAULT_CHECKS_MAX)
         self._earlier_stats: dict[int, dict[str, int]] = {}
@@ -90,7 +98,7 @@ class Runtime:
         self.fault_listeners: set[Callable[[str], None]] = set()
         self.history_logs: deque[EventLog] = deque(maxlen=TIMELINE_HISTORIES_MAX)
         self._schema_registry_url: str | None = None
-        self._pid = os.getpid()
+        self.pid = os.getpid()
         self._log_owner = object()
         self._stopped_engine: _chronik.Cluster | None = None
         self._is_node_list_current = True
@@ -101,16 +109,16 @@ class Runtime:
     @property
     def is_in_own_process(self) -> bool:
         """Whether this process owns the cluster. False in the child of a fork."""
-        return os.getpid() == self._pid
+        return os.getpid() == self.pid
 
     def adopt_after_fork(self) -> None:
         """In the child of a fork, takes ownership of a stopped cluster, or raises ForkError for a running one."""
         if self.is_in_own_process:
             return
         if self.engine is not None:
-            lifetime.check_process(self._pid)
+            lifetime.check_process(self.pid)
         # The lock is replaced because it may be held by a thread that does not exist in the child.
-        self._pid, self.lock = os.getpid(), threading.RLock()
+        self.pid, self.lock = os.getpid(), threading.RLock()
 
     def start(self, snapshot: _chronik.Snapshot | None, owner: object) -> tuple[_chronik.Cluster, list[str]]:
         """Starts the engine, and returns it with warnings about ignored settings.
@@ -143,9 +151,17 @@ class Runtime:
             if self.engine is None:
                 return
             try:
+                self.stop_applications()
+                while self.before_stop:
+                    self.before_stop.pop()()
                 self.engine.stop()
             finally:
                 self.release_engine()
+
+    def stop_applications(self) -> None:
+        """Stops the applications that are still running."""
+        for application in list(self.applications):
+            application.stop()
 
     def release_engine(self) -> None:
         """Releases everything that belongs to the engine. Threads that still run stop in the background."""
@@ -193,6 +209,11 @@ class Runtime:
         """Returns the addresses of all nodes of the running cluster, separated by commas."""
         self.running_engine()
         return ",".join(f"{node.host}:{node.port}" for node in self.nodes.values())
+
+    @property
+    def has_schema_registry(self) -> bool:
+        """Whether the cluster serves the Schema Registry."""
+        return self._schema_registry_url is not None
 
     def schema_registry_url(self) -> str:
         """Returns the URL of the running cluster's Schema Registry. Also works in the child of a fork."""
@@ -247,15 +268,15 @@ class Runtime:
 
     @contextmanager
     def inject_fault(
-        self, description: str, *nodes: int, lasts: bool = False, heals: bool = False
+        self, description: str, *nodes: int, lasts: bool = False, heals: bool = False, prepares: bool = False
     ) -> Iterator[_chronik.Cluster]:
         """Yields the engine to inject a fault, and records the fault in the timeline and in the active histories.
 
         ``lasts`` marks a link fault that stays in effect after the block. ``heals`` marks a call that ends all link
-        faults.
+        faults. ``prepares`` marks a call with which a test may only be preparing its data.
         """
         engine = self.running_engine()
-        self._announce_fault(description)
+        self._announce_fault(description, prepares=prepares)
         with self.steps.fault(description, nodes, lasts=lasts, heals=heals):
             yield engine
         if heals:
@@ -286,8 +307,10 @@ class Runtime:
         self._announce_fault(description)
         return slowdown
 
-    def _announce_fault(self, description: str) -> None:
+    def _announce_fault(self, description: str, *, prepares: bool = False) -> None:
         self.had_faults = True
+        if not prepares:
+            self.first_fault = self.first_fault or description
         for listener in list(self.fault_listeners):
             listener(description)
 
@@ -300,6 +323,8 @@ class Runtime:
             self.steps.add("mark", f"clients see Kafka {release}")
         self.history_logs.clear()
         self.fault_checks.clear()
+        self.first_fault = None
+        self.applications = [application for application in self.applications if application.status is None]
 
     # Counters and logs.
 

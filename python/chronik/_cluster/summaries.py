@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
@@ -15,6 +16,8 @@ from ..errors import ChronikError, DecodeError, InvalidValueError, NotFoundError
 from ..record import Record, decode_function_of, may_have_schema
 
 RECORDS_SHOWN_MAX: Final = 5
+OUTPUT_LINES_MAX: Final = 200
+_COLOUR: Final = re.compile(r"\x1b\[[0-9;]*m")
 _HEADERS_SHOWN_MAX: Final = 4
 _FIELD_BYTES_SHOWN_MAX: Final = 200
 _DECODED_CHARACTERS_SHOWN_MAX: Final = 400
@@ -28,6 +31,13 @@ def format_count(count: int, noun: str) -> str:
 def printable(text: str) -> str:
     """Escapes control characters, which could otherwise forge lines or send commands to a terminal."""
     return "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
+
+
+def output_lines(output: str) -> list[str]:
+    """Returns the last lines of a process's output, with their control characters escaped."""
+    lines = output.expandtabs().splitlines()
+    omitted = [f"({len(lines) - OUTPUT_LINES_MAX:,} earlier lines left out)"] if len(lines) > OUTPUT_LINES_MAX else []
+    return [*omitted, *(printable(_COLOUR.sub("", line)) for line in lines[-OUTPUT_LINES_MAX:])] or ["(no output)"]
 
 
 def format_last_records(records: Sequence[Record]) -> list[str]:

@@ -33,6 +33,34 @@ def monotonic() -> float:
     return float(_time.perf_counter())
 
 
+class _Pauses:
+    """The time during which an explored fault has kept clients from making progress."""
+
+    def __init__(self) -> None:
+        self.causes: set[object] = set()
+        # The seconds of all earlier pauses, and the start of the current one. They are replaced together.
+        self.state: tuple[float, float | None] = (0.0, None)
+
+
+_pauses = _Pauses()
+
+
+def wait_time() -> float:
+    """Returns the clock for the timeouts of a test's waits. It is :func:`monotonic` without the pauses."""
+    paused, since = _pauses.state
+    return (monotonic() if since is None else since) - paused
+
+
+def set_paused(cause: object, is_paused: bool) -> None:
+    """Stops :func:`wait_time` for as long as any cause is paused. The caller serializes its calls."""
+    (_pauses.causes.add if is_paused else _pauses.causes.discard)(cause)
+    paused, since = _pauses.state
+    if _pauses.causes and since is None:
+        _pauses.state = paused, monotonic()
+    elif not _pauses.causes and since is not None:
+        _pauses.state = paused + monotonic() - since, None
+
+
 def monotonic_ns() -> int:
     """Returns the real ``time.perf_counter_ns()``, which is monotonic and the same in all processes.
 

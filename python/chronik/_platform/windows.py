@@ -30,12 +30,12 @@ _EXIT_INTERRUPTED = 130
 _ENABLE_VIRTUAL_TERMINAL_PROCESSING = 0x4
 _JOB_OBJECT_EXTENDED_LIMIT_INFORMATION = 9
 _JOB_OBJECT_LIMIT_BREAKAWAY_OK = 0x800
-_JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE = 0x2000
+JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE = 0x2000
 _CURRENT_PROCESS = wintypes.HANDLE(-1)
 
 # A private instance, because the function prototypes of `ctypes.windll` are shared with other libraries.
-_kernel32 = ctypes.WinDLL("kernel32")
-_kernel32.CreateJobObjectW.restype = wintypes.HANDLE
+kernel32 = ctypes.WinDLL("kernel32")
+kernel32.CreateJobObjectW.restype = wintypes.HANDLE
 
 
 def call_after_fork(hook: Callable[[], None]) -> None:
@@ -70,12 +70,12 @@ def supports_escape_codes(stream: TextIO) -> bool:
     """Enables ANSI escape codes if the stream is a console, and returns whether that succeeded."""
     if (mode := _console_mode(stream)) is None:
         return False
-    return bool(_kernel32.SetConsoleMode(_handle_of(stream.fileno()), mode | _ENABLE_VIRTUAL_TERMINAL_PROCESSING))
+    return bool(kernel32.SetConsoleMode(_handle_of(stream.fileno()), mode | _ENABLE_VIRTUAL_TERMINAL_PROCESSING))
 
 
 def _console_mode(stream: TextIO) -> int | None:
     mode = wintypes.DWORD()
-    is_console = stream.isatty() and _kernel32.GetConsoleMode(_handle_of(stream.fileno()), ctypes.byref(mode))
+    is_console = stream.isatty() and kernel32.GetConsoleMode(_handle_of(stream.fileno()), ctypes.byref(mode))
     return mode.value if is_console else None
 
 
@@ -103,7 +103,7 @@ def read_input(descriptor: int, size: int, before_waiting: Callable[[], None]) -
 
 def _is_empty_pipe(descriptor: int) -> bool:
     available = wintypes.DWORD()
-    is_open_pipe = _kernel32.PeekNamedPipe(_handle_of(descriptor), None, 0, None, ctypes.byref(available), None)
+    is_open_pipe = kernel32.PeekNamedPipe(_handle_of(descriptor), None, 0, None, ctypes.byref(available), None)
     return bool(is_open_pipe) and available.value == 0
 
 
@@ -121,7 +121,7 @@ def command_runner() -> Iterator[Callable[[list[str], Mapping[str, str]], int]]:
         if received:
             return _EXIT_INTERRUPTED
         with _children_end_with_this_process():
-            status = subprocess.call([_find_program(words[0]), *words[1:]], env=environment, close_fds=False)
+            status = subprocess.call([find_program(words[0]), *words[1:]], env=environment, close_fds=False)
         # `sys.exit` takes a signed 32-bit number, but a status such as 0xC0000005 is reported as unsigned.
         return ctypes.c_int32(status).value
 
@@ -132,7 +132,7 @@ def command_runner() -> Iterator[Callable[[list[str], Mapping[str, str]], int]]:
         yield run
 
 
-def _find_program(name: str) -> str:
+def find_program(name: str) -> str:
     """Finds scripts such as ``npm.cmd`` or ``./gradlew.bat``, because ``CreateProcess`` only appends ``.exe``."""
     import shutil
 
@@ -159,6 +159,14 @@ class _JobLimits(ctypes.Structure):
     )
 
 
+def set_job_flags(job: wintypes.HANDLE, flags: int) -> None:
+    """Replaces the limit flags of a job object."""
+    value = _JobLimits(flags=flags)
+    kernel32.SetInformationJobObject(
+        job, _JOB_OBJECT_EXTENDED_LIMIT_INFORMATION, ctypes.byref(value), ctypes.sizeof(value)
+    )
+
+
 @contextlib.contextmanager
 def _children_end_with_this_process() -> Iterator[None]:
     """Makes Windows terminate all new descendants if this process is terminated during the block.
@@ -166,19 +174,12 @@ def _children_end_with_this_process() -> Iterator[None]:
     Termination cannot be caught and forwarded, unlike SIGTERM. Errors are ignored, so that the command also runs in a
     sandbox that forbids job objects.
     """
-    job = wintypes.HANDLE(_kernel32.CreateJobObjectW(None, None))
-
-    def set_flags(flags: int) -> None:
-        value = _JobLimits(flags=flags)
-        _kernel32.SetInformationJobObject(
-            job, _JOB_OBJECT_EXTENDED_LIMIT_INFORMATION, ctypes.byref(value), ctypes.sizeof(value)
-        )
-
-    set_flags(_JOB_OBJECT_LIMIT_BREAKAWAY_OK | _JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)
-    _kernel32.AssignProcessToJobObject(job, _CURRENT_PROCESS)
+    job = wintypes.HANDLE(kernel32.CreateJobObjectW(None, None))
+    set_job_flags(job, _JOB_OBJECT_LIMIT_BREAKAWAY_OK | JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)
+    kernel32.AssignProcessToJobObject(job, _CURRENT_PROCESS)
     try:
         yield
     finally:
         # Daemons that the command has started, such as Gradle's, may outlive it.
-        set_flags(_JOB_OBJECT_LIMIT_BREAKAWAY_OK)
-        _kernel32.CloseHandle(job)
+        set_job_flags(job, _JOB_OBJECT_LIMIT_BREAKAWAY_OK)
+        kernel32.CloseHandle(job)

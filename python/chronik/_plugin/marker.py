@@ -31,7 +31,7 @@ def combine_markers(item: pytest.Item) -> Markers:
     closest = by_distance[0].kwargs if by_distance else {}
     # pytest lists the marker of a function before that of its parameter, and that of a base class before its
     # subclass's. Tests may rely on that order, so only `inherit` changes it.
-    if "inherit" in closest:
+    if "inherit" in closest or closest.keys() == {"faults"}:
         markers = by_distance
     options: dict[str, Any] = {}
     inherit = None
@@ -40,10 +40,13 @@ def combine_markers(item: pytest.Item) -> Markers:
         if "inherit" in marker.kwargs and not isinstance(inherit, bool):
             raise pytest.UsageError(f"{item.nodeid}: @pytest.mark.chronik(inherit={inherit!r}) must be True or False")
         options = {**marker.kwargs, **options}
-        if not inherit:
+        # A marker with nothing but a token adds its faults to the test as it was explored.
+        if not inherit and marker.kwargs.keys() != {"faults"}:
             break
     # Without its address, the application would connect to some other broker, so `env` is always inherited.
     options["env"] = next((marker.kwargs["env"] for marker in markers if "env" in marker.kwargs), None)
+    if token := next((marker.kwargs for marker in by_distance if "faults" in marker.kwargs), None):
+        options["faults"] = token["faults"]
     dropped = {name for marker in markers for name in marker.kwargs} - {*options, "inherit"}
     options.pop("inherit", None)
     outranked = {name for name, value in closest.items() if name != "inherit" and options.get(name) != value}
@@ -88,7 +91,7 @@ def describe_lost_options(item: pytest.Item, *, has_session_cluster: bool) -> li
         )
     # A module's marker is not meant for its tests that request no cluster, or start their own.
     has_own_marker = any(marker.name == "chronik" for marker in item.own_markers)
-    ignored = options.keys() - {"env", "allow_errors", *(["topics"] if has_session_cluster else [])}
+    ignored = options.keys() - {"env", "allow_errors", "faults", *(["topics"] if has_session_cluster else [])}
     if ignored and not is_used and ("chronik_session_cluster" in fixtures or has_own_marker):
         texts.append(
             f"the chronik marker sets {', '.join(sorted(ignored))} for chronik_cluster, which the test does not "

@@ -86,6 +86,10 @@ class Pool:
             others.append(OtherCluster(cluster, f"the cluster that {test} left behind", remedy, readers))
         return others
 
+    def is_quarantined(self, cluster: Cluster) -> bool:
+        """Whether a cluster is kept only for the clients that its test has left running."""
+        return cluster in self._quarantined
+
     def release(self, cluster: Cluster, options: Mapping[str, Any], test: str) -> None:
         """Takes a cluster back after a test.
 

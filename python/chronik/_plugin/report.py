@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from .._cluster.base import runtime_of
 from .._cluster.members import describe_group_members
+from .._cluster.summaries import output_lines, printable
 from .._common import clock
 from ..cluster import Cluster
 from ..errors import ChronikError
@@ -58,13 +59,17 @@ def add_sections(
 
 
 def _data_sections(clusters: Sequence[Cluster], numbered: Sequence[Cluster]) -> list[Section]:
-    """Returns the sections that show the records, groups and client errors of each running cluster.
+    """Returns the sections that show the applications, and the records, groups and errors of each running cluster.
 
     If there are several, a title has the cluster's name, or else its position in ``numbered``, as its timeline has.
     """
     running = [cluster for cluster in dict.fromkeys(clusters) if cluster.is_running]
     order = list(dict.fromkeys([*numbered, *running]))
     sections = []
+    for cluster in dict.fromkeys(clusters):
+        for application in runtime_of(cluster).applications:
+            title = f"chronik application {printable(application.name)}"
+            sections += section(title, functools.partial(output_lines, application.output()))
     for cluster in running:
         label = runtime_of(cluster).options.name or order.index(cluster) + 1
         suffix = f", cluster {label}" if len(running) > 1 else ""

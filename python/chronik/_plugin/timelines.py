@@ -84,7 +84,7 @@ class Timelines:
         if has_state and is_snapshot_enabled:
             writers["snapshot"] = self._write_snapshot
         for number, cluster in enumerate(clusters, start=1):
-            stem = _file_stem(item.nodeid) + (f"-{number}" if number > 1 else "")
+            stem = file_stem(item.nodeid) + (f"-{number}" if number > 1 else "")
             label = runtime_of(cluster).options.name or number
             title = item.nodeid + (f", cluster {label}" if len(clusters) > 1 else "")
             for kind, write in writers.items():
@@ -109,14 +109,23 @@ class Timelines:
 
     @cached_property
     def _directory(self) -> Path:
-        config = self._config
-        if given := config.getoption("chronik_timeline_dir"):
-            return config.invocation_params.dir / Path(given).expanduser()
-        if given := config.getini("chronik_timeline_dir"):
-            return config.rootpath / Path(given).expanduser()
-        # Prefer pytest's temporary directory, which pytest cleans up. Hooks have no public API to access it.
-        factory = getattr(config, "_tmp_path_factory", None)
-        return Path(tempfile.mkdtemp(prefix="chronik-")) if factory is None else Path(factory.getbasetemp(), "chronik")
+        return directory_of(self._config)
+
+
+def directory_of(config: pytest.Config) -> Path:
+    """Returns the directory for timelines and snapshots. It need not exist."""
+    if given := config.getoption("chronik_timeline_dir"):
+        return config.invocation_params.dir / Path(given).expanduser()
+    if given := config.getini("chronik_timeline_dir"):
+        return config.rootpath / Path(given).expanduser()
+    return temporary_directory(config) / "chronik"
+
+
+def temporary_directory(config: pytest.Config) -> Path:
+    """Returns pytest's temporary directory, which pytest cleans up, or a new one if that plugin is disabled."""
+    # Hooks have no public API to access it.
+    factory = getattr(config, "_tmp_path_factory", None)
+    return Path(tempfile.mkdtemp(prefix="chronik-") if factory is None else factory.getbasetemp())
 
 
 def display_text(name: str, value: str) -> str:
@@ -128,7 +137,7 @@ def display_text(name: str, value: str) -> str:
     return path.as_uri() if name == "chronik_timeline" and path.is_absolute() else value
 
 
-def _file_stem(test: str) -> str:
+def file_stem(test: str) -> str:
     """Returns a portable file name without a suffix, which is unique to the test and stable across runs."""
     readable = re.sub(r"[^a-zA-Z0-9_]+", "-", test.partition("::")[2] or test)[:FILE_STEM_MAX].strip("-")
     return f"{readable}-{hashlib.sha256(test.encode(errors='backslashreplace')).hexdigest()[:8]}"

@@ -108,13 +108,13 @@ async def wait_for(
 ) -> None:
     """Like ``blocking.wait_for``, but awaits the predicate's result if it is awaitable."""
     seconds = validate_wait_arguments(predicate, timeout)
-    deadline = clock.monotonic() + seconds
+    deadline = clock.wait_time() + seconds
     for pause in poll_intervals():
         with RequireAwait("pass an async function that awaits the call, because a lambda cannot"):
             is_done = await _evaluate(predicate)
         if is_done:
             return
-        if clock.monotonic() >= deadline:
+        if clock.wait_time() >= deadline:
             raise timeout_error(predicate, seconds, message)
         await sleep(pause)
 

@@ -87,13 +87,13 @@ def wait_for(predicate: Callable[[], object], timeout: Duration = 5.0, message: 
         wait_for(lambda: len(received) == 3, timeout=10, message="three orders")
     """
     seconds = validate_wait_arguments(predicate, timeout)
-    deadline = clock.monotonic() + seconds
+    deadline = clock.wait_time() + seconds
     for pause in poll_intervals():
         with RequireAwait(_USE_ASYNC_CLUSTER):
             is_done = is_met(_reject_awaitable(predicate()))
         if is_done:
             return
-        if clock.monotonic() >= deadline:
+        if clock.wait_time() >= deadline:
             raise ClusterTimeoutError(f"{timeout_error(predicate, seconds, message)}{describe_blocked_loop()}")
         clock.sleep(pause)
 

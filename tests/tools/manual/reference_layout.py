@@ -24,9 +24,9 @@ PAGES = [
         "The Python reference is generated from the docstrings, which `help()` also shows. In its examples, `cluster` "
         "is a running `Cluster`. The [fixtures and the marker](../pytest.md) have their own page.",
         "chronik",
-        "Cluster AsyncCluster Interception AsyncInterception InterceptedRequest Snapshot Acl ClusterFactory "
-        "ClusterOptions OpenOptions AclOperation ApiName ClientCertificate ClientLibrary Durability Duration ErrorName "
-        "KafkaVersion SaslMechanism SecurityProtocol ServerCertificate Transport",
+        "Cluster AsyncCluster Application AsyncApplication Interception AsyncInterception InterceptedRequest Snapshot "
+        "Acl ClusterFactory ClusterOptions OpenOptions AclOperation ApiName ClientCertificate ClientLibrary "
+        "Durability Duration ErrorName KafkaVersion SaslMechanism SecurityProtocol ServerCertificate Transport",
     ),
     Page(
         "node.md",
@@ -75,6 +75,7 @@ TASKS = {
         "schema_registry_config http_url",
         "Manage topics": "create_topic delete_topic topics",
         "Write and read records": "produce produce_many load records end_offsets",
+        "Run an application": "application",
         "Wait": "wait_for_records wait_for_members wait_for_group wait_for",
         "Inspect and control groups": "committed lag rebalance evict",
         "Inject client faults": "intercept unreachable disconnect set_quota",

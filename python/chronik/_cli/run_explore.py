@@ -1,0 +1,211 @@
+"""``chronik run --explore`` and ``--replay``: the search of ``_explore`` for a test in any language."""
+
+from __future__ import annotations
+
+import contextlib
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from argparse import Namespace
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from .._cluster import timeline
+from .._cluster.summaries import output_lines
+from .._explore import limits, report
+from .._explore.conductor import Conductor
+from .._explore.search import Result, Search, Settings
+from .._explore.tokens import Schedule, check_kind, format_token, parse_token
+from .._explore.trace import Failure, Outcome
+from .._platform import processes
+from ..cluster import Cluster
+from ..errors import ChronikError, InvalidValueError
+from .failures import UsageError
+from .run_cluster import running_cluster
+from .run_setup import Setup, describe_applications, report_start_failure
+from .terminal import print_lines, print_notice
+
+_OUTPUT_BYTES_MAX: Final = 1 << 20
+_WAIT_SLICE_SECONDS: Final = 0.1
+_UNCACHED: Final = "; check that it uses the address in its variables, and that no result is cached (go test -count=1)"
+
+
+class Replay:
+    """The faults of ``--replay``."""
+
+    def __init__(self, token: str) -> None:
+        """Raises ``UsageError`` if the token is malformed."""
+        try:
+            self._conductor = Conductor(parse_token("--replay", token))
+        except InvalidValueError as error:
+            raise UsageError(str(error)) from None
+
+    def begin(self, cluster: Cluster) -> None:
+        """Injects the faults into a running cluster."""
+        self._conductor.attach(cluster)
+
+    def finish(self, status: int) -> int:
+        """Describes the faults, and returns the command's exit status, or 1 if it passed without one of them."""
+        self._conductor.close()
+        unreached = report.describe_unreached(self._conductor.trace, self._conductor.schedule)
+        for line in (*report.describe_faults(self._conductor.trace), *filter(None, [unreached])):
+            print_notice(f"chronik: {line}")
+        return status or int(unreached is not None)
+
+
+class _Details(NamedTuple):
+    """The output of a failed run, and its timeline."""
+
+    lines: list[str]
+    timeline: Path
+
+
+class _NotStartedError(Exception):
+    """The command cannot be started. The argument is the exit status."""
+
+
+class _CommandRunner:
+    """Runs the command against a new cluster for each schedule. The runs are serial, because they share ports."""
+
+    def __init__(self, words: list[str], setup: Setup, directory: Path) -> None:
+        self._words, self._setup, self._directory = words, setup, directory
+        self._count = 0
+
+    def run_all(self, schedules: Iterable[Schedule], seconds: float) -> Iterator[tuple[Schedule, Outcome]]:
+        return ((schedule, self._run(schedule, seconds)) for schedule in schedules)
+
+    def _run(self, schedule: Schedule, seconds: float) -> Outcome:
+        self._count += 1
+        conductor, cluster = Conductor(schedule), self._setup.create_cluster()
+        with running_cluster(cluster, "--port", shows_warnings=self._count == 1), tempfile.TemporaryFile() as output:
+            conductor.attach(cluster)
+            with self._setup.environment(cluster) as environment:
+                try:
+                    process, group = processes.spawn_group(self._words, environment, None, output)
+                except (OSError, ValueError) as error:
+                    raise _NotStartedError(report_start_failure(self._words[0], error)) from None
+                with process, contextlib.closing(group):
+                    outcome = conductor.finish(_await_failure(process, seconds))
+            if outcome.failure is not None:
+                output.seek(max(0, output.seek(0, 2) - _OUTPUT_BYTES_MAX))
+                lines = ["--- output of the command ---", *output_lines(output.read().decode(errors="replace"))]
+                path = timeline.write(
+                    cluster, self._directory / f"run-{self._count}.html", title=shlex.join(self._words)
+                )
+                outcome.details = _Details(lines + describe_applications(cluster), path)
+        return outcome
+
+
+def _await_failure(process: subprocess.Popen[bytes], seconds: float) -> Failure | None:
+    # In slices, because Ctrl-C does not interrupt the wait on Windows.
+    for _ in range(round(seconds / _WAIT_SLICE_SECONDS)):
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            status = process.wait(_WAIT_SLICE_SECONDS)
+            return Failure("check", f"status {status}", f"the command exited with status {status}") if status else None
+    return Failure("hang", "hang", f"the command hung, and was ended after {seconds:.0f} s")
+
+
+def explore_command(options: Namespace, setup: Setup) -> int:
+    """Explores the command. Returns 1 if there is a finding, or if the command cannot be explored."""
+    settings = _read_settings(options)
+    directory = Path(tempfile.mkdtemp(prefix="chronik-explore-"))
+    title, wording = shlex.join(options.words), _wording(options)
+
+    def show(text: str) -> None:
+        if not options.quiet:
+            sys.stderr.write(text)
+            sys.stderr.flush()
+
+    progress = report.ProgressLine(show, title, is_verbose=False)
+    search = Search(_CommandRunner(options.words, setup, directory), progress, settings)
+    try:
+        with contextlib.closing(progress):
+            result = search.run()
+        return _show_result(result, title, wording)
+    except _NotStartedError as error:
+        return int(error.args[0])
+    except KeyboardInterrupt:
+        print_notice(f"chronik: interrupted after {len(search.result.verdicts):,} schedules")
+        for suspect in search.result.suspects:
+            print_notice(
+                f"  {suspect.diagnosis.kind}, not confirmed yet: {wording.replay(format_token(suspect.schedule))}"
+            )
+        raise
+    finally:
+        _remove_unreported(directory, search.result)
+
+
+def _read_settings(options: Namespace) -> Settings:
+    try:
+        for name in ("without", "also"):
+            for kind in getattr(options, f"explore_{name}"):
+                check_kind(f"--explore-{name}", kind)
+    except InvalidValueError as error:
+        raise UsageError(str(error)) from None
+    return Settings(
+        options.explore,
+        options.explore_runs or limits.RUNS_DEFAULT,
+        options.explore_without,
+        options.explore_also,
+        options.explore_client or None,
+        options.explore_duplicates,
+    )
+
+
+def _wording(options: Namespace) -> report.Wording:
+    kept = [
+        *(("--port", options.port),) * (options.port is not None),
+        *(("--nodes", str(options.nodes)),) * (options.nodes is not None),
+        *(("--env", entry) for entry in options.env),
+        *(("--set", entry) for entry in options.settings),
+        *(("--topic", entry) for entry in options.topics),
+        *(("--application", entry) for entry in options.applications),
+        *(("--control",),) * options.control,
+    ]
+    for flag, port in (("--http", options.http), ("--schema-registry", options.schema_registry)):
+        kept += [(flag if port is True else f"{flag}={port}",)] if port else []
+    words = [word for option in kept for word in option]
+    return report.Wording(
+        replay=lambda token: shlex.join(["chronik", "run", *words, "--replay", token, "--", *options.words]),
+        without=lambda kinds: " ".join(f"--explore-without {kind}" for kind in kinds),
+        duplicates="--explore-duplicates",
+    )
+
+
+def _show_result(result: Result, title: str, wording: report.Wording) -> int:
+    if result.skipped is not None:
+        assert result.recording is not None
+        if result.recording.failure is not None:
+            print_lines(*_details_of(result.recording).lines)
+        remedy = "" if result.recording.trace.has_requests or result.recording.failure else _UNCACHED
+        raise ChronikError(f"{title} was {report.summarize(result)}{remedy}")
+    for finding in result.findings:
+        print_lines(*report.describe_finding(finding, result, title, wording))
+        print_lines(f"  Timeline: {_details_of(finding.outcome).timeline.as_uri()}", "")
+    if result.findings:
+        print_lines(
+            f"Under {format_token(result.findings[0].schedule)}:", *_details_of(result.findings[0].outcome).lines, ""
+        )
+    for finding in result.unconfirmed:
+        link = _details_of(finding.outcome).timeline.as_uri()
+        print_lines(f"warning: {report.describe_unconfirmed(finding, result, wording)}; timeline: {link}")
+    for defect, schedule in result.defects.items():
+        print_lines(f"warning: known defect: {defect.text}; replay: {wording.replay(format_token(schedule))}")
+    print_lines(report.summarize(result))
+    return int(bool(result.findings))
+
+
+def _remove_unreported(directory: Path, result: Result) -> None:
+    reported = {_details_of(finding.outcome).timeline for finding in (*result.findings, *result.unconfirmed)}
+    for path in set(directory.iterdir()) - reported:
+        path.unlink()
+    if not reported:
+        shutil.rmtree(directory)
+
+
+def _details_of(outcome: Outcome) -> _Details:
+    assert isinstance(outcome.details, _Details)
+    return outcome.details

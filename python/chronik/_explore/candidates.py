@@ -1,0 +1,127 @@
+"""Derives the schedules that are worth a run from the trace of an earlier run."""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from typing import Final, NamedTuple, TypeVar
+
+from .catalogue import KINDS, Kind
+from .tokens import Fault, Point, Schedule
+from .trace import StableNames, Step, Trace, namespace_of
+
+_T = TypeVar("_T")
+
+# These kinds end a fetch at their record. All others affect a whole request, whichever of its records they name.
+_AT_A_RECORD: Final = ("evict", "rebalance", "lag", "move_leader")
+_PAIR_SEED: Final = 0
+
+
+class Selection(NamedTuple):
+    """The faults that a search may try.
+
+    Attributes:
+        kinds: Their kinds, in the order of the search.
+        clients: Shell patterns for the IDs of the clients that they may hit, or None for all clients.
+    """
+
+    kinds: Sequence[Kind]
+    clients: Sequence[str] | None
+
+    def includes(self, client: str) -> bool:
+        """Whether faults may hit a client."""
+        return self.clients is None or any(fnmatchcase(client, pattern) for pattern in self.clients)
+
+
+@dataclass
+class _Subject:
+    """The points of one subject. ``point`` has the number 0, and each step follows the number of points before it."""
+
+    point: Point
+    steps: list[tuple[int, Step]] = field(default_factory=list)
+    count: int = 0
+
+    def step_of(self, number: int) -> Step:
+        return next(step for before, step in reversed(self.steps) if before < number)
+
+
+def single_faults(trace: Trace, names: StableNames, selection: Selection) -> list[Schedule]:
+    """Returns the faults at the second, first and last point of each subject. Each kind comes once before any twice.
+
+    The second point comes first because something has happened before it, and something is still to happen.
+    """
+    subjects = _subjects(trace, names, selection)
+    rounds = [
+        [(subject, min(2, subject.count)) for subject in subjects],
+        [(subject, 1) for subject in subjects],
+        [(subject, subject.count) for subject in subjects],
+    ]
+    by_kind = [list(_faults_of_kind(kind, rounds)) for kind in selection.kinds]
+    return [(fault,) for fault in _take_turns(by_kind)]
+
+
+def pairs(runs: Iterable[tuple[Schedule, Trace]], names: StableNames, selection: Selection) -> list[Schedule]:
+    """Extends passing runs with a fault during their recovery. The order is random, but the same every time."""
+    shuffler = random.Random(_PAIR_SEED)
+    by_run = []
+    for schedule, trace in runs:
+        recovery = trace.steps_since_fault()
+        if not any(step.error or step.is_lost or step.repeated for step in recovery):
+            continue
+        later = {id(step) for step in recovery if step is not trace.fired[0].step}
+        firsts = [
+            (subject, before + 1)
+            for subject in _subjects(trace, names, selection)
+            for before, _ in [entry for entry in subject.steps if id(entry[1]) in later][:2]
+        ]
+        faults = [fault for kind in selection.kinds for fault in _faults_of_kind(kind, [firsts])]
+        extended = [(*schedule, fault) for fault in faults if fault not in schedule]
+        shuffler.shuffle(extended)
+        by_run.append(extended)
+    return list(_take_turns(by_run))
+
+
+def applicable_kinds(trace: Trace) -> list[Kind]:
+    """Returns the kinds that have a point in a trace."""
+    shapes = {(step.api, step.traits) for step in trace.steps if step.points}
+    return [kind for kind in KINDS.values() if any(api in kind.apis and kind.needs in traits for api, traits in shapes)]
+
+
+def _subjects(trace: Trace, names: StableNames, selection: Selection) -> list[_Subject]:
+    steps = [step for step in trace.steps if step.points]
+    clients: dict[tuple[str, str, int | None], set[str]] = {}
+    for step in steps:
+        clients.setdefault((step.api, step.name, step.partition), set()).add(step.client)
+    subjects: dict[Point, _Subject] = {}
+    for step in (step for step in steps if selection.includes(step.client)):
+        is_shared = len(clients[step.api, step.name, step.partition]) > 1
+        client = names.of(trace, "client", step.client) if is_shared else None
+        point = Point(step.api, names.of(trace, namespace_of(step.api), step.name), step.partition, client, 0)
+        subject = subjects.setdefault(point, _Subject(point))
+        subject.steps.append((subject.count, step))
+        subject.count += step.points
+    # Sorted by name, because the order in which concurrent clients reach their subjects differs between runs.
+    return sorted(subjects.values(), key=lambda subject: (subject.point.partition or 0, str(subject.point)))
+
+
+def _faults_of_kind(kind: Kind, rounds: Iterable[Sequence[tuple[_Subject, int]]]) -> Iterator[Fault]:
+    seen: set[tuple[Point, int]] = set()
+    for chosen, api in itertools.product(rounds, kind.apis):
+        for subject, number in chosen:
+            step = subject.step_of(number)
+            # A marker belongs after the last record of the input.
+            if step.api != api or kind.needs not in step.traits or (kind.name == "marker" and number < subject.count):
+                continue
+            identity = (subject.point, number if api == "Fetch" and kind.name in _AT_A_RECORD else -1 - step.request)
+            if identity not in seen:
+                seen.add(identity)
+                yield Fault(kind.name, subject.point._replace(number=number))
+
+
+def _take_turns(lists: Sequence[Sequence[_T]]) -> Iterator[_T]:
+    """Yields the first item of each list, then the second of each, and so on."""
+    for index in range(max(map(len, lists), default=0)):
+        yield from (items[index] for items in lists if index < len(items))

@@ -1,0 +1,63 @@
+"""Counts the points of a run, and finds those at which a fault is due. All clusters of the run share the counts."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TypeAlias
+
+from . import limits
+from .catalogue import KINDS
+from .tokens import Fault, Schedule
+from .trace import Fired, Step, Trace, namespace_of
+
+# The API, the name, the partition, and the client or None for all clients.
+_Subject: TypeAlias = tuple[str, str, int | None, str | None]
+
+
+class Progress:
+    """The trace of a run, and the faults that have not happened yet."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        """Starts with an empty trace."""
+        self.trace = Trace()
+        self._pending = list(schedule)
+        self._counts: Counter[_Subject] = Counter()
+
+    def due(self, step: Step, points: int) -> list[tuple[int, Fault]]:
+        """Returns the faults that fall at the next ``points`` points of a step's subject, each after its index."""
+        due = []
+        for fault in self.pending_at(step):
+            client = None if fault.point.client is None else step.client
+            index = fault.point.number - 1 - self._counts[step.api, step.name, step.partition, client]
+            if 0 <= index < points and KINDS[fault.kind].needs in step.traits:
+                due.append((index, fault))
+        return sorted(due, key=lambda entry: entry[0])
+
+    def pending_at(self, step: Step) -> list[Fault]:
+        """Returns the faults that wait for any point of a step's subject."""
+        return [
+            fault
+            for fault in self._pending
+            if (fault.point.api, fault.point.partition) == (step.api, step.partition)
+            and self.trace.is_named(namespace_of(step.api), step.name, fault.point.name)
+            and (fault.point.client is None or self.trace.is_named("client", step.client, fault.point.client))
+        ]
+
+    def fire(self, fault: Fault, step: Step, offset: int | None = None) -> Fired:
+        """Records a fault. Call it before :meth:`add` for the same step."""
+        fired = Fired(fault, step, len(self.trace.steps), offset)
+        self._pending.remove(fault)
+        self.trace.fired.append(fired)
+        return fired
+
+    def retract(self, fired: Fired) -> None:
+        """Takes back a fault that the cluster could not carry out."""
+        self.trace.fired.remove(fired)
+        self._pending.append(fired.fault)
+
+    def add(self, step: Step) -> None:
+        """Counts the points of a step, and appends it to the trace."""
+        for client in (None, step.client):
+            self._counts[step.api, step.name, step.partition, client] += step.points
+        if len(self.trace.steps) < limits.TRACE_STEPS_MAX:
+            self.trace.steps.append(step)

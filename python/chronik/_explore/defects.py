@@ -1,0 +1,94 @@
+"""Known defects of client libraries. They would fail every test that uses the library, so they are only warnings."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from .trace import Outcome, Step
+
+
+class Defect(NamedTuple):
+    """A defect.
+
+    Attributes:
+        library: A regular expression for the affected libraries and versions.
+        kinds: The diagnoses that the defect can cause.
+        shows: Whether the steps of the affected clients show it.
+        text: What the library does.
+    """
+
+    library: str
+    kinds: tuple[str, ...]
+    shows: Callable[[Sequence[Step]], bool]
+    text: str
+
+
+def _stops_after_offset_fetch(steps: Sequence[Step]) -> bool:
+    failed = [n for n, step in enumerate(steps) if (step.api, step.error) == ("OffsetFetch", "NOT_COORDINATOR")]
+    if not failed:
+        return False
+    client, group = steps[failed[-1]].client, steps[failed[-1]].name
+    later = [step for step in steps[failed[-1] + 1 :] if step.client == client]
+    return not any(step.api == "OffsetFetch" and step.name == group and step.error is None for step in later)
+
+
+def _reuses_sequence_after_abort(steps: Sequence[Step]) -> bool:
+    """Whether a batch after an abort was taken for the retry of one before it, whose result the client never got."""
+    unknown: set[tuple[str, int | None]] = set()
+    aborted: set[tuple[str, int | None]] = set()
+    ends: dict[tuple[str, int | None], int] = {}
+    for step in steps:
+        key = (step.name, step.partition)
+        if step.api == "EndTxn" and step.aborts:
+            aborted |= unknown
+        elif step.api == "Produce" and (step.is_lost or step.error == "REQUEST_TIMED_OUT"):
+            unknown.add(key)
+        elif step.api == "Produce" and step.offsets:
+            # The abort marker takes an offset, so a new batch would begin at least two after the known end.
+            if key in aborted and step.offsets.start <= ends.get(key, 0):
+                return True
+            unknown.discard(key)
+            aborted.discard(key)
+            ends[key] = step.offsets.stop
+    return False
+
+
+def _stops_after_last_commit(steps: Sequence[Step]) -> bool:
+    last = next((step for step in reversed(steps) if step.group and step.api != "Fetch"), None)
+    return last is not None and last.api == "OffsetCommit" and (last.is_lost or last.error == "NOT_COORDINATOR")
+
+
+_LIBRDKAFKA: Final = r"(librdkafka |.*rdkafka-)v?2\.16\..*"
+
+DEFECTS: Final = (
+    Defect(
+        _LIBRDKAFKA,
+        ("stall", "loss"),
+        _stops_after_offset_fetch,
+        "librdkafka 2.16 never fetches after NOT_COORDINATOR on OffsetFetch (its issue 5586)",
+    ),
+    Defect(
+        _LIBRDKAFKA,
+        ("stall", "loss"),
+        _reuses_sequence_after_abort,
+        "librdkafka 2.16 reuses a sequence number if it aborts while a stored batch awaits its retry, so the next "
+        "transaction lacks a record",
+    ),
+    Defect(
+        r"aiokafka 0\.1[45]\..*",
+        ("stall",),
+        _stops_after_last_commit,
+        "aiokafka 0.14 and 0.15 never return from stop() if the last automatic commit loses its coordinator",
+    ),
+)
+
+
+def find_defect(outcome: Outcome, kind: str) -> Defect | None:
+    """Returns the defect that explains a failed run with this diagnosis."""
+    for defect in DEFECTS:
+        steps = [step for step in outcome.trace.steps if re.fullmatch(defect.library, step.library)]
+        if kind in defect.kinds and defect.shows(steps):
+            return defect
+    return None

@@ -1,0 +1,79 @@
+"""Follows the members of a cluster's consumer groups, because a Fetch request does not name its group."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Final
+
+from .messages import Message
+from .trace import Partition
+
+_NO_LONGER_MEMBER: Final = ("UNKNOWN_MEMBER_ID", "FENCED_MEMBER_EPOCH", "FENCED_INSTANCE_ID")
+
+
+@dataclass
+class Member:
+    """A member that has received an assignment. The last two fields are None until it has sent a request."""
+
+    group: str
+    id: str
+    client: str
+    partitions: frozenset[Partition] = frozenset()
+    application: int | None = None
+    connection: tuple[int, int] | None = None
+
+
+class Groups:
+    """The current members of all groups."""
+
+    def __init__(self, members: Iterable[Member] = ()) -> None:
+        """``members`` had joined before the run began."""
+        self._members = {(member.group, member.id): member for member in members}
+
+    def update(self, message: Message) -> None:
+        """Applies a served request."""
+        for key in [(message.subject, id) for id in message.members]:
+            if message.leaves or message.errors.get(None) in _NO_LONGER_MEMBER:
+                self._members.pop(key, None)
+                continue
+            if message.assignment is not None:
+                for other in self.members_of(message.subject):
+                    other.partitions -= message.assignment
+                self._members.setdefault(key, Member(*key, message.client)).partitions = message.assignment
+            # A transactional commit names the member, but comes from its producer.
+            if key in self._members and message.api != "TxnOffsetCommit":
+                self._members[key].application = message.application
+                self._members[key].connection = message.connection
+
+    def remove(self, member: Member) -> None:
+        """Forgets a member."""
+        self._members.pop((member.group, member.id), None)
+
+    def members_of(self, group: str) -> list[Member]:
+        """Returns the members of a group."""
+        return [member for member in self._members.values() if member.group == group]
+
+    def members_in(self, application: int) -> list[Member]:
+        """Returns the members that run in an application."""
+        return [member for member in self._members.values() if member.application == application]
+
+    def reader_of(self, message: Message, partition: Partition) -> Member | None:
+        """Returns the member that sent a Fetch request for a partition."""
+        candidates = [
+            member
+            for member in self._members.values()
+            if partition in member.partitions and member.client == message.client
+        ]
+        in_same_process = [member for member in candidates if member.application == message.application]
+        return next(iter(in_same_process or [member for member in candidates if member.connection is None]), None)
+
+    def sender_of(self, message: Message) -> Member | None:
+        """Returns the member that a request to a group coordinator is for."""
+        for id in message.members:
+            if message.api == "SyncGroup":
+                return self._members.get((message.subject, id)) or Member(message.subject, id, message.client)
+            return self._members.get((message.subject, id))
+        # Before version 3, a transactional commit names no member.
+        owners = (member for member in self.members_of(message.subject) if member.partitions & message.offsets.keys())
+        return next(owners, None) if message.api == "TxnOffsetCommit" else None

@@ -1,0 +1,199 @@
+"""Reduces a held request, in any version of its API, to the facts that faults depend on."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from .. import _chronik
+from .._kafka.protocol.messages import FieldDict
+from ..errors import ChronikError
+from .catalogue import COMMITS, Trait
+from .trace import Partition
+
+# The APIs at which a fault can act before the request is served.
+HELD_BEFORE: Final = (
+    *COMMITS,
+    "Produce",
+    "ListOffsets",
+    "OffsetFetch",
+    "JoinGroup",
+    "SyncGroup",
+    "ConsumerGroupHeartbeat",
+    "InitProducerId",
+    "EndTxn",
+)
+HELD_AFTER: Final = (*HELD_BEFORE, "Fetch", "Heartbeat", "LeaveGroup", "ApiVersions", "ShareGroupHeartbeat")
+
+_RECORD_COUNT: Final = slice(57, 61)
+# The first response to a JoinGroup request without a member ID. It is part of every join.
+_MEMBER_ID_REQUIRED: Final = 79
+
+
+@dataclass
+class Message:
+    """A request, and its response if it has been served.
+
+    Attributes:
+        id: Identifies the request within its cluster. Later requests have higher IDs.
+        connection: Identifies the connection within its cluster.
+        api: The API.
+        client: The client ID.
+        is_served: Whether the broker has produced the response.
+        library: The client's library and version, or ``""``.
+        application: The index of the application that sent the request, if it can be killed.
+        traits: The traits that the request itself shows.
+        subject: The group or the transactional ID.
+        members: The member IDs.
+        partitions: The partitions, each with its records: their offsets, or before an append their indexes.
+        offsets: The offsets to commit, or to fetch from.
+        errors: The errors, by partition. The key None stands for the whole request.
+        assignment: The partitions that the response assigns to the member.
+        joins: Whether a member joins its group.
+        leaves: Whether the members leave their group.
+        aborts: Whether a transaction aborts.
+    """
+
+    id: int
+    connection: tuple[int, int]
+    api: str
+    client: str
+    is_served: bool
+    library: str = ""
+    application: int | None = None
+    traits: Trait = Trait.RESPONSE
+    subject: str = ""
+    members: Sequence[str] = ()
+    partitions: dict[Partition, Sequence[int]] = field(default_factory=dict)
+    offsets: dict[Partition, int] = field(default_factory=dict)
+    errors: dict[Partition | None, str] = field(default_factory=dict)
+    assignment: frozenset[Partition] | None = None
+    joins: bool = False
+    leaves: bool = False
+    aborts: bool = False
+
+
+def read_message(held: _chronik.HeldRequest) -> Message:
+    """Decodes a held request."""
+    message = Message(held.id, held.connection, held.api, held.client_id, held.is_served)
+    request, response = held.request(), held.response() or {}
+    message.subject = request.get("group_id") or request.get("transactional_id") or ""
+    if member := response.get("member_id") or request.get("member_id"):
+        message.members = [member]
+    _note_error(message, None, response)
+    if held.api in _READERS:
+        _READERS[held.api](message, request, response, held)
+    return message
+
+
+def _note_error(message: Message, partition: Partition | None, result: FieldDict) -> None:
+    if result.get("error_code", 0) not in (0, _MEMBER_ID_REQUIRED):
+        message.errors[partition] = _chronik.error_name(result["error_code"])
+
+
+def _partitions(
+    topics: list[FieldDict] | None, key: str, index: str, held: _chronik.HeldRequest
+) -> Iterator[tuple[Partition, FieldDict]]:
+    """Yields the entries of ``key`` in each topic. ``index`` is their field for the partition."""
+    for topic in topics or ():
+        name = _topic_name(topic, held)
+        yield from (((name, entry[index]), entry) for entry in topic[key])
+
+
+def _topic_name(topic: FieldDict, held: _chronik.HeldRequest) -> str:
+    return topic.get("name") or topic.get("topic") or held.topic_name(topic.get("topic_id", "")) or ""
+
+
+def _read_produce(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
+    message.traits = {0: Trait.NONE, -1: Trait.RESPONSE | Trait.ACKS_ALL}.get(request["acks"], Trait.RESPONSE)
+    for partition, data in _partitions(request["topic_data"], "partition_data", "index", held):
+        message.partitions[partition] = range(int.from_bytes((data["records"] or b"")[_RECORD_COUNT], "big"))
+    for partition, result in _partitions(response.get("responses"), "partition_responses", "index", held):
+        _note_error(message, partition, result)
+        count = 0 if result["error_code"] else len(message.partitions.get(partition, ()))
+        message.partitions[partition] = range(result["base_offset"], result["base_offset"] + count)
+
+
+def _read_fetch(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
+    for partition, requested in _partitions(request["topics"], "partitions", "partition", held):
+        message.offsets[partition] = requested["fetch_offset"]
+    for partition, result in _partitions(response.get("responses"), "partitions", "partition_index", held):
+        _note_error(message, partition, result)
+        # A batch that cannot be decoded has no points, and the client receives it as it is.
+        with contextlib.suppress(ChronikError):
+            if records := _chronik.decode_records(result["records"] or b"", *partition):
+                message.partitions[partition] = [record.offset for record in records if not record.is_control]
+
+
+def _read_list_offsets(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
+    for partition, _ in _partitions(request["topics"], "partitions", "partition_index", held):
+        message.partitions[partition] = range(1)
+    for partition, result in _partitions(response.get("topics"), "partitions", "partition_index", held):
+        _note_error(message, partition, result)
+
+
+def _read_commit(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
+    for partition, requested in _partitions(request["topics"], "partitions", "partition_index", held):
+        message.offsets[partition] = requested["committed_offset"]
+    for _, result in _partitions(response.get("topics"), "partitions", "partition_index", held):
+        _note_error(message, None, result)
+
+
+def _read_offset_fetch(message: Message, request: FieldDict, response: FieldDict, _: object) -> None:
+    for group in request.get("groups", ())[:1]:
+        message.subject = group["group_id"]
+    for result in response.get("groups", ())[:1]:
+        _note_error(message, None, result)
+
+
+def _read_join(message: Message, *_: object) -> None:
+    message.joins = True
+
+
+def _read_sync(message: Message, _: FieldDict, response: FieldDict, __: object) -> None:
+    if response and not message.errors:
+        # Other protocol types, such as Kafka Connect's, have assignments of their own format.
+        with contextlib.suppress(ChronikError):
+            assigned = _chronik.decode_membership(b"", response["assignment"]).assignment
+            message.assignment = frozenset((topic, number) for topic, numbers in assigned for number in numbers)
+
+
+def _read_leave(message: Message, request: FieldDict, *_: object) -> None:
+    message.leaves = True
+    message.members = [member["member_id"] for member in request.get("members", ())] or message.members
+
+
+def _read_heartbeat(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
+    """Reads a heartbeat of KIP-848, which also joins, leaves and receives the assignment."""
+    message.joins, message.leaves = request["member_epoch"] == 0, request["member_epoch"] < 0
+    if assignment := response.get("assignment"):
+        topics = assignment["topic_partitions"]
+        message.assignment = frozenset(
+            (_topic_name(topic, held), number) for topic in topics for number in topic["partitions"]
+        )
+
+
+def _read_end_transaction(message: Message, request: FieldDict, *_: object) -> None:
+    message.aborts = not request["committed"]
+
+
+def _read_api_versions(message: Message, request: FieldDict, *_: object) -> None:
+    message.library = f"{request.get('client_software_name', '')} {request.get('client_software_version', '')}".strip()
+
+
+_READERS: Final[dict[str, Callable[[Message, FieldDict, FieldDict, Any], None]]] = {
+    "Produce": _read_produce,
+    "Fetch": _read_fetch,
+    "ListOffsets": _read_list_offsets,
+    "OffsetCommit": _read_commit,
+    "TxnOffsetCommit": _read_commit,
+    "OffsetFetch": _read_offset_fetch,
+    "JoinGroup": _read_join,
+    "SyncGroup": _read_sync,
+    "LeaveGroup": _read_leave,
+    "ConsumerGroupHeartbeat": _read_heartbeat,
+    "EndTxn": _read_end_transaction,
+    "ApiVersions": _read_api_versions,
+}

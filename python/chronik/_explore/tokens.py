@@ -1,0 +1,114 @@
+"""Points and faults, and their text form: ``evict@Fetch:orders/0#3+slow@JoinGroup:billing#2``."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple, TypeAlias
+from urllib.parse import quote, unquote
+
+from .._common.suggestions import did_you_mean
+from ..errors import InvalidTypeError, InvalidValueError
+from . import limits
+from .catalogue import KINDS, PARTITION_APIS
+
+Name: TypeAlias = str | int
+"""A name, or for one that differs between runs its position in the order of first use, written ``$1``."""
+
+_NAME: Final = r"\$[1-9]\d{0,8}|(?:[\w.~-]|%[0-9A-Fa-f]{2})*"
+_FAULT: Final = re.compile(
+    rf"(?P<kind>\w+)@(?P<api>\w+):(?P<name>{_NAME})(?:/(?P<partition>\d{{1,9}}))?"
+    rf"(?:\[(?P<client>{_NAME})\])?#(?P<number>[1-9]\d{{0,17}})",
+    re.ASCII,
+)
+_SHOWN_CHARACTERS_MAX: Final = 200
+
+
+class Point(NamedTuple):
+    """A moment in a test's progress.
+
+    Attributes:
+        api: The API of the request.
+        name: The topic, the group or the transactional ID.
+        partition: The partition, if ``name`` is a topic.
+        client: The only client ID that counts, or None for all.
+        number: Counts from 1: records for Produce and Fetch, and requests otherwise.
+    """
+
+    api: str
+    name: Name
+    partition: int | None
+    client: Name | None
+    number: int
+
+    def __str__(self) -> str:
+        partition = "" if self.partition is None else f"/{self.partition}"
+        client = "" if self.client is None else f"[{_format_name(self.client)}]"
+        return f"{self.api}:{_format_name(self.name)}{partition}{client}#{self.number}"
+
+
+class Fault(NamedTuple):
+    """A kind of ``catalogue.KINDS`` at a point."""
+
+    kind: str
+    point: Point
+
+    def __str__(self) -> str:
+        return f"{self.kind}@{self.point}"
+
+
+Schedule: TypeAlias = tuple[Fault, ...]
+
+
+def format_token(schedule: Schedule) -> str:
+    """Returns the token of a schedule."""
+    return "+".join(map(str, schedule))
+
+
+def parse_token(origin: str, token: object) -> Schedule:
+    """Returns the schedule of a token. ``origin`` is the option as the user wrote it, for error messages."""
+    if not isinstance(token, str):
+        raise InvalidTypeError(f"{origin}: the token must be a str, not {type(token).__name__}")
+    parts = token.strip().split("+", limits.FAULTS_PER_TOKEN_MAX)
+    if len(parts) > limits.FAULTS_PER_TOKEN_MAX:
+        raise InvalidValueError(f"{origin}: the token has more than {limits.FAULTS_PER_TOKEN_MAX} faults; remove some")
+    schedule = tuple(_parse_fault(origin, part) for part in parts)
+    if len(set(schedule)) < len(schedule):
+        raise InvalidValueError(f"{origin}: the token has the same fault twice; remove one, or change its number")
+    return schedule
+
+
+def check_kind(origin: str, kind: str) -> None:
+    """Raises InvalidValueError unless ``kind`` is in the catalogue."""
+    if kind not in KINDS:
+        remedy = did_you_mean(kind, KINDS) or f"; expected one of {', '.join(KINDS)}"
+        raise InvalidValueError(f"{origin}: unknown fault {kind[:_SHOWN_CHARACTERS_MAX]!r}{remedy}")
+
+
+def _parse_fault(origin: str, text: str) -> Fault:
+    shown = repr(text[:_SHOWN_CHARACTERS_MAX])
+    match = _FAULT.fullmatch(text)
+    if match is None:
+        raise InvalidValueError(
+            f"{origin}: {shown} is not a fault; expected KIND@API:SUBJECT#NUMBER, such as 'evict@Fetch:orders/0#3', "
+            "in single quotes on a command line"
+        )
+    kind, api = match["kind"], match["api"]
+    check_kind(origin, kind)
+    if api not in KINDS[kind].apis:
+        raise InvalidValueError(
+            f"{origin}: {kind} cannot fall at the API in {shown}; expected one of {', '.join(KINDS[kind].apis)}"
+        )
+    if (match["partition"] is not None) != (api in PARTITION_APIS):
+        subject = "TOPIC/PARTITION" if api in PARTITION_APIS else "a name without a partition"
+        raise InvalidValueError(f"{origin}: {shown} has the wrong subject for {api}; expected {subject}")
+    partition = None if match["partition"] is None else int(match["partition"])
+    client = None if match["client"] is None else _parse_name(match["client"])
+    return Fault(kind, Point(api, _parse_name(match["name"]), partition, client, int(match["number"])))
+
+
+def _format_name(name: Name) -> str:
+    return f"${name}" if isinstance(name, int) else quote(name, safe="")
+
+
+def _parse_name(text: str) -> Name:
+    return int(text[1:]) if text.startswith("$") else unquote(text)

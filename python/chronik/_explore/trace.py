@@ -1,0 +1,181 @@
+"""What a run recorded, and how it ended. All of it can be pickled, because a run may be another process."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Final, Literal, NamedTuple, TypeAlias
+
+from .catalogue import PARTITION_APIS, Trait
+from .tokens import Fault, Name, Schedule
+
+Partition: TypeAlias = tuple[str, int]
+Namespace: TypeAlias = Literal["topic", "group", "producer", "client"]
+
+_PRODUCER_APIS: Final = ("InitProducerId", "EndTxn")
+# Part of a UUID, a random suffix, a process ID or a timestamp. Such a name may be the same in two recordings, if it was
+# chosen when a module was imported, and still differ in a replay.
+_GENERATED: Final = re.compile(r"\d{4}|(?=[a-f]{0,5}\d)[0-9a-f]{6}")
+
+
+def namespace_of(api: str) -> Namespace:
+    """Returns what the subjects of an API name."""
+    return "topic" if api in PARTITION_APIS else "producer" if api in _PRODUCER_APIS else "group"
+
+
+@dataclass
+class Step:
+    """What one request did to one subject.
+
+    Attributes:
+        request: Identifies the request. A request for several partitions has a step for each.
+        api: The API of the request.
+        name: The topic, the group or the transactional ID. A producer without one is named by its client ID.
+        partition: The partition, if ``name`` is a topic.
+        client: The client ID.
+        library: The client's library and version, or ``""``.
+        group: The group of the client, or ``""``.
+        traits: What faults can use.
+        points: How many points the step has: its records for Produce and Fetch, and otherwise 1 or 0.
+        offsets: From the first to the last record that was stored or delivered.
+        repeated: The part of ``offsets`` that the same group or client had already received.
+        commits: The offsets that a commit requested.
+        aborts: Whether an EndTxn request aborts.
+        error: The error in the response.
+        is_served: Whether the broker has produced a response.
+        is_lost: Whether a fault dropped that response.
+    """
+
+    request: int
+    api: str
+    name: str
+    partition: int | None
+    client: str
+    library: str = ""
+    group: str = ""
+    traits: Trait = Trait.NONE
+    points: int = 0
+    offsets: range = range(0)
+    repeated: range = range(0)
+    commits: Mapping[Partition, int] = field(default_factory=dict)
+    aborts: bool = False
+    error: str | None = None
+    is_served: bool = False
+    is_lost: bool = False
+
+
+class Fired(NamedTuple):
+    """A fault that has happened.
+
+    Attributes:
+        fault: The fault.
+        step: The step at which it fell.
+        steps_before: The number of steps before that one.
+        offset: For Fetch, the offset of the record at the point.
+    """
+
+    fault: Fault
+    step: Step
+    steps_before: int
+    offset: int | None
+
+
+@dataclass
+class Trace:
+    """The progress of a run's clients, in the order in which the brokers saw it.
+
+    Attributes:
+        steps: The steps, up to a limit.
+        fired: The faults that have happened.
+        names: The names that the clients have used, each with its position in the order of first use.
+        positions: The offset from which each partition was last fetched.
+        has_requests: Whether any client has connected.
+        has_applications: Whether any request came from an application that can be killed.
+        has_share_groups: Whether a client has used a share group, which has no points.
+    """
+
+    steps: list[Step] = field(default_factory=list)
+    fired: list[Fired] = field(default_factory=list)
+    names: dict[Namespace, dict[str, int]] = field(default_factory=dict)
+    positions: dict[Partition, int] = field(default_factory=dict)
+    has_requests: bool = False
+    has_applications: bool = False
+    has_share_groups: bool = False
+
+    def note_names(self, namespace: Namespace, names: Iterable[str]) -> None:
+        """Records the names in one request. They are sorted, because clients list them in any order."""
+        known = self.names.setdefault(namespace, {})
+        for name in sorted(names):
+            known.setdefault(name, len(known) + 1)
+
+    def is_named(self, namespace: Namespace, actual: str, name: Name) -> bool:
+        """Whether a name of this run is the one that a point refers to."""
+        return name in (actual, self.names.get(namespace, {}).get(actual))
+
+    def unreached(self, schedule: Schedule) -> list[Fault]:
+        """Returns the faults of a schedule that have not happened."""
+        fired = {fired.fault for fired in self.fired}
+        return [fault for fault in schedule if fault not in fired]
+
+    def steps_since_fault(self) -> list[Step]:
+        """Returns the step of the first fault, and all later ones."""
+        return self.steps[self.fired[0].steps_before :] if self.fired else []
+
+
+class StableNames:
+    """Translates the names of any run into names that mean the same in every run."""
+
+    def __init__(self, first: Trace, second: Trace) -> None:
+        """Keeps the names that two recordings share."""
+        self._stable = {
+            (namespace, name)
+            for namespace, names in first.names.items()
+            for name in names
+            if name in second.names.get(namespace, {}) and not _GENERATED.search(name)
+        }
+
+    def of(self, trace: Trace, namespace: Namespace, name: str) -> Name:
+        """Returns the name itself if it is stable, and otherwise its position in ``trace``."""
+        return name if (namespace, name) in self._stable else trace.names.get(namespace, {}).get(name, name)
+
+
+class Failure(NamedTuple):
+    """Why a run failed.
+
+    Attributes:
+        kind: ``check`` is a failed assertion or an exit status, and ``error`` any other exception.
+        signature: The exception's type and line, or the exit status. Failures with the same signature are the same.
+        summary: One line for the report.
+        operands: The two sides of the comparison that failed: numbers, or the items of collections as text.
+    """
+
+    kind: Literal["check", "timeout", "error", "hang"]
+    signature: str
+    summary: str
+    operands: tuple[float, float] | tuple[list[str], list[str]] | None = None
+
+
+@dataclass
+class Outcome:
+    """The result of one run.
+
+    Attributes:
+        trace: What the clients did.
+        seconds: How long the run took.
+        failure: None if the run passed.
+        topics: The partition and a digest of each committed record, for the topics that clients wrote to.
+        crashes: One line for each thread that an exception ended.
+        application_errors: One line for each application that exited with an error.
+        obstacle: Why the test cannot be explored, such as a fault that it injects itself.
+        details: Whatever the caller needs to show the run.
+    """
+
+    trace: Trace
+    seconds: float
+    failure: Failure | None = None
+    topics: dict[str, list[tuple[int, bytes]]] = field(default_factory=dict)
+    crashes: list[str] = field(default_factory=list)
+    application_errors: list[str] = field(default_factory=list)
+    obstacle: str | None = None
+    details: object = None

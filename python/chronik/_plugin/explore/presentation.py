@@ -1,0 +1,169 @@
+"""Turns the result of a search into pytest's reports. A test has one entry, however often it has run."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import os
+import shlex
+import shutil
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from ..._explore import report
+from ..._explore.search import Finding, Result
+from ..._explore.tokens import format_token
+from ..._explore.trace import Outcome
+from .. import timelines
+from .child import Details, path_of
+
+Section = tuple[str, str]
+
+
+class Presentation:
+    """The reports and warnings of one explored test."""
+
+    def __init__(self, item: pytest.Item, result: Result) -> None:
+        """The search has at least recorded the test."""
+        self._item, self._result = item, result
+        self.wording = wording_for(item)
+
+    def reports(self) -> list[pytest.TestReport]:
+        """Returns the reports of the first run. With findings, its call has failed."""
+        recording = self._result.recording
+        assert recording is not None
+        reports = self._load_reports(recording, "")
+        if recording.failure is not None and not any(each.failed or hasattr(each, "wasxfail") for each in reports):
+            # The run hung, or its process died.
+            text, sections = self._describe_run(recording, "")
+            reports = [
+                self._new_report("setup"),
+                self._new_report("call", text, sections),
+                self._new_report("teardown"),
+            ]
+        elif self._result.findings:
+            reports = [self._failed_call(each) if each.when == "call" else each for each in reports]
+        return reports
+
+    def warnings(self) -> list[str]:
+        """Returns a warning for each failure that is not a finding, with its timeline."""
+        texts = []
+        for number, finding in enumerate(self._result.unconfirmed, start=1):
+            links = [
+                f"; timeline: {path.as_uri()}" for path in self._keep_timelines(finding.outcome, f"-warning-{number}")
+            ]
+            texts.append(report.describe_unconfirmed(finding, self._result, self.wording) + "".join(links))
+        return texts
+
+    def _failed_call(self, passed: pytest.TestReport) -> pytest.TestReport:
+        """Explains every finding. Only the first has its full details, and a replay shows those of the others."""
+        findings, blocks = self._result.findings, []
+        for number, finding in enumerate(findings, start=1):
+            lines = report.describe_finding(finding, self._result, title_of(self._item), self.wording)
+            paths = self._keep_timelines(finding.outcome, f"-finding-{number}")
+            blocks.append("\n".join([*lines, *(f"  Timeline: {path.as_uri()}" for path in paths)]))
+        text, sections = self._describe_run(findings[0].outcome, "-finding-1")
+        token = format_token(findings[0].schedule)
+        whole = "\n\n".join([*blocks, f"Under {token}:\n{text}"])
+        failed = self._new_report("call", _Explanation(whole, f"{findings[0].diagnosis.kind} under {token}"), sections)
+        failed.duration = passed.duration
+        failed.user_properties = [*passed.user_properties, *(_property(finding) for finding in findings)]
+        return failed
+
+    def _describe_run(self, outcome: Outcome, suffix: str) -> tuple[str, list[Section]]:
+        """Returns the traceback of a failed run, or else its summary, and its sections."""
+        assert outcome.failure is not None
+        details = details_of(outcome)
+        sections = list(details.sections)
+        if not suffix:
+            sections += [("chronik timeline", path.as_uri()) for path in self._keep_timelines(outcome, suffix)]
+        for failed in (each for each in self._load_reports(outcome, suffix) if each.failed):
+            return failed.longreprtext, sections + [
+                entry for entry in failed.sections if entry[0] != "chronik timeline"
+            ]
+        return outcome.failure.summary, sections
+
+    def _load_reports(self, outcome: Outcome, suffix: str) -> list[pytest.TestReport]:
+        config, details = self._item.config, details_of(outcome)
+        text = json.dumps(details.reports)
+        for kept in self._keep_files(details, suffix):
+            original = details.directory / kept.name.replace(f"{suffix}{kept.suffix}", kept.suffix)
+            for old, new in ((original.as_uri(), kept.as_uri()), (str(original), str(kept))):
+                text = text.replace(json.dumps(old)[1:-1], json.dumps(new)[1:-1])
+        reports = [config.hook.pytest_report_from_serializable(config=config, data=data) for data in json.loads(text)]
+        for each in reports:
+            # JSON has turned these tuples into lists.
+            each.location, each.sections = tuple(each.location), list(map(tuple, each.sections))
+            each.user_properties = list(map(tuple, each.user_properties))
+            each.longrepr = tuple(each.longrepr) if isinstance(each.longrepr, list) else each.longrepr
+        return reports
+
+    def _keep_timelines(self, outcome: Outcome, suffix: str) -> list[Path]:
+        return [path for path in self._keep_files(details_of(outcome), suffix) if path.suffix == ".html"]
+
+    def _keep_files(self, details: Details, suffix: str) -> list[Path]:
+        """Copies the timelines and snapshots of a run to where those of other tests are, and returns the copies."""
+        kept = []
+        for path in sorted([*details.directory.glob("*.html"), *details.directory.glob("*.chronik")]):
+            directory = timelines.directory_of(self._item.config)
+            try:
+                directory.mkdir(parents=True, exist_ok=True)
+                kept.append(Path(shutil.copy(path, directory / f"{path.stem}{suffix}{path.suffix}")))
+            except OSError:
+                kept.append(path)
+        return kept
+
+    def _new_report(self, when: Any, text: Any = None, sections: Sequence[Section] = ()) -> pytest.TestReport:
+        item = self._item
+        keywords = dict.fromkeys(item.keywords, 1)
+        outcome: Any = "passed" if text is None else "failed"
+        return pytest.TestReport(item.nodeid, item.location, keywords, outcome, text, when, list(sections))  # type: ignore[arg-type]
+
+
+class _Explanation:
+    """The text of a failure, in the form in which pytest and its JUnit report look for a message of one line."""
+
+    def __init__(self, text: str, message: str) -> None:
+        self._text = text
+        self.reprcrash = argparse.Namespace(message=message)
+
+    def toterminal(self, writer: Any) -> None:
+        for line in self._text.splitlines():
+            writer.line(line, red=line.startswith(("FAILED ", "E  ")), bold=line.startswith("FAILED "))
+
+    def __str__(self) -> str:
+        return self._text
+
+
+def details_of(outcome: Outcome) -> Details:
+    """Returns what ``child`` has added to an outcome."""
+    assert isinstance(outcome.details, Details)
+    return outcome.details
+
+
+def wording_for(item: pytest.Item) -> report.Wording:
+    """Returns the commands and options that a report offers for a test."""
+    quote = subprocess.list2cmdline if os.name == "nt" else shlex.join
+    return report.Wording(
+        replay=lambda token: quote(["pytest", title_of(item), "--chronik-replay", token]),
+        without=lambda kinds: f"@pytest.mark.chronik_explore(without={json.dumps(list(kinds))})",
+        duplicates="@pytest.mark.chronik_explore(duplicates=True)",
+    )
+
+
+def title_of(item: pytest.Item) -> str:
+    """Returns the test's ID as the command line in the current directory needs it."""
+    path = path_of(item)
+    # On Windows, a path on another drive has no relative form.
+    with contextlib.suppress(ValueError):
+        path = os.path.relpath(path, item.config.invocation_params.dir)
+    return f"{path}::{item.nodeid.partition('::')[2]}"
+
+
+def _property(finding: Finding) -> tuple[str, str]:
+    return "chronik_faults", format_token(finding.schedule)

@@ -1,0 +1,101 @@
+"""Runs a test under a schedule, from the setup of its fixtures to the end of its body."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from typing import TYPE_CHECKING
+
+import pytest
+
+from ..._cluster.base import runtime_of
+from ..._common import hooks
+from ..._explore import report
+from ..._explore.conductor import Conductor
+from ..._explore.tokens import Schedule, parse_token
+from ...cluster import Cluster
+from ...errors import ChronikError
+from ..marker import combine_markers
+
+if TYPE_CHECKING:
+    import pluggy
+
+
+def schedule_of_marker(item: pytest.Item) -> Schedule | None:
+    """Returns the schedule of the marker's ``faults=``. Raises ``pytest.UsageError`` if the token is malformed."""
+    if item.get_closest_marker("chronik") is None or (token := combine_markers(item).options.get("faults")) is None:
+        return None
+    try:
+        return parse_token("@pytest.mark.chronik(faults=...)", token)
+    except ChronikError as error:
+        raise pytest.UsageError(f"{item.nodeid}: {error}") from None
+
+
+class ReplayPlugin:
+    """Injects the faults of ``--chronik-replay``, of the marker, or of a run of an exploration.
+
+    Attributes:
+        run: The conductor of the only test of this process, if the process is a run of an exploration.
+    """
+
+    def __init__(self, schedule: Schedule | None, is_left_behind: Callable[[Cluster], bool]) -> None:
+        """``schedule`` is that of ``--chronik-replay``, and takes precedence over markers."""
+        self.run: Conductor | None = None
+        self._schedule, self._is_left_behind = schedule, is_left_behind
+        self._conductor: Conductor | None = None
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_collection_finish(self, session: pytest.Session) -> None:
+        """Rejects malformed tokens before any test runs."""
+        for item in session.items:
+            schedule_of_marker(item)
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item) -> Generator[None]:
+        """Ends the faults also if the test is interrupted."""
+        yield
+        self._end()
+
+    @pytest.hookimpl(tryfirst=True)
+    def pytest_runtest_setup(self, item: pytest.Item) -> None:
+        """Applies the schedule to the clusters that are running, and to those that the test will start."""
+        schedule = self._schedule or schedule_of_marker(item)
+        self._conductor = conductor = self.run if schedule is None else Conductor(schedule)
+        if conductor is None:
+            return
+        for cluster in list(hooks.started):
+            runtime = runtime_of(cluster)
+            is_local = runtime.is_in_own_process and not runtime.is_shared
+            if cluster.is_running and is_local and not self._is_left_behind(cluster):
+                conductor.attach(cluster)
+        hooks.on_start.append(conductor.attach)
+
+    @pytest.hookimpl(trylast=True)
+    def pytest_runtest_call(self) -> None:
+        """Fails a test that has passed without one of its faults. It runs only if the test raised nothing."""
+        if self._conductor is not None and self._conductor is not self.run:
+            self._conductor.close()
+            if error := report.describe_unreached(self._conductor.trace, self._conductor.schedule):
+                pytest.fail(error, pytrace=False)
+
+    @pytest.hookimpl(hookwrapper=True, tryfirst=True)
+    def pytest_runtest_makereport(
+        self, call: pytest.CallInfo[None]
+    ) -> Generator[None, pluggy.Result[pytest.TestReport]]:
+        """Ends the faults after the test's body, and describes them if it has failed."""
+        conductor = self._conductor
+        is_over = call.when == "call" or call.excinfo is not None
+        if is_over:
+            self._end()
+        outcome = yield
+        if not is_over or conductor is None or conductor is self.run or outcome.excinfo is not None:
+            return
+        if (result := outcome.get_result()).failed:
+            unreached = report.describe_unreached(conductor.trace, conductor.schedule)
+            lines = [*report.describe_faults(conductor.trace), *([unreached] if unreached else [])]
+            result.sections.insert(0, ("chronik faults", "\n".join(lines)))
+
+    def _end(self) -> None:
+        conductor, self._conductor = self._conductor, None
+        if conductor is not None:
+            hooks.on_start.remove(conductor.attach)
+            conductor.close()
