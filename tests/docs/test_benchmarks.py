@@ -12,7 +12,7 @@ from tests.support.disks import NO_DISK_FAULTS, can_delay_disks
 from tests.support.paths import ROOT
 from tests.support.servers import SERVER
 from tests.tools.bench.headlines import BACKLOG_CHART, CHART, README, derived_files
-from tests.tools.bench.measurements import TABLES
+from tests.tools.bench.measurements import TABLES, explore
 from tests.tools.bench.page import PAGE, Table, read_tables, replace_table
 from tests.tools.bench.tables import CHRONIK, KAFKA, Sample, exceeded_limits, format_figure, ratios, summarize
 
@@ -85,6 +85,23 @@ def test_a_limit_applies_to_the_median():
     assert list(exceeded_limits(samples)) == ["slow (chronik) exceeds 2 MB"]
     samples = [Sample(row, CHRONIK, value, "MB", minimum=2) for row, values in rounds.items() for value in values]
     assert list(exceeded_limits(samples)) == ["fast (chronik) is below 2 MB"]
+
+
+def test_explored_applications_count_misses_false_findings_and_different_replays():
+    def found(seconds):
+        return explore.Finding("test", "token", 3, seconds)
+
+    results = [
+        explore.Result("stable", found(2.0), 0, ["KeyError at line 1"] * 2),
+        explore.Result("varying", found(30.0), 2, ["KeyError at line 1", "KeyError at line 2", None, None]),
+        explore.Result("missed", None, 0, []),
+    ]
+    samples = list(explore.summarize_results(results))
+    cells = summarize(samples)
+    assert list(cells[explore.ALL].values()) == ["2 of 3", "2", "50 %", "16.0 s (2.0 to 30.0)", "3"]
+    assert list(cells["`varying`"].values()) == ["1", "2", "1 of 4", "30 s", "3"]
+    assert list(cells["`missed`"].values()) == ["0", "0"]
+    assert len(list(exceeded_limits(samples))) == 4
 
 
 @pytest.mark.extended(reason="runs benchmarks on server processes, and needs openssl and prlimit")

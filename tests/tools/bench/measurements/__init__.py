@@ -10,6 +10,7 @@ from ..run import Run
 from ..tables import Samples
 from . import (
     distance,
+    explore,
     fetches,
     growth,
     hot_partition,
@@ -36,6 +37,7 @@ class Measurement(NamedTuple):
 TABLES = {
     "startup": Measurement(startup.measure),
     "python": Measurement(python_api.measure),
+    "explore": Measurement(explore.measure, rounds=1),
     "producers": Measurement(producers.compare_with_kafka, rounds=3),
     "builds": Measurement(producers.compare_builds),
     "tls": Measurement(tls.measure),

@@ -1,0 +1,39 @@
+"""What the applications' tests share: their two versions, and running an application next to the test."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+
+import pytest
+
+TIMEOUT = 10
+
+both_versions = pytest.mark.parametrize("fixed", [False, True], ids=["buggy", "fixed"])
+
+
+@contextlib.contextmanager
+def running(application: Callable[..., None], *arguments: object) -> Iterator[None]:
+    """Runs `application(stop, *arguments)` on a thread, and sets the event `stop` at the end of the block."""
+    stop = threading.Event()
+    thread = threading.Thread(target=application, args=(stop, *arguments), daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join(TIMEOUT)
+
+
+@contextlib.asynccontextmanager
+async def running_task(application: Callable[..., Awaitable[None]], *arguments: object) -> AsyncIterator[None]:
+    """As `running`, but with a task. An exception of the task is raised at the end of the block."""
+    stop = asyncio.Event()
+    task = asyncio.ensure_future(application(stop, *arguments))
+    try:
+        yield
+    finally:
+        stop.set()
+        await asyncio.wait_for(task, TIMEOUT)
