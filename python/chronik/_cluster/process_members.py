@@ -30,6 +30,10 @@ class ProcessMembers:
         self._owns = functools.lru_cache(_CONNECTIONS_CACHED_MAX)(lambda _connection, port: owns_port(port))
         self._thread = None if engine is None else HolderThread(engine, (), _JOINING_APIS, self._on_response)
 
+    def all(self) -> list[tuple[str, str]]:
+        """Returns the group and the member ID of each member."""
+        return list(self._members)
+
     def evict(self) -> None:
         """Evicts the members that are still in their groups, and forgets all."""
         while self._members and self._engine is not None:

@@ -77,6 +77,10 @@ class Supervisor:
         """Returns the end of the output of all starts."""
         return bytes(self._output).decode(errors="replace")
 
+    def members(self) -> list[tuple[str, str]]:
+        """Returns the group and the member ID of each member that the running process has had."""
+        return self._members.all()
+
     def owns_port(self, port: int) -> bool:
         """Whether the process or one of its descendants has a TCP connection from this port."""
         with self._lock, contextlib.suppress(OSError):

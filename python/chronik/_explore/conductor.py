@@ -95,15 +95,13 @@ class _ConductedCluster:
         self._senders: dict[tuple[int, int], tuple[str, int | None]] = {}
         self._movable: dict[str | None, bool] = {}
         self._topics_at_stop: contents.Contents = {}
-        members = groups_with_members(cluster) if cluster.stats()["connections_open"] else []
-        groups = Groups(
-            Member(group.name, member.member_id, member.client_id, member.partitions)
-            for group in members
-            for member in group.members
-        )
-        self._injector = Injector(progress, groups, self._can_move)
+        has_clients = cluster.stats()["connections_open"] > 0
+        self._injector = Injector(progress, Groups(self._current_members() if has_clients else []), self._can_move)
         self._thread = HolderThread(self._engine, HELD_BEFORE, HELD_AFTER, self._on_request, self._on_idle)
         self._runtime.before_stop.append(self._before_stop)
+        if has_clients:
+            # A fetch that is already waiting for records is not held, and would deliver them uncounted.
+            clock.sleep(limits.EARLIER_FETCH_SECONDS)
 
     def close(self) -> None:
         self._thread.close()
@@ -117,6 +115,19 @@ class _ConductedCluster:
     def read_topics(self) -> contents.Contents:
         is_running = self._runtime.engine is self._engine
         return contents.read(self._runtime, self._progress.trace) if is_running else self._topics_at_stop
+
+    def _current_members(self) -> list[Member]:
+        applications = {
+            member: index
+            for index, running in enumerate(self._runtime.applications)
+            for member in running.members()
+            if running.restart
+        }
+        return [
+            Member(group.name, id, client, partitions, applications.get((group.name, id)))
+            for group in groups_with_members(self.cluster)
+            for id, client, _, _, partitions in group.members
+        ]
 
     def _before_stop(self) -> None:
         """Reads the topics while that is possible. A test may stop its cluster before it ends."""

@@ -35,27 +35,22 @@ def _stops_after_offset_fetch(steps: Sequence[Step]) -> bool:
 
 
 def _reuses_sequence_after_abort(steps: Sequence[Step]) -> bool:
-    """Whether a batch after an abort was taken for the retry of one before it, whose result the client never got."""
-    unknown: set[tuple[str, int | None]] = set()
-    aborted: set[tuple[str, int | None]] = set()
-    ends: dict[tuple[str, int | None], int] = {}
+    """Whether a batch has the sequence number of one that was stored before an abort, without an acknowledgement."""
+    unacknowledged: set[tuple[str, int | None, bytes]] = set()
+    aborted: set[tuple[str, int | None, bytes]] = set()
     for step in steps:
-        key = (step.name, step.partition)
+        batch = (step.name, step.partition, step.sequence)
         if step.api == "EndTxn" and step.aborts:
-            aborted |= unknown
+            aborted |= unacknowledged
+        elif step.api == "Produce" and batch in aborted:
+            return True
         elif step.api == "Produce" and (step.is_lost or step.error == "REQUEST_TIMED_OUT"):
-            unknown.add(key)
-        elif step.api == "Produce" and step.offsets:
-            # The abort marker takes an offset, so a new batch would begin at least two after the known end.
-            if key in aborted and step.offsets.start <= ends.get(key, 0):
-                return True
-            unknown.discard(key)
-            aborted.discard(key)
-            ends[key] = step.offsets.stop
+            unacknowledged.add(batch)
     return False
 
 
 def _stops_after_last_commit(steps: Sequence[Step]) -> bool:
+    """Whether a failed commit was neither retried nor followed by the member's leaving."""
     last = next((step for step in reversed(steps) if step.group and step.api != "Fetch"), None)
     return last is not None and last.api == "OffsetCommit" and (last.is_lost or last.error == "NOT_COORDINATOR")
 

@@ -99,7 +99,9 @@ class Baseline:
             expected = min(first[key][1], second[key][1])
             label, committed = run.get(key, (first[key][0], 0))
             if committed < expected:
-                return f"{label} committed {committed:,} offsets; without the fault it commits {expected:,}"
+                return (
+                    f"{label} committed {format_count(committed, 'offset')}; without the fault it commits {expected:,}"
+                )
         return None
 
     def has_commits(self) -> bool:

@@ -14,14 +14,13 @@ _NO_LONGER_MEMBER: Final = ("UNKNOWN_MEMBER_ID", "FENCED_MEMBER_EPOCH", "FENCED_
 
 @dataclass
 class Member:
-    """A member that has received an assignment. The last two fields are None until it has sent a request."""
+    """A member that has received an assignment, with the index of the application that it runs in."""
 
     group: str
     id: str
     client: str
     partitions: frozenset[Partition] = frozenset()
     application: int | None = None
-    connection: tuple[int, int] | None = None
 
 
 class Groups:
@@ -36,15 +35,10 @@ class Groups:
         for key in [(message.subject, id) for id in message.members]:
             if message.leaves or message.errors.get(None) in _NO_LONGER_MEMBER:
                 self._members.pop(key, None)
-                continue
-            if message.assignment is not None:
+            elif message.assignment is not None:
                 for other in self.members_of(message.subject):
                     other.partitions -= message.assignment
-                self._members.setdefault(key, Member(*key, message.client)).partitions = message.assignment
-            # A transactional commit names the member, but comes from its producer.
-            if key in self._members and message.api != "TxnOffsetCommit":
-                self._members[key].application = message.application
-                self._members[key].connection = message.connection
+                self._members[key] = Member(*key, message.client, message.assignment, message.application)
 
     def remove(self, member: Member) -> None:
         """Forgets a member."""
@@ -60,13 +54,9 @@ class Groups:
 
     def reader_of(self, message: Message, partition: Partition) -> Member | None:
         """Returns the member that sent a Fetch request for a partition."""
-        candidates = [
-            member
-            for member in self._members.values()
-            if partition in member.partitions and member.client == message.client
-        ]
-        in_same_process = [member for member in candidates if member.application == message.application]
-        return next(iter(in_same_process or [member for member in candidates if member.connection is None]), None)
+        sender = (message.client, message.application)
+        readers = (member for member in self._members.values() if partition in member.partitions)
+        return next((member for member in readers if (member.client, member.application) == sender), None)
 
     def sender_of(self, message: Message) -> Member | None:
         """Returns the member that a request to a group coordinator is for."""

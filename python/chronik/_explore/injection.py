@@ -42,7 +42,7 @@ class _Pause:
         group: With ``awaited``, the group whose assignments end it.
         awaited: The partitions that have not been assigned again.
         application: The application whose next Produce or Fetch ends it.
-        late_connection: The connection whose member may rejoin only afterwards.
+        survivors: If there are any, the only members of ``group`` that may join before it ends.
         releases: The requests that continue when it ends.
     """
 
@@ -53,7 +53,7 @@ class _Pause:
     group: str | None = None
     awaited: frozenset[Partition] = frozenset()
     application: int | None = None
-    late_connection: tuple[int, int] | None = None
+    survivors: frozenset[str] = frozenset()
     releases: list[Release] = field(default_factory=list)
 
 
@@ -125,8 +125,7 @@ class Injector:
         member = None if message.api in PARTITION_APIS else self._groups.sender_of(message)
         release, served = Release(message.id), _Served(list(self._steps_at_arrival(message, member)))
         result: list[Action] = []
-        pause = next((pause for pause in self._pauses if pause.late_connection == message.connection), None)
-        pause = pause if message.joins else None
+        pause = next((pause for pause in self._pauses if _delays_join(pause, message)), None)
         for step in served.steps:
             if step.api == "ListOffsets":
                 result += self._append_markers_early(step)
@@ -154,13 +153,14 @@ class Injector:
 
     def _steps_at_arrival(self, message: Message, member: Member | None) -> Iterator[Step]:
         if message.api in PARTITION_APIS:
-            for (topic, number), records in message.partitions.items():
-                yield dataclasses.replace(self._step(message, topic, number, None), points=len(records))
+            for partition, records in message.partitions.items():
+                step = self._step(message, *partition, None)
+                yield dataclasses.replace(step, points=len(records), sequence=message.sequences.get(partition, b""))
         elif message.api in COMMITS:
             # Clients commit on a timer, so only the commits that change an offset are the same in every run.
-            if any(self._committed.get((message.subject, key)) != offset for key, offset in message.offsets.items()):
-                step = self._step(message, message.subject, None, member)
-                yield dataclasses.replace(step, points=1, commits=message.offsets)
+            changes = any(self._committed.get((message.subject, key)) != at for key, at in message.offsets.items())
+            step = self._step(message, message.subject, None, member)
+            yield dataclasses.replace(step, points=int(changes), commits=message.offsets)
         elif message.api != "ConsumerGroupHeartbeat" or message.joins:
             step = self._step(message, message.subject or message.client, None, member)
             yield dataclasses.replace(step, points=1, aborts=message.aborts)
@@ -178,7 +178,7 @@ class Injector:
 
     def _on_response(self, message: Message) -> list[Action]:
         served = self._in_flight.pop(message.id, _Served([]))
-        if not served.steps and None in message.errors:
+        if not served.steps and (None in message.errors or message.leaves):
             served.steps = [self._step(message, message.subject, None, None)]
             self._progress.add(served.steps[0])
         for step in served.steps:
@@ -286,7 +286,7 @@ class Injector:
         partitions = frozenset(partition for other in members for partition in other.partitions)
         awaited = partitions if lost is None else lost
         # An evicted member that rejoined in time would get its partitions back, and they would never move.
-        is_late = lost is not None and len(members) > 1
+        survivors = frozenset(other.id for other in members if lost is not None and other is not member)
         if awaited:
             pause = _Pause(
                 self._now + limits.REJOIN_SECONDS_MAX,
@@ -294,7 +294,7 @@ class Injector:
                 clients=frozenset(other.client for other in members),
                 group=member.group,
                 awaited=awaited,
-                late_connection=member.connection if is_late else None,
+                survivors=survivors,
             )
             self._begin(pause)
 
@@ -316,6 +316,11 @@ class Injector:
 
     def _is_withheld(self, message: Message, partition: Partition) -> bool:
         return any(partition in pause.partitions and message.client in pause.clients for pause in self._pauses)
+
+
+def _delays_join(pause: _Pause, message: Message) -> bool:
+    is_survivor = not pause.survivors or not pause.survivors.isdisjoint(message.members)
+    return message.joins and message.subject == pause.group and not is_survivor
 
 
 def _partition_of(step: Step) -> Partition:

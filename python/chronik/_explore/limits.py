@@ -13,6 +13,8 @@ DELAY_SECONDS: Final = 2.0
 REJOIN_SECONDS_MAX: Final = 10.0
 # How long a fetch waits if all its records are withheld. Without a wait, the client would fetch in a busy loop.
 EMPTY_FETCH_SECONDS: Final = 0.1
+# Just above the default `fetch.max.wait.ms` of all clients.
+EARLIER_FETCH_SECONDS: Final = 0.6
 
 # The duration of the first run is unknown. Later runs hang after the base time plus a multiple of that duration.
 FIRST_RUN_SECONDS_MAX: Final = 300.0

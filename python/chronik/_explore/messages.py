@@ -27,6 +27,8 @@ HELD_BEFORE: Final = (
 )
 HELD_AFTER: Final = (*HELD_BEFORE, "Fetch", "Heartbeat", "LeaveGroup", "ApiVersions", "ShareGroupHeartbeat")
 
+# Fields of the header of a batch.
+_SEQUENCE: Final = slice(43, 57)
 _RECORD_COUNT: Final = slice(57, 61)
 # The first response to a JoinGroup request without a member ID. It is part of every join.
 _MEMBER_ID_REQUIRED: Final = 79
@@ -48,6 +50,7 @@ class Message:
         subject: The group or the transactional ID.
         members: The member IDs.
         partitions: The partitions, each with its records: their offsets, or before an append their indexes.
+        sequences: The producer ID, epoch and sequence number of each produced batch, as they are encoded.
         offsets: The offsets to commit, or to fetch from.
         errors: The errors, by partition. The key None stands for the whole request.
         assignment: The partitions that the response assigns to the member.
@@ -67,6 +70,7 @@ class Message:
     subject: str = ""
     members: Sequence[str] = ()
     partitions: dict[Partition, Sequence[int]] = field(default_factory=dict)
+    sequences: dict[Partition, bytes] = field(default_factory=dict)
     offsets: dict[Partition, int] = field(default_factory=dict)
     errors: dict[Partition | None, str] = field(default_factory=dict)
     assignment: frozenset[Partition] | None = None
@@ -109,7 +113,9 @@ def _topic_name(topic: FieldDict, held: _chronik.HeldRequest) -> str:
 def _read_produce(message: Message, request: FieldDict, response: FieldDict, held: _chronik.HeldRequest) -> None:
     message.traits = {0: Trait.NONE, -1: Trait.RESPONSE | Trait.ACKS_ALL}.get(request["acks"], Trait.RESPONSE)
     for partition, data in _partitions(request["topic_data"], "partition_data", "index", held):
-        message.partitions[partition] = range(int.from_bytes((data["records"] or b"")[_RECORD_COUNT], "big"))
+        batch = data["records"] or b""
+        message.partitions[partition] = range(int.from_bytes(batch[_RECORD_COUNT], "big"))
+        message.sequences[partition] = batch[_SEQUENCE]
     for partition, result in _partitions(response.get("responses"), "partition_responses", "index", held):
         _note_error(message, partition, result)
         count = 0 if result["error_code"] else len(message.partitions.get(partition, ()))

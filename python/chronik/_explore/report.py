@@ -123,7 +123,7 @@ def summarize(result: Result) -> str:
         "failed": "failed",
         "accepted": "failed only by accepted duplicates",
         "client defect": "failed by a known defect of the client",
-        "not reached": "did not reach their point",
+        "not reached": f"did not reach {'its' if counts['not reached'] == 1 else 'their'} point",
     }
     parts += [f"{counts[verdict]:,} {label}" for verdict, label in labels.items() if counts[verdict]]
     return ", ".join(parts) + (f"; not tried: {', '.join(result.not_tried)}" if result.not_tried else "")

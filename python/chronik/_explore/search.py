@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, Protocol, TypeAlias
 
+from .._cluster.summaries import format_count
 from . import candidates, diagnosis, limits
 from .catalogue import KINDS
 from .defects import Defect, find_defect
@@ -267,7 +268,8 @@ class Search:
         texts += [name for name in applicable if name not in tried]
         texts += ["share groups"] if trace.has_share_groups else []
         texts += ["pairs"] if self._settings.depth == 1 else []
-        return texts + ([f"{left_out:,} more schedules (limit of {self._settings.runs:,} runs)"] if left_out else [])
+        more = f"{format_count(left_out, 'more schedule')} (the limit is {self._settings.runs:,})"
+        return texts + ([more] if left_out else [])
 
 
 def _signature(outcome: Outcome) -> str | None:

@@ -40,6 +40,7 @@ class Step:
         points: How many points the step has: its records for Produce and Fetch, and otherwise 1 or 0.
         offsets: From the first to the last record that was stored or delivered.
         repeated: The part of ``offsets`` that the same group or client had already received.
+        sequence: The producer ID, epoch and sequence number of a produced batch, as they are encoded.
         commits: The offsets that a commit requested.
         aborts: Whether an EndTxn request aborts.
         error: The error in the response.
@@ -58,6 +59,7 @@ class Step:
     points: int = 0
     offsets: range = range(0)
     repeated: range = range(0)
+    sequence: bytes = b""
     commits: Mapping[Partition, int] = field(default_factory=dict)
     aborts: bool = False
     error: str | None = None

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from _pytest.reports import TestReport  # pytest 6 does not export it
 
 from ..._explore import report
 from ..._explore.search import Finding, Result
@@ -122,7 +123,7 @@ class Presentation:
         item = self._item
         keywords = dict.fromkeys(item.keywords, 1)
         outcome: Any = "passed" if text is None else "failed"
-        return pytest.TestReport(item.nodeid, item.location, keywords, outcome, text, when, list(sections))  # type: ignore[arg-type]
+        return TestReport(item.nodeid, item.location, keywords, outcome, text, when, list(sections))  # type: ignore[arg-type]
 
 
 class _Explanation:

@@ -1,0 +1,273 @@
+"""Each kind of fault, as real clients see it, and the known defects of clients."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+
+import aiokafka
+import confluent_kafka
+import pytest
+
+import chronik
+from chronik._common import clock
+from chronik._explore import limits, report
+from chronik._explore.conductor import Conductor
+from chronik._explore.defects import DEFECTS, find_defect
+from chronik._explore.groups import Groups
+from chronik._explore.tokens import parse_token
+from chronik.testing import Connection, encode_batch, wait_for
+from tests.support.applications import GROUP_CLIENTS, SECONDS, member, produce
+from tests.support.tiers import slow, with_slow
+
+FAST_HEARTBEATS = {"group.consumer.heartbeat.interval.ms": 100, "group.consumer.min.heartbeat.interval.ms": 100}
+pytestmark = pytest.mark.chronik(topics={"orders": 1, "wide": 2}, config=FAST_HEARTBEATS)
+CLIENTS = with_slow(GROUP_CLIENTS, ["kafka-python", "aiokafka"], "repeats the case with another client")
+
+
+@pytest.fixture
+def inject(chronik_cluster, monkeypatch):
+    """Returns a function that injects the faults of a token. No pause ends by its time limit unless a test says so."""
+    monkeypatch.setattr(limits, "REJOIN_SECONDS_MAX", 3600)
+    with contextlib.ExitStack() as stack:
+
+        def start(token):
+            conductor = Conductor(parse_token("test", token))
+            conductor.attach(chronik_cluster)
+            return stack.enter_context(contextlib.closing(conductor))
+
+        yield start
+
+
+def values(cluster, topic="orders"):
+    return [record.text for record in cluster.records(topic)]
+
+
+def connect(cluster, client_id="app"):
+    return Connection(cluster.leader("orders").bootstrap_servers, client_id=client_id)
+
+
+def fetch(connection, offset):
+    return [record.value for record in connection.fetch("orders", offset).records]
+
+
+def errors(conductor):
+    return [(step.api, step.error) for step in conductor.trace.steps_since_fault() if step.error]
+
+
+@pytest.mark.parametrize(
+    ("kind", "error", "stored"),
+    [
+        ("too_few_replicas", 19, ["a", "d"]),
+        ("timeout_after_append", 7, ["a", "b", "c", "d"]),
+        ("refuse", 10, ["a", "d"]),
+        ("move_leader", 6, ["a", "d"]),
+    ],
+)
+def test_a_fault_falls_at_the_request_that_has_its_record(chronik_cluster, inject, kind, error, stored):
+    inject(f"{kind}@Produce:orders/0#3")
+    codes = []
+    for batch in ([b"a"], [b"b", b"c"], [b"d"]):
+        with connect(chronik_cluster) as connection:
+            codes.append(connection.produce("orders", batch).error_code)
+    assert (codes, values(chronik_cluster)) == ([0, error, 0], stored)
+
+
+def test_a_lost_response_makes_a_producer_without_idempotence_write_twice(chronik_cluster, inject):
+    conductor = inject("lose_response@Produce:orders/0[app]#2")
+    produce("confluent-kafka", chronik_cluster.bootstrap_servers, "orders", [(None, b"other")], client_id="other")
+    produce("confluent-kafka", chronik_cluster.bootstrap_servers, "orders", [(None, b"a"), (None, b"b")], "app")
+    assert values(chronik_cluster) == ["other", "a", "b", "b"]
+    assert "rdkafka" in conductor.trace.fired[0].step.library
+
+
+def test_lag_ends_a_batch_at_its_record_and_stops_the_clock_of_waits(chronik_cluster, inject, monkeypatch):
+    monkeypatch.setattr(limits, "DELAY_SECONDS", 3600)
+    chronik_cluster.produce_many("orders", ["a", "b", "c"])
+    conductor = inject("lag@Fetch:orders/0#3")
+    with connect(chronik_cluster) as lagging, connect(chronik_cluster, "other") as other:
+        assert fetch(lagging, 0) == [b"a", b"b"]
+        paused_at = clock.wait_time()
+        assert fetch(lagging, 2) == []
+        assert b"c" in fetch(other, 2)
+        assert clock.wait_time() == paused_at
+        conductor.close()
+        assert b"c" in fetch(lagging, 2)
+        assert clock.wait_time() > paused_at
+
+
+def test_slow_holds_the_request_before_it_is_served(chronik_cluster, inject, monkeypatch):
+    monkeypatch.setattr(limits, "DELAY_SECONDS", 3600)
+    conductor = inject("slow@Produce:orders/0#1")
+    with connect(chronik_cluster) as connection:
+        pending = connection.start_produce("orders", encode_batch([b"a"]))
+        wait_for(lambda: conductor.trace.fired, SECONDS)
+        assert values(chronik_cluster) == []
+        conductor.close()
+        assert connection.finish_produce(pending).error_code == 0
+
+
+def test_a_marker_follows_the_input_before_a_client_looks_up_its_end(chronik_cluster, inject):
+    inject("marker@Fetch:orders/0#2")
+    with connect(chronik_cluster) as connection:
+        ends = []
+        for value in "ab":
+            chronik_cluster.produce("orders", value)
+            ends.append(connection.list_offsets("orders").offset)
+    assert (ends, values(chronik_cluster)) == ([1, 3], ["a", "b"])
+
+
+@pytest.mark.parametrize("kind", ["evict", "rebalance"])
+@pytest.mark.parametrize("library", CLIENTS)
+def test_records_are_withheld_until_the_group_has_rejoined(chronik_cluster, inject, library, kind):
+    chronik_cluster.produce_many("orders", ["a", "b", "c"])
+    conductor = inject(f"{kind}@Fetch:orders/0#3")
+    with member(library, chronik_cluster.bootstrap_servers, "billing", "orders") as consumer:
+        wait_for(lambda: (None, b"c") in consumer.records, SECONDS)
+        # aiokafka reports the new assignment on a task of its own.
+        wait_for(lambda: consumer.events.count("assigned") >= 2, SECONDS)
+    (fired,) = conductor.trace.fired
+    assert (fired.offset, fired.step.offsets, fired.step.group) == (2, range(2), "billing")
+    later = [step.api for step in conductor.trace.steps_since_fault()[1:] if step.api != "Fetch" or step.points]
+    assert set(later[: later.index("Fetch")]) & {"Heartbeat", "ConsumerGroupHeartbeat", "SyncGroup", "OffsetFetch"}
+
+
+@pytest.mark.parametrize("library", ["confluent-kafka", "confluent-kafka-848"])
+def test_the_partition_of_an_evicted_member_moves_to_another_member(chronik_cluster, inject, monkeypatch, library):
+    assigned, update = [], Groups.update
+
+    def record_assignment(groups, message):
+        assigned.extend([] if message.assignment is None else [(message.members[0], len(message.assignment))])
+        update(groups, message)
+
+    monkeypatch.setattr(Groups, "update", record_assignment)
+    inject("evict@Fetch:wide/0#1")
+    servers = chronik_cluster.bootstrap_servers
+    with member(library, servers, "billing", "wide") as first, member(library, servers, "billing", "wide") as second:
+        wait_for(lambda: list(dict(assigned).values()) == [1, 1], SECONDS)
+        members, before = set(dict(assigned)), len(assigned)
+        chronik_cluster.produce("wide", "a", partition=0)
+        wait_for(lambda: first.records or second.records, SECONDS)
+    (owner, count), *_ = assigned[before:]
+    assert (owner in members, count) == (True, 2)
+
+
+def test_a_fault_reaches_a_member_that_joined_before_the_test(chronik_cluster, inject):
+    with member("confluent-kafka", chronik_cluster.bootstrap_servers, "billing", "orders") as consumer:
+        chronik_cluster.wait_for_members("billing")
+        inject("evict@Fetch:orders/0#2")
+        # Each record has a response of its own, so the fault also falls if an earlier fetch delivers the first.
+        for value in "abc":
+            chronik_cluster.produce("orders", value)
+            wait_for(lambda value=value: (None, value.encode()) in consumer.records, SECONDS)
+        wait_for(lambda: "lost" in consumer.events, SECONDS)
+
+
+@contextlib.contextmanager
+def committing_consumer(cluster):
+    settings = {"group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = confluent_kafka.Consumer({"bootstrap.servers": cluster.bootstrap_servers, **settings})
+    with contextlib.closing(consumer):
+        consumer.subscribe(["orders"])
+        yield consumer
+
+
+def test_only_commits_that_change_an_offset_are_points(chronik_cluster, inject):
+    chronik_cluster.produce_many("orders", ["a", "b"])
+    conductor = inject("evict@OffsetCommit:billing#2")
+    with committing_consumer(chronik_cluster) as consumer:
+        first, second = consumer.consume(2, SECONDS)
+        consumer.commit(first, asynchronous=False)
+        consumer.commit(first, asynchronous=False)
+        with pytest.raises(confluent_kafka.KafkaException, match="UNKNOWN_MEMBER_ID"):
+            consumer.commit(second, asynchronous=False)
+        conductor.close()
+    assert report.describe_faults(conductor.trace)[0].startswith(
+        "A member of group 'billing' lost its session just before the commit of orders/0 offset 2."
+    )
+
+
+def test_the_coordinator_moves_before_a_commit(chronik_cluster, inject):
+    chronik_cluster.produce("orders", "a")
+    conductor = inject("move_coordinator@OffsetCommit:billing#1")
+    with committing_consumer(chronik_cluster) as consumer:
+        message = consumer.poll(SECONDS)
+        before = chronik_cluster.coordinator("billing")
+        consumer.commit(message, asynchronous=False)
+        assert chronik_cluster.coordinator("billing") != before
+    assert errors(conductor)[0] == ("OffsetCommit", "NOT_COORDINATOR")
+
+
+@pytest.mark.chronik(topics=["orders"], security="SASL_SSL", users={"app": "secret"}, inherit=False)
+def test_faults_reach_a_secured_cluster(chronik_cluster, inject):
+    inject("lose_response@Produce:orders/0#1")
+    producer = confluent_kafka.Producer(chronik_cluster.client_config("app", "confluent-kafka"))
+    producer.produce("orders", "a")
+    assert producer.flush(SECONDS) == 0
+    assert values(chronik_cluster) == ["a", "a"]
+
+
+def test_the_topics_of_a_cluster_that_the_test_stops_are_compared_too():
+    conductor = Conductor(())
+    with chronik.Cluster(1, topics=["orders"]) as cluster:
+        conductor.attach(cluster)
+        with connect(cluster) as connection:
+            connection.produce("orders", [b"a", b"b"])
+    assert len(conductor.finish(None).topics["orders"]) == 2
+
+
+# The known defects. Each test fails when a new version of the library has fixed its defect.
+
+
+@slow("waits to see that nothing is fetched")
+def test_librdkafka_stops_after_not_coordinator_on_offset_fetch(chronik_cluster, inject):
+    chronik_cluster.produce("orders", "a")
+    conductor = inject("move_coordinator@OffsetFetch:billing#1")
+    with committing_consumer(chronik_cluster) as consumer:
+        wait_for(lambda: consumer.poll(0.05) or errors(conductor), SECONDS)
+        assert consumer.poll(2) is None
+        assert find_defect(conductor.finish(None), "stall") is DEFECTS[0]
+
+
+@pytest.mark.parametrize("kind", ["timeout_after_append", "lose_response"])
+def test_librdkafka_reuses_a_sequence_number_after_an_abort(chronik_cluster, inject, kind):
+    conductor = inject(f"{kind}@Produce:orders/0#2")
+    settings = {"transactional.id": "billing", "retry.backoff.ms": 1000, "reconnect.backoff.ms": 10}
+    producer = confluent_kafka.Producer({"bootstrap.servers": chronik_cluster.bootstrap_servers, **settings})
+    producer.list_topics("orders", SECONDS)
+    producer.init_transactions(SECONDS)
+    for value in ("first", "aborted", "lost"):
+        producer.begin_transaction()
+        producer.produce("orders", value)
+        if value == "aborted":
+            wait_for(lambda: conductor.trace.fired and conductor.trace.fired[0].step.is_served, SECONDS)
+            producer.abort_transaction(SECONDS)
+        else:
+            producer.commit_transaction(SECONDS)
+    # On a busy machine, the retry can come before the abort. The defect must then not be reported.
+    is_lost = values(chronik_cluster) == ["first"]
+    assert find_defect(conductor.finish(None), "loss") is (DEFECTS[1] if is_lost else None)
+
+
+@slow("waits to see that stop() does not return")
+def test_aiokafka_does_not_stop_after_its_last_commit_loses_the_coordinator(chronik_cluster, inject):
+    chronik_cluster.produce("orders", "a")
+    conductor = inject("move_coordinator@OffsetCommit:billing#1")
+
+    async def consume_and_stop():
+        options = {"group_id": "billing", "auto_offset_reset": "earliest", "auto_commit_interval_ms": 3_600_000}
+        consumer = aiokafka.AIOKafkaConsumer("orders", bootstrap_servers=chronik_cluster.bootstrap_servers, **options)
+        await consumer.start()
+        await asyncio.wait_for(consumer.getone(), SECONDS)
+        stopping = asyncio.ensure_future(consumer.stop())
+        await chronik_cluster.as_async().wait_for(lambda: errors(conductor), SECONDS)
+        done, _ = await asyncio.wait([stopping], timeout=1)
+        outcome = conductor.finish(None)
+        stopping.cancel()
+        await consumer._client.close()
+        return done, outcome
+
+    done, outcome = asyncio.run(consume_and_stop())
+    assert not done
+    assert find_defect(outcome, "stall") is DEFECTS[2]
+    assert find_defect(outcome, "duplicates") is None

@@ -1,0 +1,308 @@
+"""`pytest --chronik-explore`, `--chronik-replay` and the marker's `faults=`, in nested runs of pytest."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from chronik.testing import wait_for
+from tests.support.environments import NESTED_PYTEST
+from tests.support.markdown import code_blocks
+from tests.support.paths import DOCS, ROOT
+from tests.support.platforms import OWN_CONSOLE, interrupt, is_alive, needs_fork
+from tests.support.ports import free_ports
+from tests.support.tiers import slow
+
+# A producer that retries without idempotence. It needs no client library, which would take longer to import than a
+# run takes.
+PRODUCER = """
+import os, pathlib, sys, time
+import pytest
+import chronik
+from chronik.testing import Connection
+
+def send(servers, topic, value):
+    while True:
+        try:
+            with Connection(servers, client_id="shop") as connection:
+                if connection.produce(topic, [value]).error_code == 0:
+                    return
+        except chronik.ChronikError:
+            pass
+
+def publish(cluster, topic="orders"):
+    send(cluster.bootstrap_servers, topic, b"a")
+    return [record.text for record in cluster.records(topic)]
+
+pytestmark = [pytest.mark.chronik(nodes=1, topics=["orders"]), pytest.mark.chronik_explore(without=["slow"])]
+"""
+LOST = "lose_response@Produce:orders/0#1"
+
+
+def run(pytester, tests, *arguments):
+    pytester.makepyfile(test_shop=PRODUCER + tests)
+    return pytester.runpytest_subprocess("-p", "no:anyio", "--tb=short", *arguments)
+
+
+def summary(result):
+    """Returns the line of each test in the section `chronik explore`."""
+    return dict(re.findall(r"^test_shop\.py::(\S+): (.*)", result.stdout.str(), re.MULTILINE))
+
+
+def test_a_finding_is_explained_has_one_junit_entry_and_replays(pytester):
+    tests = """
+def test_once(chronik_cluster, chronik_topic):
+    chronik_cluster.create_topic(chronik_topic)
+    assert publish(chronik_cluster, chronik_topic) == ["a"]
+
+@pytest.mark.chronik_explore(duplicates=True)
+def test_accepted(chronik_cluster):
+    assert publish(chronik_cluster) == ["a"]
+"""
+    options = ["--junitxml=junit.xml", "--chronik-explore-report=report.jsonl", "--chronik-timeline-dir=timelines"]
+    result = run(pytester, tests, "--chronik-explore", "test_shop.py", "--chronik-explore-jobs=2", *options)
+    result.assert_outcomes(failed=1, passed=1)
+    result.stdout.fnmatch_lines(
+        [
+            "exploring test_shop.py::test_once: 3 faults *, confirming FF...",
+            "FAILED test_shop.py::test_once under 1 fault (run ? of 3; failed 3 of 3 times; passes without it)",
+            "  The broker * the write of record 1 to test_once-*/0, but *",
+            "  Duplicates: 'test_once-*' has 2 records; without the fault it has 1.",
+            "  Accept: @pytest.mark.chronik_explore(duplicates=True)",
+            "E   *assert [[]'a', 'a'] == [[]'a']",
+        ]
+    )
+    assert summary(result)["test_accepted"] == (
+        "1 schedule passed, 2 failed only by accepted duplicates; not tried: kills (no application process), "
+        "leader changes (no replicas), slow, refuse, pairs"
+    )
+    (timeline,) = (pytester.path / "timelines").iterdir()
+    assert f"Timeline: {timeline.as_uri()}" in result.stdout.str()
+    cases = ElementTree.parse(pytester.path / "junit.xml").findall(".//testcase")
+    assert [[child.tag for child in case if child.tag == "failure"] for case in cases] == [["failure"], []]
+    first, _ = map(json.loads, (pytester.path / "report.jsonl").read_text().splitlines())
+    assert first["findings"][0]["token"].endswith("@Produce:$1/0#1")
+    cached = json.loads((pytester.path / ".pytest_cache/v/chronik/explore").read_text())
+    assert cached == {"test_shop.py::test_once": [first["findings"][0]["token"]]}
+
+    command = re.search(r"Replay: pytest (.*)", result.stdout.str())[1]
+    replay = pytester.runpytest_subprocess(*shlex.split(command))
+    replay.assert_outcomes(failed=1)
+    replay.stdout.fnmatch_lines(["E * assert [[]'a', 'a'] == [[]'a']", "*chronik faults*", "The broker *"])
+
+
+def test_the_marker_replays_faults_and_fails_if_a_point_is_not_reached(pytester):
+    tests = f"""
+def test_before(chronik_cluster):
+    assert publish(chronik_cluster) == ["a"]
+
+@pytest.mark.chronik(faults="{LOST}")
+def test_regression(chronik_cluster):
+    assert (publish(chronik_cluster), len(chronik_cluster.nodes)) == (["a", "a"], 1)
+
+@pytest.mark.chronik(faults="lose_response@Produce:orders/0#2")
+def test_late(chronik_cluster):
+    publish(chronik_cluster)
+
+@pytest.mark.chronik(faults="{LOST}")
+def test_without_traffic():
+    pass
+
+def test_after(chronik_cluster):
+    assert publish(chronik_cluster) == ["a"]
+"""
+    result = run(pytester, tests, "-W", "error::chronik.ChronikWarning")
+    result.assert_outcomes(passed=3, failed=2)
+    result.stdout.fnmatch_lines(
+        [
+            "point not reached: lose_response@Produce:orders/0#2; the run ended after #1; explore the test again*",
+            f"point not reached: {LOST}; no Kafka client sent a request*",
+        ]
+    )
+
+
+def test_each_test_that_is_not_explored_has_its_reason(pytester):
+    tests = f"""
+def test_without_traffic(chronik_cluster):
+    chronik_cluster.produce("orders", "a")
+
+def test_failing(chronik_cluster):
+    assert publish(chronik_cluster) == []
+
+def test_skipped():
+    pytest.skip("not today")
+
+@pytest.mark.xfail
+def test_expected_failure():
+    assert False
+
+def test_with_a_fault(chronik_cluster):
+    chronik_cluster.intercept(api="Produce", error="NOT_ENOUGH_REPLICAS", times=1)
+    publish(chronik_cluster)
+
+@pytest.mark.chronik(faults="{LOST}")
+def test_with_a_token(chronik_cluster):
+    publish(chronik_cluster)
+
+def test_with_state(chronik_cluster):
+    publish(chronik_cluster)
+    pathlib.Path("database").touch(exist_ok=False)
+
+def test_dying(chronik_cluster):
+    os._exit(3)
+"""
+    result = run(pytester, tests, "--chronik-explore", "-rs")
+    result.assert_outcomes(passed=4, failed=2, skipped=1, xfailed=1)
+    assert {name: line.removeprefix("not explored: ")[:32] for name, line in summary(result).items()} == {
+        "test_without_traffic": "no Kafka client sent a request t",
+        "test_failing": "it fails without faults",
+        "test_skipped": "it is skipped",
+        "test_expected_failure": "it fails without faults",
+        "test_with_a_fault": "it injects a fault itself (inter",
+        "test_with_a_token": "it replays the faults of its mar",
+        "test_with_state": "its second run without faults fa",
+        "test_dying": "it fails without faults",
+    }
+    result.stdout.fnmatch_lines(["E * assert [[]'a'] == [[]]", "the test's process exited with status 3", "*not today"])
+
+
+@needs_fork
+def test_a_hang_shows_threads_and_tasks_and_leaves_no_process(pytester):
+    tests = """
+import asyncio, threading, types
+from chronik._plugin.explore import child
+
+# The time limit of a run is over when the test hangs, and not before.
+hanging = threading.Event()
+child.clock = types.SimpleNamespace(monotonic=time.monotonic, sleep=lambda seconds: hanging.wait())
+
+async def wait_forever():
+    asyncio.get_running_loop().call_soon(hanging.set)
+    await asyncio.Event().wait()
+
+def test_hanging(chronik_cluster):
+    application = chronik_cluster.application([sys.executable, "-S", "-c", "import time; time.sleep(600)"])
+    with open("pids", "a") as file:
+        print(os.getpid(), application.pid, file=file)
+    if publish(chronik_cluster) != ["a"]:
+        asyncio.run(wait_forever())
+"""
+    result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1")
+    result.stdout.fnmatch_lines(
+        ["  Stall: the test hung at test_shop.py:*", "  Timeline: *", "Task *", "*in wait_forever"]
+    )
+    wait_for(lambda: not any(is_alive(int(pid)) for pid in (pytester.path / "pids").read_text().split()), 60)
+
+
+def test_ctrl_c_ends_the_run_and_its_application(pytester):
+    tests = """
+def test_waiting(chronik_cluster):
+    application = chronik_cluster.application([sys.executable, "-S", "-c", "import time; time.sleep(600)"])
+    if publish(chronik_cluster) != ["a"]:
+        pathlib.Path("partial").write_text(f"{os.getpid()} {application.pid}")
+        os.rename("partial", "pids")
+        time.sleep(600)
+"""
+    pytester.makepyfile(test_shop=PRODUCER + tests)
+    pytester.makeconftest("import signal\nsignal.signal(signal.SIGINT, signal.default_int_handler)")
+    command, pids = [sys.executable, *NESTED_PYTEST, "--chronik-explore"], pytester.path / "pids"
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, creationflags=OWN_CONSOLE) as process:
+        wait_for(pids.exists, 120)
+        interrupt(process)
+        output = process.communicate()[0]
+    assert process.returncode == pytest.ExitCode.INTERRUPTED
+    assert "test_shop.py::test_waiting: interrupted after 0 schedules" in output
+    wait_for(lambda: not any(is_alive(int(pid)) for pid in pids.read_text().split()), 60)
+
+
+@slow("starts pytest for each run")
+def test_the_cluster_of_chronik_listen_is_explored_on_its_fixed_port(pytester):
+    tests = """
+pytestmark = pytest.mark.chronik_explore(without=["slow"])
+SERVERS = os.environ["BROKERS"]
+
+def test_scoped(chronik_scoped_cluster):
+    send(SERVERS, "orders", b"a")
+    assert len(chronik_scoped_cluster.records("orders")) >= 1
+"""
+    options = [f"--chronik-listen={free_ports(1)[0]}", "--chronik-env=BROKERS", "--chronik-topic=orders"]
+    result = run(pytester, tests, "--chronik-explore", "--chronik-explore-runs=1", *options)
+    result.assert_outcomes(passed=1)
+    assert summary(result)["test_scoped"].startswith("1 schedule passed;")
+
+
+def test_an_application_ends_with_its_test_and_its_output_is_reported(pytester):
+    tests = """
+pytestmark, started = [], []
+ARGV = [sys.executable, "-S", "-c", "import time; print('hello \\\\x1b]0;title'); time.sleep(600)"]
+
+@pytest.fixture(scope="module")
+def shared(chronik_session_cluster):
+    return chronik_session_cluster.application(ARGV)
+
+def test_first(chronik_session_cluster, shared):
+    started.append(chronik_session_cluster.application(ARGV))
+    chronik_session_cluster.wait_for(lambda: started[0].output, 60)
+    assert False
+
+def test_second(shared):
+    assert (shared.is_running, started[0].is_running) == (True, False)
+"""
+    result = run(pytester, tests)
+    result.assert_outcomes(failed=1, passed=1)
+    result.stdout.fnmatch_lines(["*chronik application *", "hello \\x1b]0;title"])
+
+
+@pytest.mark.parametrize(
+    ("marker", "arguments", "message"),
+    [
+        ("", ["--chronik-replay", "evict"], "--chronik-replay: 'evict' is not a fault"),
+        ("chronik(faults='evict')", [], "test_it: @pytest.mark.chronik(faults=...): 'evict' is not a fault"),
+        ("chronik_explore(without=['evcit'])", ["--chronik-explore"], "unknown fault 'evcit'; did you mean 'evict'"),
+        ("chronik_explore(clients='shop')", ["--chronik-explore"], "'shop' must be a list of names"),
+        ("chronik_explore(duplicate=True)", ["--chronik-explore=2"], "no option 'duplicate'; did you mean"),
+        ("", ["--chronik-explore-runs=5"], "has no effect without --chronik-explore"),
+        ("", ["--chronik-explore", "--chronik-explore-jobs=0"], "0 is out of range; expected 1 to 64"),
+        ("", ["--chronik-explore", "-n2"], "add -n 0"),
+    ],
+)
+def test_bad_options_are_usage_errors(pytester, marker, arguments, message):
+    pytester.makepyfile(f"import pytest\n{marker and '@pytest.mark.' + marker}\ndef test_it(): pass")
+    result = pytester.runpytest_inprocess(*arguments)
+    assert result.ret == pytest.ExitCode.USAGE_ERROR
+    assert message in result.stderr.str()
+
+
+def explore(file: Path, folder: Path, *arguments: str) -> str:
+    command = [sys.executable, *NESTED_PYTEST, "-p", "no:cacheprovider", "--chronik-explore", *arguments]
+    for source in (file, *(file.with_name(name) for name in ("support.py", "conftest.py"))):
+        if source.exists():
+            (folder / source.name).write_text(source.read_text())
+    return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False).stdout
+
+
+@slow("runs a consumer eleven times")
+def test_the_example_prints_what_the_manual_shows(tmp_path):
+    output = explore(ROOT / "examples/test_billing.py", tmp_path, "--chronik-explore-runs=1", "-k", "not fails")
+    for page in (ROOT / "README.md", DOCS / "testing/explore.md"):
+        (shown,) = (block.text for block in code_blocks(page) if "under 1 fault" in block.text)
+        lines = [line for line in shown.splitlines() if line and not line.startswith(("exploring", "  Fails in the"))]
+        assert [line for line in lines if line.replace(" of 23;", " of 1;") not in output] == [], output
+    assert "test_total_after_the_fix: 1 schedule passed;" in output
+
+
+@slow("explores an application in two versions")
+@pytest.mark.parametrize(("name", "kind"), [("resend_after_timeout", "Duplicates"), ("empty_poll_ends_read", "Loss")])
+def test_an_application_of_the_benchmark_has_a_finding_only_before_its_fix(tmp_path, name, kind):
+    file = ROOT / f"tests/tools/bench/applications/test_{name}.py"
+    output = explore(file, tmp_path, "--chronik-explore-runs=2")
+    assert set(re.findall(r"^FAILED \S+\[(\w+)\] under", output, re.MULTILINE)) == {"buggy"}, output
+    assert f"  {kind}: " in output
+    assert "[fixed]: 2 schedules passed;" in output
