@@ -173,3 +173,24 @@ def test_marker(chronik_cluster):
 def test_the_session_cluster_starts_before_collection(runner, arguments):
     done = runner.run(WITH_LISTEN, "--chronik-env=SERVERS", "--chronik-topic=orders", *arguments)
     assert "2 passed" in done.stdout, done.stdout + done.stderr
+
+
+EXPLORED = """
+import pytest
+from chronik.testing import Connection
+
+@pytest.mark.chronik(nodes=1, topics=["orders"])
+def test_write(chronik_cluster, tmp_path):
+    with Connection(chronik_cluster.bootstrap_servers) as connection:
+        connection.produce("orders", [b"hello"])
+
+def test_skipped():
+    pytest.skip("not today")
+"""
+
+
+def test_a_test_is_explored(runner):
+    done = runner.run(EXPLORED, "--chronik-explore", "--chronik-explore-runs=1", "--junitxml=junit.xml")
+    assert "1 failed, 1 skipped" in done.stdout, done.stdout + done.stderr
+    assert "Replay: pytest test_it.py::test_write --chronik-replay 'lose_response@Produce:orders/0#1'" in done.stdout
+    assert "FAILED test_it.py::test_write - crash under lose_response" in done.stdout
